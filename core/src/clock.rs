@@ -3,16 +3,15 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Tells the time.
+/// A source of wall-clock time.
 pub trait Clock: fmt::Debug + Send + Sync + 'static {
-    /// Unix milliseconds.
+    /// The current time, in Unix milliseconds.
     fn now_ms(&self) -> u64;
 }
 
-/// A clock that several parts of a node share.
 pub type SharedClock = Arc<dyn Clock>;
 
-/// The machine's clock, without its leaps.
+/// The system clock, filtered against sudden steps.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemClock;
 

@@ -141,7 +141,7 @@ impl Cluster {
         tasks
     }
 
-    /// The shards that this node leads with a quorum.
+    /// The shards that this node leads with a quorum and can serve.
     pub fn leads(&self) -> Vec<ShardId> {
         let serves = |replica: &Arc<Replica>| {
             replica.leader() == Some(self.id()) && replica.failure().is_none() && !replica.is_transfer_only()
@@ -152,7 +152,7 @@ impl Cluster {
             .collect()
     }
 
-    /// The other core nodes: those of the map, and of the configuration until there is one.
+    /// The other core nodes of the map; before bootstrap, those of the configuration.
     pub fn others(&self) -> BTreeSet<NodeId> {
         let nodes: BTreeSet<NodeId> = match self.metadata.current() {
             Some(state) => state.map.nodes.iter().map(|node| node.id).collect(),
@@ -204,7 +204,7 @@ impl Cluster {
         }
     }
 
-    /// Whether an operator has taken this node out of the cluster.
+    /// Whether an operator has removed this node from the cluster.
     pub fn is_removed(&self) -> bool {
         self.state().is_ok() && !self.peers.members().contains(&self.id())
     }
@@ -270,7 +270,7 @@ impl Cluster {
         state.ok_or_else(|| refused(Code::Unavailable, "the cluster is starting and has no map yet"))
     }
 
-    /// The shard that holds a key.
+    /// The shard that owns a key in the current map.
     pub fn shard_of(&self, key: PlacementKey<'_>) -> Result<ShardId, Refusal> {
         let state = self.state()?;
         let shard = state.map.shard_of(key);
@@ -308,7 +308,7 @@ impl Cluster {
         Err(Refusal::NotLeader { leader })
     }
 
-    /// This node's replica of a shard that must be of a plane.
+    /// Like [`Self::replica`], but also refuses a shard that is not of `plane`.
     pub fn replica_of(&self, shard: ShardId, plane: Plane) -> Result<Arc<Replica>, Refusal> {
         let replica = self.replica(shard)?;
         if replica.plane() == plane {
@@ -320,7 +320,7 @@ impl Cluster {
         ))
     }
 
-    /// This node's replica of the shard that holds a group's management.
+    /// This node's replica of a group's management shard.
     pub fn group_replica(&self, app: &AppId, group: &GroupId) -> Result<Arc<Replica>, Refusal> {
         self.replica(self.shard_of(PlacementKey::Group(app, group))?)
     }

@@ -13,19 +13,19 @@ pub(crate) type Labels = Vec<(String, String)>;
 /// The counters of a node. Clones share their values.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Counters {
-    /// Commands handed to Raft.
+    /// Commands submitted to a commit queue, including those that it shed.
     pub proposals: Counter,
-    /// Messages appended through this node as the leader; repeats not counted.
+    /// Messages appended by this node as the leader, without deduplicated retries.
     pub appended: Counter,
-    /// Bytes of bodies appended.
+    /// Body bytes of those messages.
     pub appended_bytes: Counter,
-    /// Changes to messages appended through this node as the leader; repeats not counted.
+    /// Changes to messages appended by this node as the leader, without deduplicated retries.
     pub changed: Counter,
     /// Commands applied by this node's replicas.
     pub applied: Counter,
     /// Fences applied by this node's replicas of message shards.
     pub fences_applied: Counter,
-    /// Kicks and mutes answered before all shards had taken the fence.
+    /// Fencing requests, such as kicks and mutes, that were answered before all shards had acknowledged the fence.
     pub fences_pending: Counter,
     /// Outbox records delivered.
     pub outbox_sent: Counter,
@@ -35,9 +35,9 @@ pub(crate) struct Counters {
     pub references_sent: Counter,
     /// Requests that carried inbox references, including failed ones.
     pub reference_batches: Counter,
-    /// Pages and stretches of logs read for edges and back ends.
+    /// History pages and log ranges read for edges and back ends.
     pub pages_read: Counter,
-    /// Bytes of their entries.
+    /// Bytes of the entries in those pages.
     pub page_bytes: Counter,
     /// Revalidations of cached history pages, counted by reader.
     pub pages_confirmed: Counter,
@@ -65,7 +65,7 @@ pub(crate) struct Counters {
     pub feed_bytes: Counter,
     /// Entries sent on feeds.
     pub feed_entries: Counter,
-    /// Fences sent on feeds at their places.
+    /// Fences sent as feed events, without those in the table that opens a feed.
     pub feed_fences: Counter,
     /// Signals forwarded by this node as the leader.
     pub signals: Counter,
@@ -113,29 +113,27 @@ fn code(answer: &Answer) -> Labels {
 }
 
 impl Counters {
-    /// Counts a refused request.
+    /// Counts an answer by its code, if it is a refusal.
     pub fn count_refusal(&self, answer: &Answer) {
         if answer.is_err() {
             self.refusals.get_or_create(&code(answer)).inc();
         }
     }
 
-    /// Counts a page that was read.
     pub fn count_page_read(&self, page: &Page) {
         self.pages_read.inc();
         let bytes: usize = page.entries.iter().map(Entry::size).sum();
         self.page_bytes.inc_by(bytes as u64);
     }
 
-    /// Counts a request of an app's back end.
     pub fn count_back_end_request(&self, answer: &Answer) {
         self.back_end_requests.get_or_create(&code(answer)).inc();
     }
 
-    /// Sets how far this node's clock is ahead of the majority's.
+    /// Sets both gauges of this node's clock offset from the majority.
     pub fn clock_ahead(&self, ms: i64) {
         self.clock_ahead_ms.set(ms);
-        // Exact up to some hundred thousand years.
+        // The conversion is exact up to 2^53 ms, about 285,000 years.
         self.clock_ahead.set(ms as f64 / 1_000.0);
     }
 }

@@ -67,7 +67,7 @@ use message::ShardChannel;
 
 use crate::refusal::refused;
 
-/// Whether a client asks for a group to be made, which some clusters leave to back ends.
+/// Whether a request is a client's creation of a group, which `clients_create_groups` can forbid.
 fn is_new_group_of_client(peer: PeerId, request: &Request) -> bool {
     let creates = matches!(
         request,

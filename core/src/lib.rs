@@ -16,7 +16,7 @@
 //!
 //! From the highest to the lowest:
 //!
-//! | folder | job | may import |
+//! | directory | job | may import |
 //! |---|---|---|
 //! | `node/` | startup, configuration, reload, repair, readiness, metrics, the listener, graceful shutdown | all below |
 //! | `dispatch/` | authorizes, executes and forwards requests | `presence`, `feed` and below |
@@ -24,10 +24,10 @@
 //! | `feed/` | streams applied entries and signals to edges | `cluster` and below |
 //! | `cluster/` | the map, membership, peers, heartbeats, leader placement, cluster versions, clock skew | `shard`, `raft` |
 //! | `shard/` | `ShardHost`, replicas, and their outbox, retention and purge tasks | `raft` |
-//! | `raft/` | Raft groups behind a facade, group commit, replication; the only user of openraft | no other folder |
+//! | `raft/` | Raft groups behind a facade, group commit, replication; the only user of openraft | no other directory |
 //!
-//! Any layer may import the single files beside these folders: `settings`, `counters`, `refusal`, `text`, `limits` and `clock`.
-//! `tests/tidy/src/layers.rs` enforces the order, so no import cycle joins two folders.
+//! Any layer may import the single files beside these directories: `settings`, `counters`, `refusal`, `text`, `limits` and `clock`.
+//! `tests/tidy/src/layers.rs` enforces the order, so no import cycle joins two directories.
 //!
 //! The layers share no global context: `shard` has `ShardContext`, `cluster` has `Cluster`, and `dispatch` has `Context`. A layer calls
 //! upward only through a trait that it defines:

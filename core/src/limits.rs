@@ -41,7 +41,7 @@ pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
 /// not in the stream. Beyond it the lane is not read, which is backpressure.
 pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = RPC_IN_FLIGHT_MAX;
 
-/// Raft requests of one lane that are worked on at once: one per shard and some.
+/// Raft RPCs of one lane that are handled concurrently: one per shard, with a margin.
 pub const RAFT_REQUESTS_IN_FLIGHT_PER_LANE: usize = 256;
 
 /// Node heartbeats of one peer that are handled concurrently: the current one and a few delayed ones.
@@ -83,26 +83,25 @@ pub const CROWD_HISTORY: usize = 64;
 /// Bytes of commands after which a batch is split, to keep the log writes that others wait for short.
 pub const GROUP_COMMIT_BYTES_MAX: usize = 1024 * 1024;
 
-/// How long a proposal may wait for its commit. Past it the leader has lost its quorum or is about
-/// to; its fate is unknown and the asker retries with the same key.
+/// How long a proposal may wait for its commit. By then the leader has probably lost its quorum; the outcome is unknown, and the
+/// caller retries with the same idempotency key.
 pub const PROPOSE_TIMEOUT: Duration = Duration::from_millis(3_000);
 
-/// How long a read waits for a quorum to confirm the leader.
+/// How long a linearizable read waits for a quorum to confirm the leader.
 pub const LINEARIZE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Pause before a leader without a lease asks its quorum again; a heartbeat round takes less.
+/// The first backoff of a request that finds the leader without a lease; longer than a heartbeat round trip.
 pub const LEASE_RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Longest pause of that kind, for a leader that has lost its quorum: what waits must not keep the
-/// group busy.
+/// The longest such backoff, so that waiting requests do not overload a leader that has lost its quorum.
 pub const LEASE_RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// How long an append may wait for a follower's disk. Longer than a heartbeat: a slow disk must not
-/// have its entries sent again and again.
+/// How long an append may wait for a follower's disk. Much longer than a heartbeat, so that a slow disk does not cause repeated
+/// retransmissions.
 pub const APPEND_TIMEOUT: Duration = Duration::from_millis(5_000);
 
-/// How long an answer to a heartbeat is waited for on the follower at least; longer than any leader waits for
-/// it. Thirteen shards of two leaders fill a tenth of a lane within it.
+/// A follower's minimum timeout for handling a Raft heartbeat; it is extended to the leader's timeout if that is longer. In this
+/// time, thirteen shards of two leaders fill a tenth of a lane.
 pub const HEARTBEAT_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The first wire version whose nodes reorder snapshot chunks, send keepalives and detect a stalled install.
@@ -153,33 +152,33 @@ pub const SWEEP_ROUND_MAX: Duration = Duration::from_secs(5 * 60);
 /// Milliseconds by which the wall clock may differ from the elapsed monotonic time; a larger difference is a step, not drift.
 pub const CLOCK_STEP_MS: u64 = 60 * 1_000;
 
-/// Milliseconds by which a grant may come from the future of the node that checks it: clocks of
-/// nodes differ, a leader's from the majority's by at most half a second ahead and five behind.
+/// How far a grant's issue time may be ahead of the verifying node's clock, in milliseconds. Leaders may differ by 5.5 s: one
+/// 0.5 s ahead of the majority, and the other 5 s behind.
 pub const GRANT_SKEW_MS: u64 = 10_000;
 
-/// User numbers leased from the meta shard at a time: one lease per ten thousand new users.
+/// User numbers per lease from the meta shard, so that only one registration in 10,000 needs that shard.
 pub const NUMBERS_PER_LEASE: u32 = 10_000;
 
-/// How long a node looks for another shard's leader before it gives up on a call.
+/// The total timeout of a call to a shard's leader, including redirects and retries.
 pub const CALL_TIMEOUT: Duration = Duration::from_millis(2_000);
 
-/// How long one attempt of a call to another node may take.
+/// The timeout of one attempt of a call to another node.
 pub const CALL_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Node heartbeats that a former leader may miss before a call to it is abandoned for its successor: fewer than an election takes.
 pub const CALL_MISSED_HEARTBEATS: u32 = 3;
 
-/// How long a request of a back end looks for its leader: two elections, and then the back end asks again.
+/// The total timeout of a back end's request: long enough for two elections. After it, the back end retries.
 pub const BACK_END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long one attempt of it may take: a fence that is waited for, and some more.
+/// The timeout of one attempt of such a request: [`FENCE_TIMEOUT`] with a margin.
 pub const BACK_END_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long a login waits for prefetched grants and channels, in addition to the round trip: many times their usual latency. The
 /// edge fetches the rest itself.
 pub const PREFETCH_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Pause between attempts to find a leader: a tenth of a short election.
+/// The pause between two attempts to find a leader: a tenth of the shortest default election timeout.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
 
 /// The most pairs of a listed member and a channel in a page of a push round: a reply of under 4 MB.
@@ -191,12 +190,12 @@ pub const PUSH_AUDIENCES_MAX: usize = 50_000;
 /// The largest update of push progress. Workers stay far below it; it keeps the log entry within a Raft message.
 pub const PUSH_UPDATE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// How long the creation of a channel waits for its log to be opened. The channel exists then; the
-/// asker is told to ask again.
+/// How long a channel's creation or lookup waits for its log to open. After that the channel still exists, and the caller gets a
+/// retryable error.
 pub const CHANNEL_OPEN_TIMEOUT: Duration = Duration::from_millis(2_000);
 
-/// How long a kick or a mute waits for the message shards of its group. Past it the answer names
-/// the channels whose shard has not taken the fence; the change is made all the same.
+/// How long a kick or a mute waits for the group's message shards to acknowledge its fence. After that the reply names the channels
+/// of the late shards; the change stays committed.
 pub const FENCE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
 /// How long a registration waits for its push token before the caller retries, perhaps at a new leader.
@@ -232,7 +231,7 @@ pub const REFERENCE_RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Delay before sent journal records are trimmed, so that many share one command.
 pub const JOURNAL_TRIM_DELAY: Duration = Duration::from_secs(1);
 
-/// Pause before an outbox record is sent again; the target has no leader or is overloaded.
+/// The pause before outbox records are resent, as when the target has no leader or is overloaded.
 pub const OUTBOX_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Bytes of inbox updates that wait for one presence lane: some ten full batches. Beyond them, its users get hints.
@@ -244,7 +243,7 @@ pub const INBOX_ROW_BYTES: usize = 512;
 /// Inbox versions that a presence lane reads from one view, in about a millisecond.
 pub const INBOX_HINTS_BATCH: usize = 200;
 
-/// Pause between two steps in which what was deleted is removed: a shard with a large channel to remove serves the others meanwhile.
+/// The pause between two purge steps, in which a shard that is removing a large channel serves its other channels.
 pub const PURGE_PAUSE: Duration = Duration::from_millis(20);
 
 /// Samples of the applied index that a replica keeps to know the age of its log entries, 24 bytes each. An entry outlives the age limit
@@ -273,14 +272,13 @@ pub const ERASURE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the log reports a step that keeps failing: longer than several elections.
 pub const ERASURE_WARN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Channels one feed lane may follow; an edge with more opens another lane. Each costs about 100
-/// bytes here.
+/// Channels that one feed lane may follow, at about 100 bytes each. Further follow requests are refused.
 pub const FOLLOWED_PER_LANE_MAX: usize = 100_000;
 
-/// How long opening one feed may wait for a quorum, beside the way there and back: one heartbeat round. The follower asks again.
+/// How long opening a feed may wait for a quorum, in addition to the round trips. After that the edge retries.
 pub const FOLLOW_LINEARIZE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Signals that wait for a lane: 1.5 MB at most. What comes on top makes the oldest go, those of low priority first.
+/// Signals queued for one lane: at most 1.5 MB. A full queue drops its oldest low-priority signal, or else its oldest.
 pub const SIGNALS_PER_LANE_MAX: usize = 1_024;
 
 /// Typists that are counted in one channel: 8 MB, and a millisecond per publication. The count saturates there.
@@ -292,7 +290,7 @@ pub const AUDIENCE_PUBLISH_INTERVAL_MS: u64 = 200;
 /// Subscribers without `audience` get at most three typing signals in this time: the pace of `Audience` frames.
 pub const TYPING_SIGNAL_INTERVAL_MS: u64 = throng_protocol::limits::AUDIENCE_INTERVAL_MS;
 
-/// How long a signal may wait for its lane: who types has sent the message by then.
+/// How long a signal may wait for its lane. An older typing signal would arrive after its message.
 pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Entries and mention marks in one reply to an edge's poll for list updates: under 4 MB. Beyond it, a channel's update has only its
@@ -307,29 +305,27 @@ pub const CHANGE_LOG_MAX: usize = 65_536;
 /// polling.
 pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 
-/// Users that one edge may say are online in one session shard: five times what an edge takes of connections unless it is
-/// told otherwise. Each costs about 16 bytes here, or twice that if active; signals to users beyond are not passed on until
-/// they come anew.
+/// Online users of one session shard at one edge: five times an edge's default connection limit. Each costs about 16 bytes, or twice
+/// that if active. Users beyond the limit receive no signals until the edge reports them again.
 pub const ONLINE_PER_LANE_MAX: usize = 500_000;
 
 /// How long after its election a session shard's leader may still lack an edge's users. An edge abandons a silent leader after at most
 /// 3 s, of which the election has taken a part, and pauses for at most 1 s between attempts to reach the new one.
 pub const PRESENCE_GRACE: Duration = Duration::from_secs(4);
 
-/// Presence lanes of a node: one per edge and session shard that it leads.
+/// Presence lanes of a node. Each edge opens one per session shard that the node leads.
 pub const PRESENCE_LANES_MAX: usize = 4_096;
 
 /// Feed lanes of a node. An edge opens one, so this bounds the number of edges.
 pub const FEED_LANES_MAX: usize = 1_024;
 
-/// Connections and lanes served at once: some per edge and node. Further connections are refused.
+/// Connection and lane tasks of a node, of which each peer needs a few. At this limit, new connections are refused.
 pub const CONNECTIONS_MAX: usize = 16 * 1_024;
 
 /// Peers with traffic metrics of their own, three series each: several times the size of a cluster. Further ones are aggregated.
 pub const TRAFFIC_PEERS_MAX: usize = 512;
 
-/// Edges that a node remembers to know who is of which release: some times as many as a cluster has. Beyond that, those that are
-/// away are forgotten.
+/// Edges whose versions a node records: several times the size of a cluster. At this limit, disconnected ones are evicted.
 pub const EDGES_KNOWN_MAX: usize = 4_096;
 
 /// How long the receiver of a backup may take over one chunk. The store's file grows meanwhile, since pages that the backup needs
@@ -339,33 +335,30 @@ pub const BACKUP_CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a gathered backup may keep erasure jobs from finishing, in case the command hangs.
 pub const BACKUP_HOLD_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// Pause before a shard's level is raised again, or the format of the folder: a short election.
+/// The pause before a failed raise of a shard's level or of the data directory's format is retried: about an election timeout.
 pub const RAISE_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Milliseconds by which a leader's clock may be ahead of the majority's before it steps down.
 pub const CLOCK_AHEAD_MS_MAX: i64 = 500;
 
-/// Milliseconds by which a leader's clock may be behind the majority's before it steps down: half of what grants may come
-/// from the future by.
+/// Milliseconds by which a leader's clock may be behind the majority's before it steps down: half of [`GRANT_SKEW_MS`].
 pub const CLOCK_BEHIND_MS_MAX: i64 = 5_000;
 
 /// How often nodes compare clocks.
 pub const CLOCK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// After how long without a leader a node with a wrong clock stands for election. Any other node that can be elected is elected
-/// sooner.
+/// How long a shard must be leaderless before a node with a skewed clock stands for election. Any other electable node wins sooner.
 pub const CLOCK_LEADERLESS_MAX: Duration = Duration::from_secs(4);
 
-/// Round trips longer than this say too little about the other clock to be used: no place on Earth is as far away, so most of it was
-/// spent in a queue.
+/// The timeout of a clock query. A longer round trip is mostly queuing delay, which makes the sample useless.
 pub const CLOCK_ROUND_TRIP_MAX: Duration = Duration::from_millis(1_000);
 
 /// The part of half a round trip that a clock comparison ignores. Any excess is uncertainty about when the peer read its clock,
 /// and is subtracted from the measured skew.
 pub const CLOCK_UNCERTAINTY_MAX: Duration = Duration::from_millis(125);
 
-/// Leases of a leader, of 600 ms, in which nobody may be known to lead a shard before a node says that it is not ready: three
-/// seconds. An election takes 1.2, and twice as long when its first votes are split.
+/// Leader leases without a known leader after which a node reports not ready: 3 s with the default lease of 600 ms. An election
+/// takes 1.2 s, or twice that after a split vote.
 pub const LEASES_WITHOUT_LEADER: u32 = 5;
 
 /// Leases without heartbeats from a majority of its nodes after which a shard counts as down: six seconds, which outlasts a restart.
@@ -388,18 +381,17 @@ pub const LEADER_QUIET: Duration = Duration::from_secs(30);
 /// shards still move within seconds.
 pub const LEADER_PAUSE: Duration = Duration::from_millis(500);
 
-/// How long the next leader of a shard may take to store what the log holds: one that is later is left alone.
+/// How long the target of a leadership transfer may take to catch up with the log. Otherwise the transfer is not attempted.
 pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long it may take to lead it then: an election by invitation, with two syncs. Past it the others elect by themselves.
+/// How long that target may then take to win its election, which needs two fsyncs. After that the transfer counts as failed.
 pub const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Most that the distance to a node adds to what is waited for: no two places on Earth are farther apart, and what takes longer is
-/// a queue.
+/// The cap on the round-trip time by which timeouts are extended. No two places on Earth are farther apart; the rest is queuing.
 pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 
-/// How often a shard's leader looks for entries that retention no longer keeps, and for what deleted channels have left. Also how old the time is that it judges
-/// them by: a clock that leaps ahead is found out by five comparisons before anything is removed by it.
+/// The interval of retention passes and of checks for deleted data. A pass uses a timestamp of this age, so five clock comparisons
+/// can detect a forward step before it causes a removal.
 pub const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Channels examined in one read of a retention pass; each takes a few lookups.
@@ -421,7 +413,7 @@ pub const STALL_TIMEOUT_MIN: Duration = Duration::from_secs(6);
 /// they were removed.
 pub const DEPARTED_EDGE_KEPT: Duration = Duration::from_secs(600);
 
-/// How long a leader may have messages for a later life of a node's disk alone until this one counts as replaced: several heartbeats.
+/// How long a leader may address only a later incarnation of a node's disk before this replica counts as replaced: several heartbeats.
 pub const SUPERSEDED_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a Raft lane waits for the comparison of the two nodes' stores: many heartbeat exchanges, also between continents.

@@ -47,10 +47,10 @@ use readiness::Readiness;
 /// The store's directory inside a node's data directory.
 pub const STORE_FOLDER: &str = "store";
 
-/// How long another node may take to become the leader in a transfer.
+/// How long [`CoreNode::transfer_leader`] waits for this node to step down.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Between two looks at whether the node is ready: a fraction of an election.
+/// The polling interval while waiting for readiness: a fraction of an election timeout.
 const READY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long a stopping node waits for its peers to receive the close of its connections.
@@ -74,21 +74,21 @@ pub struct CoreNode {
 /// The clock, disk and network that a node runs on.
 #[derive(Debug)]
 pub struct CoreParts {
-    /// What the node proposes as "now".
+    /// The source of the timestamps in proposals.
     pub clock: SharedClock,
-    /// Where its replicas are kept.
+    /// The store of all replicas.
     pub store: NodeStore,
-    /// Where it listens for other nodes and connects from.
+    /// The QUIC endpoint for incoming and outgoing cluster connections.
     pub endpoint: ClusterEndpoint,
-    /// Where it serves HTTP, if it does.
+    /// The listener for the health and metrics endpoints; `None` disables them.
     pub observe: Option<TcpListener>,
-    /// How often it looks for entries that retention keeps no longer, and for what was deleted: every ten seconds, but in tests.
+    /// The interval of retention passes and of checks for deleted data. Only tests change the default of 10 s.
     pub sweep_every: Duration,
 }
 
 impl CoreNode {
-    /// Starts a node. Done when it listens; the shards have leaders a moment later, see
-    /// [`Self::ready`]. Must be called inside a multi-threaded tokio runtime.
+    /// Starts a node, and returns once it listens. Its shards elect their leaders afterwards; see [`Self::ready`]. Must be called
+    /// inside a multi-threaded tokio runtime.
     pub async fn start(config: CoreConfig) -> Result<Self, CoreError> {
         let settings = config.settings();
         Self::start_with_settings(config, settings).await
@@ -101,7 +101,7 @@ impl CoreNode {
         Self::open(config, settings, Arc::new(SystemClock)).await
     }
 
-    /// [`Self::start`] with another clock.
+    /// [`Self::start`] with a custom wall clock.
     pub async fn start_with_clock(config: CoreConfig, clock: SharedClock) -> Result<Self, CoreError> {
         let settings = config.settings();
         Self::open(config, settings, clock).await
@@ -134,8 +134,7 @@ impl CoreNode {
         })
     }
 
-    /// [`Self::start`] on parts that are there already; of the settings, those that say where they
-    /// would come from are not read.
+    /// [`Self::start`] with the caller's clock, store and sockets, instead of creating them from `config`.
     pub async fn start_on(config: CoreConfig, parts: CoreParts) -> Result<Self, CoreError> {
         let settings = config.settings();
         Self::start_on_with_settings(config, settings, parts).await
@@ -155,12 +154,12 @@ impl CoreNode {
         })
     }
 
-    /// Where the node listens.
+    /// The bound address of the cluster endpoint.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Where the node serves HTTP.
+    /// The bound address of the health and metrics endpoints, if they are enabled.
     pub fn observe_address(&self) -> Option<SocketAddr> {
         self.observe
     }
@@ -170,7 +169,7 @@ impl CoreNode {
         self.cluster.local.publish(observe, server_api);
     }
 
-    /// What this node hosts.
+    /// The status of this node's replicas.
     pub fn status(&self) -> NodeStatus {
         self.cluster.status()
     }
@@ -197,7 +196,7 @@ impl CoreNode {
         self.ctx.push_engine.set(Some(engine));
     }
 
-    /// How far the Raft groups of this node are.
+    /// The Raft progress of each replica, ascending by shard.
     pub fn progress(&self) -> Vec<Progress> {
         self.cluster
             .replicas()
@@ -232,7 +231,7 @@ impl CoreNode {
     fn until(&self, holds: fn(&Readiness) -> bool) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let mut metadata = self.cluster.metadata.subscribe();
-            // Fails only if the node is gone, which `self` rules out.
+            // This fails only if the sender is dropped, and `self` keeps it alive.
             let _ = metadata.wait_for(Option::is_some).await;
             while !holds(&Readiness::of(&self.cluster)) {
                 tokio::time::sleep(READY_PAUSE).await;
@@ -285,7 +284,7 @@ impl CoreNode {
         })
     }
 
-    /// Stops at once, handing nothing over: other nodes notice by their election timeouts.
+    /// Stops at once, without transferring leadership. Its shards fail over after the election timeout.
     pub async fn stop(&self) {
         self.halt(CLOSE_NORMAL, "stopped").await;
     }
@@ -296,15 +295,14 @@ impl CoreNode {
         self.cluster.shards.store().damaged().await
     }
 
-    /// Waits until the node has been drained or stopped.
+    /// Waits until the node has stopped, by a drain or by [`Self::stop`].
     pub async fn wait(&self) {
         self.stopped.cancelled().await;
     }
 
     fn halt<'a>(&'a self, code: u32, reason: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            // Whoever serves ends before what is served: the end of the node is not told as a failure of
-            // its replicas.
+            // Stop the request handlers and feeds before the replicas, so that peers do not see the shutdown as a replica failure.
             self.stop.cancel();
             self.endpoint.close(code, reason);
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.endpoint.wait_idle()).await;

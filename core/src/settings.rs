@@ -192,7 +192,6 @@ settings! {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, expecting = "a region, as \"eu\", or the id of a core node, as 2")]
 pub enum Preferred {
-    /// A core node.
     Node(NodeId),
     /// All core nodes of a region.
     Region(Region),

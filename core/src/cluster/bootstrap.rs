@@ -16,13 +16,13 @@ use crate::cluster::Cluster;
 use crate::cluster::map::ClusterState;
 use crate::shard::replica::Replica;
 
-/// The first cluster key.
+/// The id of a new cluster's first key.
 const FIRST_KEY: u32 = 1;
 
-/// Pause before a step that failed is tried again.
+/// The pause before a failed bootstrap attempt is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Commits the first map and key whenever this node leads the meta shard and there are none.
+/// Waits until this node leads the meta shard, and then commits the first map and key unless they exist.
 pub(crate) async fn begin(cluster: Arc<Cluster>, meta: Arc<Replica>, map: ClusterMap) {
     let mut leadership = meta.handle().watch_leadership();
     let mut logged = String::new();
@@ -68,7 +68,7 @@ async fn commit(cluster: &Cluster, meta: &Replica, map: &ClusterMap) -> Result<(
     }
 }
 
-/// Reads the map and the keys again whenever the meta shard has applied something.
+/// Reloads the cluster metadata after every apply on the meta shard.
 pub(crate) async fn watch(cluster: Arc<Cluster>, meta: Arc<Replica>) {
     let mut applied = meta.watch_applied();
     loop {
@@ -80,7 +80,7 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, meta: Arc<Replica>) {
     }
 }
 
-/// Takes over what the meta replica holds; tells whether the cluster has begun.
+/// Loads the cluster metadata from the meta replica. Returns whether the cluster is bootstrapped.
 fn refresh(cluster: &Cluster, meta: &Replica) -> bool {
     let Ok(Some(state)) = meta.read(ClusterState::read) else {
         return false;

@@ -48,7 +48,7 @@ impl ClockSkew {
     }
 }
 
-/// Compares clocks until dropped.
+/// Periodically compares this node's clock with its peers', until dropped.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
     let mut ticks = interval(CLOCK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -56,7 +56,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     loop {
         ticks.tick().await;
         let others: Vec<NodeId> = cluster.others().into_iter().collect();
-        // Together: one that does not answer holds up no other.
+        // Query concurrently, so that an unresponsive peer delays no other.
         let asked = others.iter().map(|node| ahead_of(&cluster, *node));
         let ahead: Vec<(NodeId, i64)> = join_all(asked).await.into_iter().flatten().collect();
         let apart = ahead.iter().filter(|(_, ms)| is_skewed(ms.saturating_neg()));
@@ -69,7 +69,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
             .skew
             .offset_ms
             .store(if barred { by } else { 0 }, Ordering::Relaxed);
-        // A node that rests leads nothing either, unless a shard finds no other leader.
+        // Like a skewed node, one that has abdicated stands for election only in a shard that stays leaderless.
         let abdicated = cluster.abdicated.is_cancelled();
         if !barred && !abdicated {
             leaderless.clear();
@@ -78,7 +78,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
             let is_leaderless = (barred || abdicated) && is_leaderless(&replica, &mut leaderless);
             let still_leads = replica.is_transfer_only() && replica.handle().leadership().leads;
             replica.set_transfer_only(barred && (is_leaderless || still_leads));
-            // A node that stops has given its place up already.
+            // A draining node has disabled its elections for good.
             if !cluster.draining.is_cancelled() {
                 let may = !(barred || abdicated) || is_leaderless;
                 replica.handle().stand_for_election(may && !cluster.is_removed());
@@ -137,15 +137,15 @@ fn ahead_by(asked_ms: u64, round_trip: Duration, theirs_ms: u64) -> i64 {
     ahead - ahead.clamp(-uncertainty, uncertainty)
 }
 
-/// How far this clock is ahead of the slowest majority of `nodes` clocks, this one among them; negative if it is behind
-/// the fastest. Nodes that did not answer count as agreeing: without a majority that says otherwise nothing happens.
+/// How far this clock is ahead of all clocks of a majority of `nodes`; negative if it is behind them. This node and unresponsive
+/// peers count with an offset of 0, so a skew is reported only if a majority confirms it.
 fn ahead_of_majority(nodes: usize, ahead: &[(NodeId, i64)]) -> i64 {
     let mut offsets: Vec<i64> = ahead.iter().map(|(_, ms)| *ms).collect();
     offsets.resize(nodes, 0);
     offsets.sort_unstable();
     let majority = nodes / 2 + 1;
     let (behind, ahead) = (offsets[majority - 1].min(0), offsets[nodes - majority].max(0));
-    // Two majorities have a clock in common, so one of them is 0.
+    // Any two majorities intersect, so at least one of the terms is 0.
     behind + ahead
 }
 
@@ -206,7 +206,7 @@ mod tests {
             [ahead(0, 9_400), ahead(200, 9_500), ahead(200, 10_700)],
             [600, 600, -600]
         );
-        // The answer was given 300 ms earlier or later than in the middle.
+        // The clocks agree, and the peer read its own at the very start or end of the round trip.
         assert_eq!([ahead(600, 10_000), ahead(600, 10_600)], [125, -125]);
         assert_eq!([ahead(600, 9_000), ahead(600, 20_000)], [1_125, -9_525]);
         assert_eq!(ahead(600, 10_200), 0);
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_clock_is_wrong_only_if_a_majority_says_so() {
-        // This node and one that cannot be asked agree with it, so one witness is no majority.
+        // This node and the unresponsive peer count as agreeing, so one dissenting peer is no majority.
         assert_eq!(ahead_of_majority(3, &of(&[900])), 0);
         assert_eq!(ahead_of_majority(3, &of(&[900, 0])), 0);
         assert_eq!(ahead_of_majority(3, &of(&[900, -100])), 0);

@@ -34,7 +34,7 @@ use crate::raft::NODE_HEARTBEAT_LANE;
 /// A node heartbeat; both the request and the response.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Heartbeat {
-    /// The shards it leads with a quorum, and the term of each.
+    /// The shards that the sender leads with a quorum, each with its term.
     leads: Vec<(ShardId, u64)>,
     #[serde(with = "Since::<3>")]
     stores: StoreCheck,
@@ -95,7 +95,7 @@ impl Heartbeats {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// Waits for the next round of heartbeats, or for one that was missed. For one task.
+    /// Waits for the next round of Raft heartbeats, or returns at once if one was missed. Supports only one waiter.
     pub async fn next_round(&self) {
         self.round.notified().await;
     }
@@ -150,7 +150,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             led.into_iter()
                 .map(|replica| async move { replica.handle().heartbeat().await }),
         );
-        // One whose queue is full holds up no other.
+        // Not awaited here, so that a Raft group with a full queue cannot stall this loop.
         in_flight.push(timeout(period, heartbeats).map(drop).boxed());
         let others = cluster.others();
         slots.retain(|node, _| others.contains(node));
@@ -199,7 +199,7 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
     let is_member = cluster.peers.members().contains(&to);
     let led = cluster.replicas().filter_map(|replica| {
         let leadership = replica.handle().leadership();
-        // Followers cannot know how many others follow.
+        // Claim a shard only with a quorum: followers cannot detect its loss themselves.
         let leads = is_member && leadership.leads && replica.handle().has_leader();
         leads.then_some((replica.shard(), leadership.term))
     });

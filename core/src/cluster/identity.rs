@@ -279,7 +279,7 @@ async fn save(cluster: &Cluster) {
     loop {
         cluster.identity.changed.notified().await;
         let claim = match cluster.identity.pool.claim() {
-            // A foreign store is judged again at each start: it may be back in its own cluster.
+            // A foreign store is checked again at each start: it may be back in its own cluster.
             Claim::Halted {
                 store,
                 successor: None,

@@ -33,7 +33,7 @@ struct PeerStates {
     new: Vec<NodeId>,
     found: Vec<NodeId>,
     hold: Vec<NodeId>,
-    /// Of the first release, which does not say it: as before, such nodes count as new where nobody else has data.
+    /// Nodes of the first release, which cannot report their state. They do not prevent a bootstrap.
     older: Vec<NodeId>,
     unreachable: Vec<NodeId>,
 }
@@ -108,7 +108,7 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
             && others.has_no_peers()
             && began.elapsed() < SOLO_BOOTSTRAP_DELAY
         {
-            // A node that was alone when its cluster began may not be alone any more, and the others look for it.
+            // A cluster that began with this node alone may have grown since, so give its other nodes time to connect.
             wait(replica, "checking whether peers have this node's data".to_owned()).await;
         } else if others.unreachable.is_empty() && membership::may_form(cluster, replica.shard()).await {
             return Member::first(me);
@@ -202,7 +202,7 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member, state: &str)
         let reason = match request_join(cluster, replica, &voters, Some(member.life)).await {
             Ok((_, true)) => return,
             Ok(_) => "it is still catching up with its peers".to_owned(),
-            // This replica may lead itself.
+            // This replica may have become the leader itself, and must then complete its own promotion.
             Err(reason) => match replica
                 .handle()
                 .complete_own_vote(&cluster.peers.target(replica.shard()))
@@ -214,7 +214,7 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member, state: &str)
         };
         wait(replica, format!("{state}: {reason}")).await;
         if cluster.is_removed() {
-            // Its own map says so, which may be old. If it is right, the others say no for as long as this node runs.
+            // The local map may be outdated, so keep trying, but slowly: if it is right, the peers refuse for ever.
             let _ = timeout(REMOVAL_CHECK_INTERVAL, cluster.metadata.subscribe().changed()).await;
         }
     }
@@ -236,7 +236,7 @@ async fn initialize_group(cluster: &Cluster, replica: &Replica) {
             return;
         }
         if others.unreachable.is_empty() && others.new.is_empty() {
-            // Fails only when the group has stopped, and then for good.
+            // This fails only if the Raft group has stopped, which is permanent, so there is no retry.
             if let Err(error) = replica.handle().initialize(&voters).await {
                 tracing::error!(shard = %replica.shard(), error, "the shard's Raft group could not be initialized");
             }
@@ -358,7 +358,7 @@ pub(super) fn peers_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
                 .collect()
         }
         Ok(_) => cluster.others(),
-        // The configuration may be older than the cluster: whoever connects is asked too.
+        // The configuration may lack nodes that were added later, so also query every node that has connected.
         Err(_) => replica
             .voters()
             .iter()
@@ -410,7 +410,7 @@ pub(super) async fn request_join(
     Err(last)
 }
 
-/// What a node's replica answers; `None` if the node is of the first release.
+/// Sends an RPC to a peer's replica of the same shard; `None` if the peer's release does not support joins.
 async fn call(
     cluster: &Cluster,
     replica: &Replica,

@@ -39,12 +39,12 @@ pub(crate) struct Levels {
     store: NodeStore,
     endpoint: Arc<ClusterEndpoint>,
     edges: Edges,
-    /// Nodes of other releases that were refused and have not been taken since.
+    /// The peers that were refused for an incompatible release and have not connected since.
     refused: Mutex<BTreeSet<PeerId>>,
 }
 
 impl Levels {
-    /// For a node on its store and endpoint: takes no nodes that could not read what the store may hold.
+    /// Restricts the endpoint to the wire versions that support the store's current format.
     pub fn new(store: NodeStore, endpoint: Arc<ClusterEndpoint>) -> Self {
         endpoint.speak(versions_at(store.level()));
         Self {
@@ -55,12 +55,12 @@ impl Levels {
         }
     }
 
-    /// Notes a peer that has connected, until what this returns is dropped.
+    /// Registers an incoming connection until the returned guard is dropped.
     pub fn connected<'a>(&'a self, connection: &'a ClusterConnection) -> Connected<'a> {
         self.refused.lock().remove(&connection.peer());
         let connected = self.edges.connected(connection);
-        // It may have settled its version before the folder's level rose, and come here after the others were looked through.
-        // Operators' tools of older releases go on.
+        // The handshake may have raced with a raise of the format, which closes only registered connections, so check again.
+        // Operator tools of older releases are exempt.
         if connection.peer() != PeerId::Admin {
             edges::close_other(connection, versions_at(self.store.level()));
         }
@@ -131,7 +131,7 @@ pub(crate) async fn follow_format(cluster: Arc<Cluster>) {
     }
 }
 
-/// Raises the level of a shard that this node leads.
+/// Commits a raise of the cluster version in a shard that this node leads.
 async fn raise(replica: &Replica, level: Level) -> Result<(), Refusal> {
     let level = level.number();
     match replica.propose(Command::Raise { level }).await? {

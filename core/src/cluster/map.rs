@@ -14,21 +14,20 @@ use throng_state::query;
 use throng_state::{ApplyError, View};
 use tokio::sync::watch;
 
-/// The map, the keys and the level.
+/// A snapshot of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClusterState {
-    /// The map.
     pub map: ClusterMap,
     /// The placement record of the map.
     pub placement: Placement,
-    /// The keys that seal grants, the newest last.
+    /// The keys that seal grants, oldest first.
     pub keys: Vec<ClusterKey>,
-    /// What all nodes can do: that of the meta shard, which the other shards take over.
+    /// The cluster version of the meta shard, which the other shards follow.
     pub level: Level,
 }
 
 impl ClusterState {
-    /// What a replica of the meta shard holds; `None` before the cluster was bootstrapped.
+    /// Reads the metadata from a replica of the meta shard; `None` before the cluster is bootstrapped.
     pub fn read(view: &dyn View) -> Result<Option<Self>, ApplyError> {
         let Some(map) = query::cluster_map(view)? else {
             return Ok(None);
@@ -47,13 +46,13 @@ impl ClusterState {
         Some(ClusterIdentity::derive(&first.secret, last.id, &last.secret))
     }
 
-    /// The key that seals new grants.
+    /// The newest key, which seals new grants.
     pub fn sealing_key(&self) -> Option<&ClusterKey> {
         self.keys.last()
     }
 }
 
-/// The state, as it changes.
+/// Holds the latest [`ClusterState`], and notifies subscribers when it changes.
 #[derive(Debug)]
 pub(crate) struct ClusterWatch {
     sender: watch::Sender<Option<Arc<ClusterState>>>,
@@ -66,17 +65,16 @@ impl ClusterWatch {
         }
     }
 
-    /// The state now; `None` before the cluster was bootstrapped.
+    /// The latest state; `None` before the cluster is bootstrapped.
     pub fn current(&self) -> Option<Arc<ClusterState>> {
         self.sender.borrow().clone()
     }
 
-    /// Follows the state.
     pub fn subscribe(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.sender.subscribe()
     }
 
-    /// Takes over what was read; tells whether it is new.
+    /// Replaces the state. Returns whether it has changed, and notifies subscribers only then.
     pub fn set(&self, state: ClusterState) -> bool {
         self.sender.send_if_modified(|current| {
             let changed = current.as_deref() != Some(&state);
@@ -87,7 +85,7 @@ impl ClusterWatch {
         })
     }
 
-    /// The voters of a shard in the map.
+    /// The voters of a shard according to the map; empty if the shard is unknown.
     pub fn voters(&self, shard: throng_protocol::ids::ShardId) -> Vec<NodeId> {
         let state = self.current();
         let info = state.as_ref().and_then(|state| state.map.shard(shard));

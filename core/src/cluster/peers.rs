@@ -23,31 +23,30 @@ use crate::raft::{SendError, Target, Transport};
 /// Why a request to a peer got no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PeerError {
-    /// The map has no such node.
     #[error("node {0} is not in the map")]
     Unknown(NodeId),
-    /// The node's address has no meaning here.
+    /// DNS resolution failed.
     #[error("the address {address} of node {node} cannot be resolved: {reason}")]
     Address {
         node: NodeId,
         address: String,
         reason: String,
     },
-    /// There is no connection.
+    /// No connection could be established.
     #[error(transparent)]
     Pool(#[from] PoolError),
-    /// There was one, and no answer came; the request may have been carried out.
+    /// The call timed out or lost its connection; the request may have been executed.
     #[error(transparent)]
     Rpc(#[from] RpcError),
-    /// The node is not to be asked this.
+    /// The negotiated wire version lacks this request, so it was not sent.
     #[error("core node {0} runs an older release that does not support this request: upgrade it")]
     Older(NodeId),
-    /// The answer makes no sense.
+    /// The response is malformed.
     #[error(transparent)]
     Decode(#[from] ClusterDecodeError),
 }
 
-/// The other core nodes.
+/// The address book and the connection pool for the other core nodes.
 #[derive(Debug)]
 pub(crate) struct Peers {
     pool: ClusterPool,
@@ -64,19 +63,19 @@ pub(crate) struct Peers {
 /// killed node stay open for longer.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
-/// Where a node is.
+/// The known addresses of one peer.
 #[derive(Debug, Default)]
 struct NodeAddress {
-    /// What this node's configuration says, and what the map says of nodes that are not in it.
+    /// From this node's configuration; for other nodes, from the map or from their first connection.
     address: String,
-    /// The address is the configuration's, which wins: the map keeps those that the cluster began with.
+    /// Whether `address` is from the configuration. That overrides the map, which keeps the addresses from the time of bootstrap.
     configured: bool,
-    /// Where the stored map had it last.
+    /// The address in the most recent stored map.
     stored: Option<String>,
     /// The source addresses of the node's open connections to this one, the newest last.
     sources: Vec<SocketAddr>,
-    /// The node was not reached at its address, but is heard: it has moved, and is asked where it connects
-    /// from. Nodes connect from where they listen.
+    /// Whether the node is alive but unreachable at `address`. It is then dialled at the source address of its newest connection,
+    /// because nodes connect from their listening socket.
     moved: bool,
 }
 
@@ -85,7 +84,7 @@ impl NodeAddress {
         self.sources.last().copied().filter(|_| self.moved)
     }
 
-    /// The node was not reached at its address. If it is alive at another one, it is asked there: answers where, if that is new.
+    /// Handles a failed dial: switches to the source address if the node is alive and that differs. Returns it at the switch.
     fn on_unreachable(&mut self, tried: Option<SocketAddr>, alive: bool) -> Option<SocketAddr> {
         let elsewhere = self.sources.last().copied().filter(|heard| tried != Some(*heard));
         let found = elsewhere.filter(|_| alive && !self.moved)?;
@@ -93,15 +92,15 @@ impl NodeAddress {
         Some(found)
     }
 
-    /// The stored map has the node there. It stays there until the node is removed: at another address it was added again, and the
-    /// configuration is older than that.
+    /// Records the address in the stored map. That changes only if the node was removed and added again elsewhere, so a change
+    /// overrides the configuration, which is older.
     fn stored_at(&mut self, address: &str) {
         let is_elsewhere = self.stored.as_ref().is_some_and(|stored| stored != address);
         self.stored = Some(address.to_owned());
         self.configured &= !is_elsewhere;
     }
 
-    /// A connection of the node has ended. Whether it was the last one, after which nothing says any more that it has moved.
+    /// Removes an incoming connection. Returns whether it was the last one, which also clears `moved`.
     fn disconnected(&mut self, from: SocketAddr) -> bool {
         let Some(ended) = self.sources.iter().position(|heard| *heard == from) else {
             return false;
@@ -113,7 +112,7 @@ impl NodeAddress {
 }
 
 impl Peers {
-    /// Nodes reached through a pool, at the addresses of this node's configuration.
+    /// Starts with the addresses of this node's configuration.
     pub fn new(pool: ClusterPool, configured: &ClusterMap) -> Self {
         let entry = |node: &NodeInfo| NodeAddress {
             address: node.address.clone(),
@@ -141,12 +140,12 @@ impl Peers {
         }
     }
 
-    /// The core nodes of the cluster, as this node has heard last.
+    /// The core nodes of the newest map that this node has seen.
     pub fn members(&self) -> Arc<BTreeSet<NodeId>> {
         Arc::clone(&self.members.read().1)
     }
 
-    /// Takes over the map that the meta shard has stored.
+    /// Like [`Self::update`], for the map of the local meta replica, in which a changed address overrides the configured one.
     pub fn follow(&self, stored: &ClusterMap) {
         let mut addresses = self.addresses.write();
         for node in &stored.nodes {
@@ -156,10 +155,10 @@ impl Peers {
         self.update(stored);
     }
 
-    /// Takes over which nodes a map has, and where it has those that the configuration does not name.
+    /// Adopts a map's members, and its addresses for the nodes that have no configured address.
     pub fn update(&self, map: &ClusterMap) {
         {
-            // A replica of the meta shard that catches up goes through older ones.
+            // Keep the newest map: a meta replica that is catching up replays older ones.
             let mut members = self.members.write();
             if map.version >= members.0.version && *map != members.0 {
                 *members = (
@@ -204,10 +203,10 @@ impl Peers {
         }
     }
 
-    /// A node has connected to this one, from where it listens: it runs, whatever it said before.
+    /// Records an incoming connection from a node, which therefore no longer counts as leaving.
     pub fn connected(&self, node: NodeId, from: SocketAddr) {
         let mut addresses = self.addresses.write();
-        // One that this node does not know yet may know more than this node, which then asks it.
+        // Keep the address of an unknown node too: it may have a newer map, which this node can then fetch.
         let entry = addresses.entry(node).or_default();
         if entry.address.is_empty() {
             entry.address = from.to_string();
@@ -227,12 +226,12 @@ impl Peers {
         )
     }
 
-    /// All nodes that are known or have connected.
+    /// All nodes that were configured, have been in a map, or have connected.
     pub fn known(&self) -> BTreeSet<NodeId> {
         self.addresses.read().keys().copied().collect()
     }
 
-    /// Such a connection has ended; without another one the node is gone.
+    /// Records the end of an incoming connection. After its last one, the node counts as leaving.
     pub fn disconnected(&self, node: NodeId, from: SocketAddr) {
         if let Some(entry) = self.addresses.write().get_mut(&node)
             && entry.disconnected(from)
@@ -257,12 +256,12 @@ impl Peers {
         self.leaving.send_if_modified(|nodes| nodes.insert(node));
     }
 
-    /// Follows who takes no leadership over.
+    /// Watches the set of peers that accept no leadership.
     pub fn watch_leaving(&self) -> watch::Receiver<BTreeSet<NodeId>> {
         self.leaving.subscribe()
     }
 
-    /// What is known of the way to a node by the connections of this one.
+    /// The round-trip time and byte counts of this node's outgoing connections to a peer.
     pub fn path(&self, node: NodeId) -> Option<PathStats> {
         self.pool.path(PeerId::Core(node))
     }
@@ -273,7 +272,7 @@ impl Peers {
         time + 2 * round_trip.unwrap_or_default().min(ROUND_TRIP_MAX)
     }
 
-    /// A client for a lane of a kind to a node.
+    /// An RPC client for a lane to a node, connecting if necessary.
     pub async fn rpc(&self, node: NodeId, lane: u8) -> Result<RpcClient, PeerError> {
         let (moved_to, address) = {
             let addresses = self.addresses.read();
@@ -326,7 +325,7 @@ impl Peers {
         }
     }
 
-    /// Sends bytes over a lane of a kind to a node and waits for the answer.
+    /// Sends an encoded request and waits for the response. `timeout` applies to connecting and to the call separately.
     pub async fn call(
         &self,
         node: NodeId,
@@ -422,7 +421,7 @@ mod tests {
             configured: true,
             ..NodeAddress::default()
         };
-        // The map has it where the node that began the cluster reaches it.
+        // The map has the address from the bootstrapping node's configuration, which does not override the local one.
         for _ in 0..2 {
             entry.stored_at("10.0.0.1:7101");
             assert!(entry.configured);

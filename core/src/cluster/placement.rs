@@ -19,16 +19,15 @@ use crate::settings::Preferred;
 pub(crate) use balancer::run;
 pub(crate) use transfer::{evacuate, evacuate_all, transfer_leadership};
 
-/// Which nodes are to lead.
+/// The operator's preferences for leader placement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Leaders {
-    /// Regions and nodes, the first to lead first; nodes that are not named come last. If it is empty, leaders stay where they
-    /// are.
+    /// Regions and nodes, most preferred first; unlisted nodes rank last. If it is empty, leaders stay where they are.
     pub prefer: Vec<Preferred>,
     /// The region of each core node that has one.
     pub regions: BTreeMap<NodeId, Region>,
-    /// Milliseconds for which a shard and the node that gets it must have been quiet: half a minute, but in tests.
+    /// How long a shard and its next leader must have been stable before a transfer, in milliseconds. Only tests change the 30 s.
     pub quiet_ms: u64,
 }
 
@@ -43,7 +42,7 @@ impl Default for Leaders {
 }
 
 impl Leaders {
-    /// How many others a node comes after: the place in `prefer` of what names it first.
+    /// The index of the first entry of `prefer` that matches a node, or the length of the list. Lower is better.
     pub(crate) fn rank(&self, node: NodeId) -> usize {
         let region = self.regions.get(&node);
         let names = |preferred: &Preferred| match preferred {
@@ -53,8 +52,8 @@ impl Leaders {
         self.prefer.iter().position(names).unwrap_or(self.prefer.len())
     }
 
-    /// The voter that is to lead a shard rather than the one that does, among those that can. Of several that are liked alike
-    /// it is the first in the order of the shard's voters, which differs from shard to shard and so spreads them.
+    /// The best-ranked voter that passes `can`, if it outranks `leader`. Ties go to the first in `voters`, whose order differs
+    /// between shards and so spreads the leaders.
     pub(crate) fn better(
         &self,
         leader: NodeId,
@@ -66,7 +65,7 @@ impl Leaders {
         (self.rank(best) < self.rank(leader)).then_some(best)
     }
 
-    /// Refuses to prefer what is not there.
+    /// Rejects a preference that matches none of `nodes`.
     pub(crate) fn check(&self, nodes: &[NodeId]) -> Result<(), String> {
         let is_there = |preferred: &&Preferred| match preferred {
             Preferred::Node(node) => nodes.contains(node),
@@ -93,7 +92,7 @@ mod tests {
         Region::new(name).unwrap()
     }
 
-    /// Nodes 1 and 2 in eu, 3 in us, 4 nowhere.
+    /// Nodes 1 and 2 are in eu, node 3 is in us, and node 4 has no region.
     fn leaders(prefer: &[Preferred]) -> Leaders {
         let regions = [(1, "eu"), (2, "eu"), (3, "us")];
         Leaders {

@@ -62,7 +62,7 @@ impl RttMonitor {
         samples.too_far = too_far;
     }
 
-    /// The node that is too far away for the timings, if one is.
+    /// The farthest peer and the recommended timings, if the current timings are too short for it.
     pub fn too_far(&self) -> Option<TooFar> {
         self.samples.lock().too_far
     }
@@ -90,7 +90,7 @@ impl RttMonitor {
     }
 }
 
-/// Milliseconds of a round trip, for people.
+/// A duration in milliseconds, saturating.
 pub(crate) fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
 }
@@ -119,7 +119,7 @@ mod tests {
         }
     }
 
-    /// What a node says whose round trips to two others take so many milliseconds, and one in `late_every` a second.
+    /// The verdict for two peers with these round trips in milliseconds, when one sample in `late_every` takes a second instead.
     fn verdict(timings: Timings, [near, far]: [u64; 2], late_every: usize) -> Option<TooFar> {
         let monitor = RttMonitor::new(timing(timings));
         for turn in 1..=SAMPLES_MIN {

@@ -13,22 +13,22 @@ use crate::limits::{DEPARTED_EDGE_KEPT, TRAFFIC_PEERS_MAX};
 /// The open inbound connections of each peer, and the byte totals of its closed ones.
 #[derive(Debug, Default)]
 pub(crate) struct PeerTraffic {
-    /// `None` stands for whoever came when there was no room.
+    /// The key `None` aggregates the peers beyond [`TRAFFIC_PEERS_MAX`].
     known: Mutex<BTreeMap<Option<PeerId>, Connections>>,
 }
 
 #[derive(Debug, Default)]
 struct Connections {
-    /// The newest last.
+    /// The open connections, the newest last.
     open: Vec<ClusterConnection>,
-    /// Bytes of those that have ended.
+    /// The byte totals of the closed connections.
     before: PathStats,
     /// When the last one ended.
     closed: Option<Instant>,
 }
 
 impl Connections {
-    /// All connections together, with the round trip of the newest one.
+    /// The byte totals of all connections, with the round-trip time of the newest open one.
     fn path(&self) -> PathStats {
         let open = self.open.iter().map(ClusterConnection::path);
         open.fold(self.before, |sum, path| PathStats {
@@ -61,7 +61,7 @@ impl Drop for TrafficGuard<'_> {
 }
 
 impl PeerTraffic {
-    /// A peer has connected.
+    /// Registers an incoming connection until the returned guard is dropped.
     pub fn count<'a>(&'a self, connection: &'a ClusterConnection) -> TrafficGuard<'a> {
         let mut known = self.known.lock();
         let peer = Some(connection.peer());
@@ -109,7 +109,7 @@ impl PeerTraffic {
     }
 }
 
-/// The bytes of both, without a round trip.
+/// Adds the byte counts, and leaves the round-trip time unset.
 fn sum_bytes(one: PathStats, other: PathStats) -> PathStats {
     PathStats {
         round_trip: None,

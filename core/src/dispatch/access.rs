@@ -10,7 +10,7 @@ use super::Context;
 use super::management::group_unknown;
 use crate::refusal::refused;
 
-/// Answers a question of a back end.
+/// Answers a back end's query about access lists or user groups.
 pub(super) async fn read(ctx: &Context, app: &AppId, group: &GroupId, question: AccessQuestion) -> Answer {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
@@ -39,7 +39,7 @@ pub(super) async fn read(ctx: &Context, app: &AppId, group: &GroupId, question: 
     }
 }
 
-/// Those of some channels that a member gets into.
+/// Filters `channels` to those that a member may access.
 pub(super) async fn accessible(
     ctx: &Context,
     of: GroupRef<'_>,
@@ -53,8 +53,8 @@ pub(super) async fn accessible(
     Ok(Reply::Accessible(found))
 }
 
-/// The channels of a group that a member gets into, a page of them. What the member is not in is passed over, however much
-/// that is: a page that ended there would tell its name.
+/// A page of the channels that a member may access. The scan skips any number of inaccessible ones, because a page that ended at
+/// one would reveal its name.
 pub(super) async fn member_channels(
     ctx: &Context,
     of: GroupRef<'_>,
@@ -68,7 +68,7 @@ pub(super) async fn member_channels(
     };
     let mut channels = Vec::new();
     loop {
-        // One more than are told says whether there are more.
+        // Read one extra channel, to determine `more`.
         let limit = CHANNELS_LISTED_MAX + 1 - channels.len();
         let found = replica
             .read(|view| query::member_channels(view, of.app, of.group, number, after.as_ref(), limit))?;
@@ -95,7 +95,7 @@ pub(super) async fn member_channels(
     })
 }
 
-/// The answer; `None` if what is asked about does not exist.
+/// `None` if the queried channel or user group does not exist.
 fn query_access(
     view: &dyn View,
     of: GroupRef<'_>,

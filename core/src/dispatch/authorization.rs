@@ -12,7 +12,7 @@ use super::Context;
 use crate::dispatch::grant;
 use crate::refusal::refused;
 
-/// By which right something is written: a member's grant, or the app's own.
+/// The claims that authorize a write: those of a member's verified grant, or the app's own.
 pub(super) fn writer(ctx: &Context, by: By, now_ms: u64) -> Result<GrantClaims, Refusal> {
     match by {
         By::Member(grant) => claims(ctx, &grant, now_ms),
@@ -20,8 +20,7 @@ pub(super) fn writer(ctx: &Context, by: By, now_ms: u64) -> Result<GrantClaims, 
     }
 }
 
-/// What the app itself may do in a group: everything. It writes under its own name, and under the number
-/// that no user is given.
+/// The claims of the app itself in a group: all permissions, with the app's name as the user and the reserved user number 0.
 fn of_app(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims, Refusal> {
     let user = UserId::new(app.as_str()).map_err(|error| refused(Code::InvalidField, error.to_string()))?;
     Ok(GrantClaims {
@@ -37,12 +36,12 @@ fn of_app(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims, Ref
         permissions: Permissions::ALL,
         roles: Vec::new(),
         user_groups: Vec::new(),
-        // What the protocol allows.
+        // Only the protocol's limits apply.
         limits: None,
     })
 }
 
-/// The claims of a grant whose seal and age are right.
+/// Verifies a grant's key, seal and age, and returns its claims.
 pub(super) fn claims(ctx: &Context, grant: &Grant, now_ms: u64) -> Result<GrantClaims, Refusal> {
     let state = ctx.cluster.state()?;
     if state.keys.last().is_some_and(|newest| grant.key_id < newest.id) {
@@ -72,12 +71,12 @@ pub(super) fn read_refusal(
     Ok(refused_by(right.unwrap_or(Right::Held), claims))
 }
 
-/// Why a grant does not let its user read its group now.
+/// The refusal, if the shard's fences do not allow reading the group with this grant.
 pub(super) fn outdated(view: &dyn View, claims: &GrantClaims) -> Result<Option<Refusal>, ApplyError> {
     Ok(refused_by(query::right_to_read(view, claims)?, claims))
 }
 
-/// The refusal of whoever has a right, or none.
+/// Maps the result of an access check to its refusal; `None` if access is granted.
 fn refused_by(right: Right, claims: &GrantClaims) -> Option<Refusal> {
     match right {
         Right::Held => None,

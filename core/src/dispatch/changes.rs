@@ -12,8 +12,8 @@ use super::authorization::writer;
 use super::message::{inboxes, redact_refusal};
 use crate::refusal::{refused, unexpected};
 
-/// Appends a change and makes it. Its limits, and the seal and the age of the grant, are judged here;
-/// everything else when the command is applied.
+/// Appends a change to the channel's log. The change's limits and the grant's seal and age are checked here; `apply` checks the
+/// rest.
 pub(super) async fn append(ctx: &Context, shard: ShardId, append: AppendChange) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;

@@ -13,7 +13,6 @@ use super::history_cache;
 use super::message::{self, ShardChannel, channel_unknown, wrong_epoch};
 use crate::refusal::refused;
 
-/// Carries out what is asked of a channel's log.
 pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelRequest) -> Answer {
     match request {
         ChannelRequest::Page {
@@ -70,7 +69,7 @@ pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelReques
     }
 }
 
-/// A page of a channel's log.
+/// Reads a history page. Fences are returned only without a grant, since they reveal who was removed.
 async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option<&Grant>) -> Answer {
     if grant.is_some() && wanted.fences {
         let text = "fences cannot be requested on behalf of a user";
@@ -85,7 +84,7 @@ async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option
     Ok(Reply::Page(page))
 }
 
-/// What the holder of a grant has stored under a key.
+/// Looks up the ack of the entry that the grant's holder stored under an idempotency key.
 async fn sent(ctx: &Context, of: ShardChannel, id: ClientMessageId, grant: &Grant) -> Answer {
     let sender = claims(ctx, grant, ctx.cluster.now_ms())?.number;
     let sent = |view: &dyn View, _| query::sent(view, of.channel, sender, id);
@@ -106,8 +105,8 @@ async fn sent(ctx: &Context, of: ShardChannel, id: ClientMessageId, grant: &Gran
     sent.map(appended).ok_or_else(unknown)
 }
 
-/// What the holder of a grant may know of the changes in a range, confirmed by a quorum: the changed messages, or where there
-/// are any.
+/// A linearizable read of the changes in a range, on behalf of the grant's holder. The query selects the result: the changed
+/// messages, or the versions of their blocks.
 async fn changes<T>(
     ctx: &Context,
     of: ShardChannel,
@@ -129,7 +128,7 @@ async fn changes<T>(
     found.await?.ok_or_else(wrong_epoch)
 }
 
-/// Keys of a message's expansion, confirmed by a quorum.
+/// A linearizable read of a page of a message's key-value extensions (`expansion`).
 async fn expansion(
     ctx: &Context,
     of: ShardChannel,

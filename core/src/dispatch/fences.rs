@@ -18,7 +18,7 @@ use crate::shard::replica::Replica;
 
 /// Commits a change, and waits for the message shards to apply its fence.
 pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: FenceRequest) -> Answer {
-    // Members are not told the names of channels that they may not know of.
+    // The reply to a member must not name private channels.
     let of_member = matches!(
         &request,
         FenceRequest::Kick { by: Some(_), .. }
@@ -56,8 +56,8 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
         } => (version, sent, Some(removed)),
         other => return Err(unexpected(&other)),
     };
-    // Either a repeat, whose records may still wait, or a change that no shard has to hear of, such as an added
-    // permission. The answer covers everything up to this version, so earlier losses must have been taken too.
+    // No new records: this is a retry, or a change that needs no fence, such as an added permission. The reply covers all changes
+    // up to this version, so wait for the earlier records that are still pending.
     if waits.is_empty() {
         waits = replica.read(|view| query::fence_waits(view, &app, &group, version))?;
     }
@@ -101,7 +101,6 @@ fn affected_users(request: &FenceRequest) -> Vec<(UserId, UserNumber)> {
     }
 }
 
-/// The command of a change.
 #[expect(clippy::too_many_lines, reason = "a list: an arm for each request")]
 fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) -> ManagementCommand {
     match request {
@@ -212,14 +211,13 @@ pub(super) async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> R
                 return Ok(());
             }
             tokio::select! {
-                // The sender lives as long as the replica; without it nothing is ever delivered.
+                // The watch sender lives as long as the replica, so an error means that no ack will come.
                 changed = acked.changed() => if changed.is_err() {
                     return Err(refused(Code::Unavailable, "the node is shutting down"));
                 },
-                // Another leader delivers now, or has in between; asked again, the leader answers for this
-                // change.
+                // Another leader has taken over the outbox, at least for a while. The caller's retry waits for the acks there.
                 _ = leadership.wait_for(|now| !now.leads || now.term != term) => {
-                    // Not that another node leads, which says that nothing was done.
+                    // Not `NotLeader`, which promises that the request had no effect.
                     let text = "the change is committed, but leadership moved before all shards acknowledged it";
                     return Err(refused(Code::Unavailable, text));
                 }
@@ -266,8 +264,8 @@ fn late_channels(
     Ok(named(&channels, of_member))
 }
 
-/// What is told of channels whose shard is late: some names, and how many there are beside them. A channel that the
-/// change has deleted has no name left, but still counts as not done.
+/// The channel names that the reply may show, and the number of the others. A deleted channel has no name, so the number is at
+/// least 1 if no name is shown: the change must not look complete.
 fn named(channels: &[(ChannelId, bool)], of_member: bool) -> (Vec<ChannelId>, u32) {
     let shown = channels.iter().filter(|(_, private)| !private || !of_member);
     let pending: Vec<ChannelId> = shown
@@ -291,7 +289,7 @@ mod tests {
         let both = [(hall.clone(), false), (council.clone(), true)];
         assert_eq!(named(&both, true), (vec![hall.clone()], 1));
         assert_eq!(named(&both, false), (vec![hall, council], 0));
-        // The shard's only channel of the group was deleted.
+        // The change deleted the group's only channel on the late shard.
         assert_eq!(named(&[], false), (Vec::new(), 1));
     }
 }

@@ -25,14 +25,14 @@ use crate::refusal::refused;
 /// The origin of a forwarded request.
 #[derive(Debug, Clone, Copy)]
 enum Caller {
-    /// A request of another node or an edge, which this node answers.
+    /// This node itself: a request handler or a background task.
     Node,
-    /// The back end of an app.
+    /// An app's back end.
     BackEnd,
 }
 
 impl Caller {
-    /// How long to look for the leader.
+    /// The total time for finding the leader and getting its answer.
     fn timeout(self, request: &Request) -> Duration {
         let signals = matches!(
             request,
@@ -42,13 +42,12 @@ impl Caller {
             }
         );
         match self {
-            // Nobody wants to hear a signal later, and it would be taken for another one.
+            // Signals get the shorter timeout: a late one is useless, and edges would no longer deduplicate it.
             Self::BackEnd if !signals => BACK_END_TIMEOUT,
             Self::Node | Self::BackEnd => CALL_TIMEOUT,
         }
     }
 
-    /// How long one attempt may take.
     fn attempt_timeout(self) -> Duration {
         match self {
             Self::Node => CALL_ATTEMPT_TIMEOUT,
@@ -138,7 +137,7 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
         match attempt.await.unwrap_or_else(|_| Err(timed_out(ctx, node))) {
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
-                // A node that knows the leader is followed at once, but not in circles.
+                // Follow the first redirects at once. Later ones pause, since they may form a loop.
                 hint = leader.filter(|leader| *leader != node);
                 if hint.is_none() || turn > 2 {
                     sleep(CALL_RETRY_PAUSE).await;
@@ -190,7 +189,7 @@ async fn attempt(
     if node == ctx.cluster.id() {
         return match caller {
             Caller::Node => dispatch::answer_leaf(ctx, request.clone()).await,
-            // Boxed: answering may call another shard.
+            // Boxed because it is recursive: the handler may forward a request itself.
             Caller::BackEnd => {
                 let answer = dispatch::answer(ctx, PeerId::Core(ctx.cluster.id()), request.clone());
                 answer.boxed().await
@@ -211,7 +210,7 @@ async fn attempt(
         Err(error @ PeerError::Older(_)) => of_older_node(request, &error),
         Err(error) => Err(match caller {
             Caller::Node => unreachable(node, &error.to_string()),
-            // Where nodes are is no business of an app.
+            // The error may contain node addresses, which an app must not see.
             Caller::BackEnd => unreachable(node, "no answer"),
         }),
     }
@@ -248,7 +247,7 @@ fn timed_out(ctx: &Context, node: NodeId) -> Refusal {
     if node != ctx.cluster.id() {
         return unreachable(node, "no answer in time");
     }
-    // The shard is here, and waits for the others that hold it.
+    // The local replica got the request, so it was waiting for its quorum.
     Refusal::Code {
         code: Code::Unavailable,
         text: "a majority of the shard's replicas did not respond in time".to_owned(),
@@ -270,7 +269,7 @@ mod tests {
     use super::*;
     use crate::limits::SIGNAL_WAIT_MAX;
 
-    /// Milliseconds for which sessions know a signal that comes again: `SIGNAL_KNOWN_MS` of the edge.
+    /// The window in which an edge deduplicates signals; mirrors the constant in `gateway/fanout/src/signal.rs`.
     const SIGNAL_KNOWN: Duration = Duration::from_secs(8);
 
     #[test]

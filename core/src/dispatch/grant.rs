@@ -14,39 +14,35 @@ use throng_state::command::ClusterKey;
 
 use crate::limits::GRANT_SKEW_MS;
 
-/// Why a grant is not taken. Whoever presented it asks management for a fresh one.
+/// Why a grant failed verification.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GrantError {
-    /// No key of that id is known here (yet).
+    /// The key id is unknown, perhaps because this node's metadata lags.
     #[error("the grant is sealed with key {0}, which this node does not know")]
     KeyUnknown(u32),
-    /// It was not sealed with that key, or changed since.
+    /// The HMAC does not match: the grant was altered, or sealed with another key.
     #[error("the grant's seal is invalid")]
     SealBroken,
-    /// The seal is right, but the claims cannot be read.
     #[error("the grant's claims cannot be decoded: {0}")]
     Malformed(String),
-    /// It is too old.
     #[error("the grant is {age_ms} ms old, and has expired")]
     Expired {
-        /// Its age.
         age_ms: u64,
     },
-    /// It comes from the future.
+    /// The issue time is further ahead than the tolerated clock skew.
     #[error("the grant was issued {ahead_ms} ms in the future")]
     FromFuture {
-        /// How far ahead.
         ahead_ms: u64,
     },
 }
 
 impl GrantError {
-    /// The answer for the asker.
+    /// The refusal for the caller. After `GrantStale`, an edge retries with a fresh grant.
     pub fn refusal(&self) -> Refusal {
         let code = match self {
-            // Also a clock that was set makes a grant look so, and a fresh one is right again.
+            // A clock step can cause either error, and a fresh grant fixes both.
             Self::Expired { .. } | Self::FromFuture { .. } => return Refusal::GrantStale,
-            // A key that rotated in reaches this node within moments.
+            // Retryable: a new key reaches this node within moments.
             Self::KeyUnknown(_) => Code::Unavailable,
             Self::SealBroken | Self::Malformed(_) => Code::Forbidden,
         };
@@ -57,12 +53,12 @@ impl GrantError {
     }
 }
 
-/// Seals claims of a shard of a level.
+/// Encodes claims for the issuing shard's cluster version, and seals them.
 pub fn seal(key: &ClusterKey, claims: &GrantClaims, level: Level) -> Grant {
     let claims = Grant::write(claims, level);
     let tag = hmac::sign(&hmac_key(key), &claims);
     let mut seal = [0; 32];
-    // HMAC-SHA256 has 32 bytes.
+    // Cannot panic: an HMAC-SHA256 tag has 32 bytes.
     seal.copy_from_slice(tag.as_ref());
     Grant {
         key_id: key.id,
@@ -71,7 +67,7 @@ pub fn seal(key: &ClusterKey, claims: &GrantClaims, level: Level) -> Grant {
     }
 }
 
-/// The claims of a grant whose seal and age are right.
+/// Checks a grant's seal and age, and returns its claims.
 pub fn verify(
     keys: &[ClusterKey],
     grant: &Grant,

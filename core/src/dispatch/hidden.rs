@@ -15,7 +15,7 @@ use super::authorization::claims;
 use crate::refusal::{done, refused};
 use crate::shard::replica::Replica;
 
-/// Hides messages of a channel from the holder of a grant.
+/// Hides messages of a channel for the grant's holder only.
 pub(super) async fn hide(
     ctx: &Context,
     grant: &Grant,
@@ -44,7 +44,7 @@ pub(super) async fn hide(
     Ok(Reply::Done)
 }
 
-/// What the holder of a grant has hidden of a channel after a place.
+/// A page of the `seq`s after `after` that the grant's holder has hidden in a channel.
 pub(super) async fn read(
     ctx: &Context,
     grant: &Grant,
@@ -59,8 +59,8 @@ pub(super) async fn read(
     Ok(Reply::Hidden { seqs, more })
 }
 
-/// The session shard of a grant's holder, and what the grant says. The group's fences are not known there: whoever asks has
-/// been let into the channel by its own shard.
+/// The session replica of the grant's holder, and the verified claims. A session shard has no fences, so this relies on the
+/// channel's message shard having authorized the user.
 pub(super) fn session_of(ctx: &Context, grant: &Grant) -> Result<(Arc<Replica>, GrantClaims), Refusal> {
     let claims = claims(ctx, grant, ctx.cluster.now_ms())?;
     let shard = ctx

@@ -86,7 +86,7 @@ pub(super) async fn revalidate(ctx: &Context, shard: ShardId, questions: Vec<Pag
         replica.linearize().await?;
     }
     let now_ms = ctx.cluster.now_ms();
-    // Before the view is open, since the shard applies nothing meanwhile.
+    // Verify the grants before the read, which blocks the shard's `apply`.
     let verify = |grant: &Option<Grant>| grant.as_ref().map(|grant| claims(ctx, grant, now_ms));
     let readers_of = |question: &PageQuestion| question.readers.iter().map(verify).collect();
     let verified: Vec<Vec<Reader>> = questions.iter().map(readers_of).collect();
@@ -101,7 +101,7 @@ pub(super) async fn revalidate(ctx: &Context, shard: ShardId, questions: Vec<Pag
     Ok(Reply::Pages(answers))
 }
 
-/// What the grant of a reader says, if it is valid; `None` for what the edge judges itself.
+/// The result of verifying a reader's grant; `None` for a reader that the edge authorizes itself.
 type Reader = Option<Result<GrantClaims, Refusal>>;
 
 fn answer(
@@ -129,7 +129,7 @@ fn answer(
     Ok(Ok(PageAnswer { place, refusals }))
 }
 
-/// Entries for an edge that keeps them.
+/// Reads a range of entries to fill an edge's history cache. It takes no grant; readers are checked at revalidation.
 pub(super) async fn stretch(ctx: &Context, of: ShardChannel, epoch: Epoch, range: (Seq, Seq)) -> Answer {
     let found = message::read(ctx, of, None, |view, _| {
         query::stretch(view, of.channel, epoch, range, STRETCH_BYTES_MAX)

@@ -10,7 +10,7 @@ use super::Context;
 use crate::cluster::placement::transfer_leadership;
 use crate::cluster::rtt::millis;
 
-/// Hands over what is asked for, and tells who leads then.
+/// Transfers the `wanted` shards to the given node, if any, and then reports the leaders of all shards.
 pub(super) async fn answer(ctx: &Context, wanted: Option<(Vec<ShardId>, NodeId)>) -> LeadersStatus {
     let kept = match wanted {
         Some((shards, to)) => transfer_all(ctx, &shards.into_iter().collect(), to).await,
@@ -35,7 +35,7 @@ pub(super) async fn answer(ctx: &Context, wanted: Option<(Vec<ShardId>, NodeId)>
     }
 }
 
-/// All together, as in a drain: the others take them over side by side.
+/// Transfers shards concurrently. Returns those whose transfer failed, with the reasons.
 async fn transfer_all(ctx: &Context, shards: &BTreeSet<ShardId>, to: NodeId) -> Vec<(ShardId, String)> {
     let replicas = ctx
         .cluster

@@ -18,7 +18,7 @@ use crate::limits::LIST_UPDATE_WEIGHT_MAX;
 use crate::shard::change_log::Scope;
 use crate::shard::replica::Replica;
 
-/// Channels that are looked up before others have a turn: a millisecond or so.
+/// Changes that are looked up before other tasks run: about a millisecond.
 const CHANNELS_AT_ONCE: usize = 500;
 
 /// Entries that are read before other tasks run: about two milliseconds.
@@ -27,7 +27,7 @@ const ENTRIES_AT_ONCE: usize = 1_000;
 /// The cost of opening a channel, in entries.
 const CHANNEL_COST: usize = 20;
 
-/// Which groups have changed on a shard after a log index.
+/// The marks of the groups that have changed on a shard after a log index.
 pub(super) async fn since(ctx: &Context, shard: ShardId, index: u64) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.check_lease().await?;
@@ -269,7 +269,7 @@ fn departures(losses: &Losses) -> Gone {
     }
 }
 
-/// Tells the devices of users that something in their lists has changed.
+/// Notifies the online devices of users that their channel lists have changed.
 pub(super) async fn notify(ctx: &Context, shard: ShardId, users: Vec<UserNumber>) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
     replica.check_lease().await?;
@@ -284,7 +284,7 @@ mod tests {
 
     use super::*;
 
-    /// What a released edge is sent of a channel that continues after an entry, on a shard with a floor and no older fence.
+    /// The `gone` field for a wire 10 edge, if a channel's update starts after `from` on a shard with a floor and no older fence.
     fn gone(from: u64, scopes: &[Scope], recent: Vec<Loss>) -> Gone {
         let name = ChannelId::new("hall").unwrap();
         let channels = vec![ChannelUpdate::empty(name, ChannelNumber(1), Epoch(1), Seq(from))];

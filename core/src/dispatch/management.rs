@@ -19,7 +19,7 @@ use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
-/// Groups of an app on one shard, a page of them.
+/// A page of an app's groups on one shard.
 pub(super) async fn groups(
     ctx: &Context,
     shard: ShardId,
@@ -34,7 +34,7 @@ pub(super) async fn groups(
     Ok(Reply::Groups(found))
 }
 
-/// Creates a group.
+/// Creates a group. Only a client's request is charged to the `join` rate limits.
 pub(super) async fn create_group(
     ctx: &Context,
     peer: PeerId,
@@ -69,7 +69,7 @@ pub(super) async fn create_group(
     }
 }
 
-/// Makes a user a member.
+/// Executes a user's own join, which is idempotent.
 pub(super) async fn join(
     ctx: &Context,
     app: AppId,
@@ -103,7 +103,7 @@ pub(super) async fn join(
     Ok(Reply::Done)
 }
 
-/// Makes many users members.
+/// Adds a batch of members in one command.
 pub(super) async fn join_all(
     ctx: &Context,
     app: AppId,
@@ -134,7 +134,7 @@ pub(super) async fn join_all(
     }
 }
 
-/// What a group is.
+/// A group's details, with this node's configured defaults for the limits that it does not set.
 pub(super) async fn group_info(ctx: &Context, app: &AppId, group: &GroupId) -> Answer {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
@@ -148,7 +148,7 @@ pub(super) async fn group_info(ctx: &Context, app: &AppId, group: &GroupId) -> A
         .ok_or_else(|| group_unknown(group))
 }
 
-/// Which of some users are members of a group.
+/// Checks which of `users` are members of a group.
 pub(super) async fn members_among(
     ctx: &Context,
     app: &AppId,
@@ -157,14 +157,14 @@ pub(super) async fn members_among(
 ) -> Answer {
     users.truncate(TARGETS_MAX);
     let replica = ctx.cluster.group_replica(app, group)?;
-    // For signals alone, of which many come and none is written down.
+    // A lease read suffices: only signals use this, and they are frequent and never stored.
     replica.check_lease().await?;
     let found = replica.read(|view| query::members_among(view, app, group, &users))?;
     let (version, members) = found.ok_or_else(|| group_unknown(group))?;
     Ok(Reply::MembersAmong { version, members })
 }
 
-/// Members of a group, a page of them.
+/// A page of a group's members.
 pub(super) async fn members(
     ctx: &Context,
     app: &AppId,
@@ -184,7 +184,7 @@ pub(super) async fn members(
     found.map(Reply::Members).ok_or_else(|| group_unknown(group))
 }
 
-/// Channels of a group, a page of them.
+/// A page of a group's channels.
 pub(super) async fn channels(
     ctx: &Context,
     app: &AppId,
@@ -204,7 +204,6 @@ pub(super) async fn channels(
     found.map(Reply::Channels).ok_or_else(|| group_unknown(group))
 }
 
-/// The roles of a group.
 pub(super) async fn roles(ctx: &Context, app: &AppId, group: &GroupId) -> Answer {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
@@ -221,7 +220,7 @@ pub(super) fn group_unknown(group: &GroupId) -> Refusal {
     refused(Code::GroupUnknown, format!("there is no group {group}"))
 }
 
-/// Ends a membership.
+/// Executes a user's own leave, which is idempotent.
 pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: UserNumber) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
     let of = GroupRef {
@@ -249,7 +248,7 @@ pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: Use
     }
 }
 
-/// Creates a channel; answers when its log is open, so that the asker can send at once.
+/// Creates a channel. Replies only when its log is open, so that the caller can send at once.
 pub(super) async fn create_channel(
     ctx: &Context,
     app: AppId,
@@ -310,7 +309,7 @@ pub(super) fn place_channel(
     Ok(available.unwrap_or(preferred))
 }
 
-/// A channel by name; like creation, answers when its log is open.
+/// Looks up a channel by name. Like [`create_channel`], replies only when its log is open.
 pub(super) async fn channel_by_name(
     ctx: &Context,
     app: &AppId,
@@ -336,7 +335,7 @@ pub(super) async fn channel_by_name(
     }
 }
 
-/// Waits until the outbox record that opens a channel's log has been delivered.
+/// Waits until the channel's message shard has acknowledged the outbox record that opens its log.
 pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> Answer {
     let mut acked = replica.outbox().acked();
     let wait = async {
@@ -345,7 +344,7 @@ pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> Answer {
             if !is_opening(replica, &info)? {
                 return Ok(());
             }
-            // The sender lives as long as the replica; without it nothing is ever delivered.
+            // The watch sender lives as long as the replica, so an error means that no ack will come.
             if acked.changed().await.is_err() {
                 return Err(refused(Code::Unavailable, "the node is shutting down"));
             }
@@ -370,7 +369,7 @@ pub(super) async fn await_open(replica: &Replica, info: ChannelInfo) -> Answer {
     }
 }
 
-/// Whether the record that opens a channel's log still waits.
+/// Whether the outbox record that opens a channel's log is still unacknowledged.
 fn is_opening(replica: &Replica, info: &ChannelInfo) -> Result<bool, Refusal> {
     let mut after = 0;
     loop {
@@ -386,7 +385,7 @@ fn is_opening(replica: &Replica, info: &ChannelInfo) -> Result<bool, Refusal> {
     }
 }
 
-/// A grant for a member.
+/// Issues a grant after a linearizable read of the membership.
 pub(super) async fn grant(
     ctx: &Context,
     app: &AppId,
@@ -401,7 +400,7 @@ pub(super) async fn grant(
     Ok(Reply::Grant(granted(ctx, &replica, of, user, number, standing)?))
 }
 
-/// The grant of a user who stands so to a group.
+/// Seals a grant from a user's standing in a group; refuses a non-member.
 pub(super) fn granted(
     ctx: &Context,
     replica: &Replica,
@@ -437,11 +436,11 @@ pub(super) fn granted(
             permissions,
             roles,
             user_groups,
-            // A configuration that names the protocol's own limits adds nothing to every message.
+            // Omit limits that equal the protocol's, because the grant travels with every message.
             limits: Some(limits.or(&ctx.group_limits()))
                 .filter(|limits| limits.whole() != GroupLimits::default().whole()),
         },
-        // The number is another user's: the asker's idea of it is wrong.
+        // A member under another name means that the caller has the wrong number for this user.
         Standing::Member { .. } | Standing::NotMember { .. } => {
             return Err(refused(
                 Code::NotMember,

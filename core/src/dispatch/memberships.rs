@@ -16,13 +16,13 @@ use super::management::{granted, group_unknown};
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
 
-/// What is asked of the groups of a user.
+/// The parameters of a query for a user's groups.
 pub(super) struct MembershipsWanted {
     pub(super) app: AppId,
     pub(super) number: UserNumber,
     pub(super) after: Option<GroupId>,
     pub(super) limit: u32,
-    /// Whether with what the user may read there.
+    /// Whether to include each group's grant and readable channels.
     pub(super) open: bool,
     /// Whether that includes titles.
     pub(super) titles: bool,
@@ -31,7 +31,7 @@ pub(super) struct MembershipsWanted {
     pub(super) select: Selection,
 }
 
-/// Groups of an app on one shard that a user is in, a page of them.
+/// A page of a user's groups on one management shard.
 pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsWanted) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
@@ -116,7 +116,7 @@ fn of_named(ctx: &Context, replica: &Replica, wanted: &MembershipsWanted, only: 
     Ok(Reply::Memberships(Memberships { groups, more: false }))
 }
 
-/// What a member may read of a group; `None` for who is none any more.
+/// A member's grant and all readable channels in a group; `None` if the user is no longer a member.
 async fn open_group(
     ctx: &Context,
     replica: &Replica,
@@ -150,12 +150,12 @@ async fn open_group(
             drop_unlisted_defaults(&mut open);
             return Ok(Some(open));
         }
-        // Of very many that are closed to the member, others have a turn in between.
+        // Yield between pages: the scan may have to skip very many inaccessible channels.
         yield_now().await;
     }
 }
 
-/// The right of a member in a group, without channels yet.
+/// A member's grant and the group's list settings, without channels or title; `None` for a non-member.
 fn empty_open_group(
     ctx: &Context,
     replica: &Replica,
@@ -192,7 +192,7 @@ fn drop_unlisted_defaults(open: &mut OpenGroup) {
     open.defaults.channels = listed.map(|(number, level)| (*number, *level)).collect();
 }
 
-/// When a member of a group became one, and a page of the channels that let the member in.
+/// A user's membership in one group, with a page of the readable channels.
 pub(super) async fn of_group(
     ctx: &Context,
     of: GroupRef<'_>,

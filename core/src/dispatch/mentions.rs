@@ -11,7 +11,7 @@ use super::authorization::{claims, outdated};
 use super::management::group_unknown;
 use crate::refusal::refused;
 
-/// How far a group has come, and the shards that may know of mentions in it.
+/// A group's version, and the shards that may store its mentions, including the session shard of `user`.
 pub(super) async fn extent(ctx: &Context, app: &AppId, group: &GroupId, user: Option<&UserId>) -> Answer {
     let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
@@ -22,13 +22,13 @@ pub(super) async fn extent(ctx: &Context, app: &AppId, group: &GroupId, user: Op
     if let Some(user) = user {
         let state = ctx.cluster.state()?;
         let session = state.map.shard_of(PlacementKey::Session(app, user));
-        // A cluster from before there were session shards keeps mentions on the others.
+        // An older cluster may have no session shards; its message shards store all mentions.
         shards.extend(session.map(|shard| shard.id));
     }
     Ok(Reply::Extent { version, shards })
 }
 
-/// What a shard knows of the mentions of a grant's holder, confirmed by a quorum.
+/// A linearizable read of the mentions of the grant's holder on one shard.
 pub(super) async fn of_shard(
     ctx: &Context,
     shard: ShardId,

@@ -31,8 +31,7 @@ pub(super) struct ShardChannel {
     pub(super) channel: ChannelNumber,
 }
 
-/// Appends a message. The seal and the age of the grant are judged here, everything else when the
-/// command is applied.
+/// Appends a message. The body size and the grant's seal and age are checked here; `apply` checks the rest.
 pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Future<Output = Answer> {
     let received = tokio::time::Instant::now();
     let appending = prepare(ctx, shard, append);
@@ -77,15 +76,15 @@ pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Futu
     }
 }
 
-/// A message on its way to the log.
+/// A prepared message, with the fields that are needed after its commit.
 struct Appending<'a> {
     replica: Arc<Replica>,
     submission: Submission<'a>,
-    /// Of its body.
+    /// The size of the body.
     bytes: usize,
     channel: ChannelNumber,
     sender: UserNumber,
-    /// The message of the same channel that it quotes.
+    /// The quoted message, if it is in the same channel.
     quoted: Option<Seq>,
 }
 
@@ -165,15 +164,15 @@ pub(super) fn redact_refusal(
     }
 }
 
-/// The session shards of the users that a message mentions; none if the cluster has none.
+/// The session shard of each mentioned user; empty if the cluster has no session shards.
 pub(super) fn inboxes(ctx: &Context, app: &AppId, mentions: &Mentions) -> Vec<ShardId> {
     let shard = |user| ctx.cluster.shard_of(PlacementKey::Session(app, user));
     let shards: Result<Vec<ShardId>, Refusal> = mentions.users.iter().map(shard).collect();
     shards.unwrap_or_default()
 }
 
-/// Reads a channel, confirmed by a quorum, for whoever has a grant, which is judged against the same state that is
-/// read; or for the app. `what` is told who reads: what is for others does not leave the shard.
+/// A linearizable read of a channel. A grant is checked against the same snapshot that is read; without one, access is unrestricted.
+/// The query gets the reader's number, so that entries addressed to other users never leave the shard.
 pub(super) async fn read<T>(
     ctx: &Context,
     ShardChannel { shard, channel }: ShardChannel,
@@ -275,7 +274,7 @@ pub(super) async fn deliver(
         *epoch = incarnation.lift(*epoch);
     }
     if let Delivery::Quoted { at_ms, .. } = &mut delivery {
-        // It becomes the time of logs here: a leader whose clock leaps ahead is to spoil its own at most.
+        // It advances the timestamps of this shard's logs, so a source whose clock is ahead must not push them into the future.
         *at_ms = ctx.cluster.now_ms().min(*at_ms);
     }
     let command = match replica.plane() {

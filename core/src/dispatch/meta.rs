@@ -10,7 +10,6 @@ use throng_state::{Reply as StateReply, query};
 use super::Context;
 use crate::refusal::{done, refused, unexpected};
 
-/// Carries out what is asked of the map, of apps and of their keys.
 pub(super) async fn execute(ctx: &Context, request: MetaRequest) -> Answer {
     match request {
         MetaRequest::Map => map(ctx),
@@ -23,7 +22,7 @@ pub(super) async fn execute(ctx: &Context, request: MetaRequest) -> Answer {
     }
 }
 
-/// The map, with the addresses that hold for this node: edges follow nodes that have moved.
+/// The map, with the addresses at which this node currently reaches its peers, so that edges find nodes that have moved.
 fn map(ctx: &Context) -> Answer {
     let state = ctx.cluster.state()?;
     Ok(Reply::Map(ctx.cluster.peers.with_current_addresses(&state.map)))
@@ -36,14 +35,14 @@ async fn app(ctx: &Context, app: &AppId) -> Answer {
     Ok(Reply::App(meta.read(|view| query::app_keys(view, app))?))
 }
 
-/// An app's keys of the Server API.
+/// An app's Server API keys, by a linearizable read.
 async fn api_keys(ctx: &Context, app: &AppId) -> Answer {
     let meta = ctx.cluster.replica(META_SHARD)?;
     meta.linearize().await?;
     Ok(Reply::ApiKeys(meta.read(|view| query::api_keys(view, app))?))
 }
 
-/// Changes what is known of an app.
+/// Commits a command that returns no data to the meta shard.
 async fn change(ctx: &Context, command: MetaCommand) -> Answer {
     // A new cluster has its initial version only once it has a map.
     ctx.cluster.state()?;

@@ -13,8 +13,8 @@ use super::{Context, upgrade};
 use crate::limits::PRESENCE_GRACE;
 use crate::refusal::{denied, refused};
 
-/// The edges at which a user has sessions, which the leader of the user's session shard has heard. A node that has led it
-/// for less than a moment may not have heard all of them yet.
+/// The edges at which a user is online, as reported to the leader of the user's session shard. Shortly after an election the
+/// result may be incomplete.
 pub(super) async fn edges(ctx: &Context, app: &AppId, user: &UserId, number: UserNumber) -> Answer {
     let cluster = ctx.cluster.state()?;
     let Some(shard) = cluster.map.shard_of(PlacementKey::Session(app, user)) else {
@@ -24,7 +24,7 @@ pub(super) async fn edges(ctx: &Context, app: &AppId, user: &UserId, number: Use
     Ok(Reply::Online(Some(ctx.presence.edges_of(shard.id, number))))
 }
 
-/// Whether users of a session shard are online. A new leader reports nobody as offline, because edges may still be reconnecting.
+/// Whether users of a session shard are online. A new leader omits users that seem offline, since edges may still be reconnecting.
 pub(super) async fn states(ctx: &Context, shard: ShardId, users: &[UserNumber]) -> Answer {
     check_count(users)?;
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;

@@ -10,7 +10,7 @@ use super::hidden::session_of;
 use super::unread::require_unread_support;
 use crate::refusal::done;
 
-/// Changes what the holder of a grant keeps of a channel.
+/// Changes the preferences or the draft of the grant's holder in a channel, and notifies the user's devices.
 pub(super) async fn keep(
     ctx: &Context,
     grant: &Grant,
@@ -49,7 +49,7 @@ pub(super) async fn keep(
     Ok(Reply::Done)
 }
 
-/// What the holder of a grant has begun to write in a channel.
+/// Reads the draft of the grant's holder in a channel.
 pub(super) async fn draft(ctx: &Context, grant: &Grant, channel: ChannelNumber) -> Answer {
     let (replica, GrantClaims { app, user, .. }) = session_of(ctx, grant)?;
     replica.linearize().await?;

@@ -31,8 +31,8 @@ pub(super) async fn forward(ctx: &Context, shard: ShardId, signal: Signal) -> An
     }
 }
 
-/// Passes a signal on to users, wherever they are online. Their shard knows neither the group nor who is in it: whoever asks
-/// has asked management for both, and for the grant.
+/// Forwards a signal to the named users at all edges where they are online. A session shard has no group state, so the caller
+/// must have checked the recipients' membership with the management shard.
 async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let (id, mut content) = (signal.id, signal.content);
     let users = std::mem::take(&mut content.users);
@@ -51,7 +51,7 @@ async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     Ok(count_forwarded(ctx, dropped))
 }
 
-/// Passes a signal on to whoever follows its channel, or channels of its group.
+/// Forwards a signal to the feed lanes that follow its channel or, without one, any channel of its group.
 async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let Signal {
         id,
@@ -69,7 +69,7 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
     let claims = writer(ctx, by, now_ms)?;
     let group = (shard, claims.app.clone(), claims.group.clone());
     if channel.is_none() && !ctx.feeds.is_followed(&group) {
-        // The shard may know nothing of the group, and there is nobody here to hear of it.
+        // There is no recipient here, and the shard may have no state of the group, so check only the grant.
         check_grant(replica, &claims, now_ms)?;
         admit(ctx, &claims, None, is_copy)?;
         return Ok(Reply::Done);
@@ -105,7 +105,6 @@ fn check_grant(replica: &Replica, claims: &GrantClaims, now_ms: u64) -> Result<(
     judged.map_err(denied)
 }
 
-/// A signal as edges get it.
 fn to_feed_signal(
     id: u64,
     channel: Option<ChannelNumber>,

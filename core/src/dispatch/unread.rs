@@ -21,11 +21,11 @@ use super::notifications::read_settings;
 use crate::refusal::{done, refused, unexpected};
 use crate::shard::replica::Replica;
 
-/// Channels whose places are read before others have a turn: less than a millisecond.
+/// Channels whose read positions are looked up before other tasks run: less than a millisecond.
 const CHANNELS_AT_ONCE: usize = 100;
 
-/// Channels that a shard counts before others have a turn: while it reads, it applies nothing. Some two milliseconds. It goes by their number
-/// and not by the time, so that a simulation does the same each time.
+/// Channels that are counted in one read, which blocks `apply`: about two milliseconds. The bound is a count instead of a time,
+/// to keep the simulation deterministic.
 const COUNTED_AT_ONCE: usize = 50;
 
 /// Stores read positions.
@@ -101,7 +101,7 @@ pub(super) async fn mark_all_read(
         let text = format!("this node's map does not have shard {added} yet");
         return Err(refused(Code::Unavailable, text));
     }
-    // What a client holds may be of another cluster.
+    // Ignore unknown shards: the client's list may be from another cluster.
     shards.retain(|(shard, _)| {
         let known = cluster.map.shard(*shard);
         known.is_some_and(|info| info.plane == Plane::Message)
@@ -120,7 +120,7 @@ pub(super) async fn mark_all_read(
     Ok(Reply::Done)
 }
 
-/// Refuses while the shard is on the first level, which knows of no reading.
+/// Refuses while the shard is at cluster version 1, which has no read positions.
 pub(super) fn require_unread_support(replica: &Replica) -> Result<(), Refusal> {
     match replica.level()?.counts_unread() {
         true => Ok(()),
@@ -141,12 +141,12 @@ pub(super) async fn reads(
     channels.truncate(UNREAD_CHANNELS_MAX);
     let cluster = ctx.cluster.state()?;
     let Some(shard) = cluster.map.shard_of(PlacementKey::Session(of.app, of.user)) else {
-        // Nobody keeps it in a cluster from before there were session shards.
+        // A cluster without session shards stores no read positions.
         return Ok(Reply::Reads(UserReads::default()));
     };
     let replica = ctx.cluster.replica(shard.id)?;
     replica.linearize().await?;
-    // Before anything is read: what changes meanwhile is told again.
+    // Take the index before the reads, so that a concurrent change is reported again later.
     let index = replica.applied();
     let all = replica.read(|view| query::read_all(view, of))?;
     let (mut left, mut reads) = (HIDDEN_UNREAD_MAX, Vec::with_capacity(channels.len()));
@@ -181,7 +181,7 @@ pub(super) async fn reads(
     }))
 }
 
-/// What the holder of grants has not read of channels on a shard.
+/// Counts the unread entries of channels on a message shard, under one grant per group.
 pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) -> Answer {
     let asked: usize = groups.iter().map(|group| group.channels.len()).sum();
     if asked > UNREAD_CHANNELS_MAX {
@@ -197,7 +197,7 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) 
     let mut counts = Vec::with_capacity(asked);
     for GroupAsk { grant, channels } in &groups {
         let claims = claims(ctx, grant, now_ms)?;
-        // Also where nothing has changed: the edge is about to tell news of the group to whoever asks.
+        // Check the grant even if nothing has changed: the edge is about to send this user the group's list updates.
         if let Some(refusal) = replica.read(|view| outdated(view, &claims))? {
             return Err(refusal);
         }
@@ -217,7 +217,7 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) 
     Ok(Reply::Unread { index, counts })
 }
 
-/// What comes of counting a channel, or why the grant does not count any more.
+/// Counts one channel, or returns the refusal if the grant is no longer valid.
 fn of_channel(
     view: &dyn View,
     ask: &UnreadAsk,
@@ -226,7 +226,7 @@ fn of_channel(
     index: u64,
     now_ms: u64,
 ) -> Result<Result<Counted, Refusal>, ApplyError> {
-    // A client may hold something from a cluster that had come further.
+    // Ignore an index beyond the log: the client may have it from a cluster that was further ahead.
     let known = ask.known > 0 && ask.known <= index;
     let is_same = known && !query::has_changed(view, ask.channel, ask.known)?;
     // The edge relies on any answer but `Closed` when it sends the updates of a private channel.

@@ -16,14 +16,14 @@ use crate::limits::NUMBERS_PER_LEASE;
 use crate::refusal::{done, refused, unexpected};
 use crate::shard::replica::Replica;
 
-/// Attempts to register a user, a lease between each two: the first finds the stock empty, others
-/// may use up a range before the second comes to it, but not several ranges of this size.
+/// Attempts of a registration, with a lease after each. The first may find the stock empty, and concurrent registrations may use up
+/// the new range before the retry, but hardly several ranges in a row.
 const ATTEMPTS_MAX: usize = 4;
 
 /// Concurrent requests of one [`gather`].
 const CALLS_AT_ONCE: usize = 32;
 
-/// A user's number, issued at the first call.
+/// A user's number; issues one if the user has none.
 pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<UserNumber, Refusal> {
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(&app, &user))?;
     let replica = ctx.cluster.replica(shard)?;
@@ -161,7 +161,7 @@ async fn register(
     ))
 }
 
-/// A user's number, if one was issued.
+/// A user's number, without issuing one.
 pub(super) async fn known(ctx: &Context, app: &AppId, user: &UserId) -> Result<Option<UserNumber>, Refusal> {
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(app, user))?;
     let replica = ctx.cluster.replica(shard)?;
@@ -186,7 +186,7 @@ async fn require_current(ctx: &Context, replica: &Replica) -> Result<(), Refusal
 
 /// Adds a range to a shard's stock, unless it has `count` numbers by now.
 async fn lease(ctx: &Context, replica: &Replica, count: u64) -> Result<(), Refusal> {
-    // One at a time: who waits here finds the stock filled.
+    // One lease at a time: the callers that wait here usually find the stock refilled.
     let _turn = replica.lock_number_lease().await;
     let stock = replica.read(query::number_stock)?;
     if stock.left >= count {

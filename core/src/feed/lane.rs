@@ -22,7 +22,7 @@ use crate::limits::{FOLLOW_LINEARIZE_TIMEOUT, FOLLOWED_PER_LANE_MAX};
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
 
-/// Why a lane ended before its follower finished it.
+/// Why a feed lane ended other than by the edge finishing it.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FeedError {
     #[error(transparent)]
@@ -33,7 +33,7 @@ pub(crate) enum FeedError {
     Decode(#[from] cluster::ClusterDecodeError),
 }
 
-/// A followed channel: a position, and nothing else that grows.
+/// The cursor of one followed channel. It buffers no entries.
 #[derive(Debug)]
 struct Feed {
     replica: Arc<Replica>,
@@ -53,11 +53,11 @@ impl Feed {
     }
 }
 
-/// One follower's lane.
+/// The feeds of one lane. Dropping it unfollows all of them.
 struct Lane<'a> {
     cluster: &'a Cluster,
     registry: &'a FeedRegistry,
-    /// The version of the wire that the follower speaks.
+    /// The negotiated wire version.
     version: u16,
     waker: Arc<LaneWaker>,
     feeds: HashMap<ChannelNumber, Feed>,
@@ -75,8 +75,8 @@ impl Drop for Lane<'_> {
     }
 }
 
-/// Serves a lane until its follower finishes it. While a write waits for a slow follower, nothing
-/// else of the lane goes on: the follower's requests wait as well.
+/// Serves a lane until the edge finishes it. A write to a slow edge blocks the whole lane, including the edge's requests
+/// (backpressure).
 pub(crate) async fn serve(
     cluster: &Cluster,
     registry: &FeedRegistry,
@@ -95,7 +95,7 @@ pub(crate) async fn serve(
     let waker = Arc::clone(&lane.waker);
     loop {
         let event = tokio::select! {
-            // Requests first: an unfollow ends a feed before it is read again.
+            // Requests first, so that an unfollow ends a feed before its next read.
             biased;
             request = reader.next() => match request? {
                 Some(request) => lane.request(cluster::decode_at(&request, version)?).await,
@@ -109,8 +109,8 @@ pub(crate) async fn serve(
         if let Some(event) = event {
             lane.write(&mut writer, &event).await?;
         }
-        // One channel a turn, so that requests are looked at between batches; the waker is told
-        // again while channels are left.
+        // Advance one channel per iteration, so that requests are handled between batches. `again` below re-arms the waker
+        // while work is left.
         if let Some(channel) = lane.waker.take() {
             let step = lane.advance(channel);
             let audience = lane.audience(channel, step.is_some());
@@ -191,7 +191,7 @@ impl Lane<'_> {
             fenced: fences.last,
             oldest: fences.oldest,
         };
-        // What was applied since the head was read is found by the first look.
+        // Queue a first read, which finds the entries that were applied since the head was read.
         self.waker.mark((info.shard, channel));
         let feed = Feed {
             replica,
@@ -219,8 +219,8 @@ impl Lane<'_> {
         })
     }
 
-    /// The ends of a channel's log, as far as this replica can say: one that is behind the position,
-    /// or does not know the channel, asks the quorum if it leads and names the leader otherwise.
+    /// Reads the head of a channel's log. If the replica is behind `position` or lacks the channel, it may only be lagging: a leader
+    /// then repeats the read linearizably, and a follower redirects to the leader.
     async fn head(
         &self,
         replica: &Replica,
@@ -234,7 +234,7 @@ impl Lane<'_> {
         if let Some(head) = read()?.filter(settled) {
             return Ok(head);
         }
-        // Bounded: the other channels of the lane wait meanwhile.
+        // Use a short timeout, because this blocks the lane's other channels.
         let time_limit = self.cluster.quorum_timeout(FOLLOW_LINEARIZE_TIMEOUT);
         match tokio::time::timeout(time_limit, replica.linearize()).await {
             Ok(confirmed) => confirmed?,
@@ -248,7 +248,7 @@ impl Lane<'_> {
         read()?.ok_or_else(|| unknown(channel))
     }
 
-    /// What a channel has that was not told, one event of it.
+    /// Returns a channel's next unsent event, and advances its cursor.
     fn advance(&mut self, followed: Followed) -> Option<FeedEvent> {
         let (_, channel) = followed;
         let feed = self.feeds.get_mut(&channel)?;
@@ -306,8 +306,8 @@ impl Lane<'_> {
         }
     }
 
-    /// Begins a feed anew with a fresh table of fences, where it is or at the end of a log that is
-    /// not the one it was of.
+    /// Restarts a feed with a fresh fence table: at its current position or, with `reset`, at the head of the log that replaced the
+    /// old one.
     fn restart_feed(&mut self, followed: Followed, reset: Option<(Epoch, Seq)>) -> Option<FeedEvent> {
         let (_, channel) = followed;
         let feed = self.feeds.get_mut(&channel)?;
@@ -343,8 +343,8 @@ impl Lane<'_> {
         })
     }
 
-    /// A signal whose turn has come; one whose fences were not told waits until they are, so that whoever they end
-    /// does not hear it.
+    /// The event for a dequeued signal. If a fence that precedes it is still unsent, requeues the signal instead, so that the fenced
+    /// user does not receive it.
     fn signal(&self, mut waiting: QueuedSignal<Vec<Followed>>) -> Option<FeedEvent> {
         waiting.to.retain(|(_, number)| self.feeds.contains_key(number));
         if waiting.to.is_empty() {
@@ -392,7 +392,7 @@ impl Lane<'_> {
         Some(FeedEvent::Audience { channel, state })
     }
 
-    /// Ends a feed and says why.
+    /// Ends a feed, and returns the event that reports the reason.
     fn refuse(&mut self, channel: ChannelNumber, refusal: Refusal) -> FeedEvent {
         self.drop_feed(channel);
         FeedEvent::Refused { channel, refusal }
@@ -413,7 +413,7 @@ impl Lane<'_> {
     }
 }
 
-/// Where a feed begins that was to begin after a position: what is gone there is passed, and the table has its fences.
+/// Moves a feed's start past the entries that retention has removed. The table includes the fences among them.
 fn skip_removed(from: Seq, fences: &FenceTable) -> Seq {
     from.max(Seq(fences.oldest.0.saturating_sub(1)))
 }

@@ -13,15 +13,14 @@ use crate::feed::audience::Audiences;
 use crate::feed::signal_queue::{QueuedSignal, SignalQueue};
 use crate::shard::LogListener;
 
-/// A group with channels on a shard.
+/// A group on one of its message shards.
 pub(crate) type FollowedGroup = (ShardId, AppId, GroupId);
 
-/// A channel as this node's registry knows it; numbers are unique in an app only, but a shard's
-/// numbers come from one issuer each and never repeat inside a cluster.
+/// The key of a followed channel. It needs no app, because a cluster never issues a channel number twice.
 pub(crate) type Followed = (ShardId, ChannelNumber);
 
-/// Wakes one lane for the channels that have grown. Holds each channel once, so its size is bounded
-/// by what the lane follows.
+/// A lane's wake-up queue: the channels that may have new events, and its signals. It holds each channel at most once, so the
+/// lane's feeds bound its size.
 #[derive(Debug, Default)]
 pub(crate) struct LaneWaker {
     dirty: Mutex<Dirty>,
@@ -32,15 +31,15 @@ pub(crate) struct LaneWaker {
 struct Dirty {
     queued: HashSet<Followed>,
     order: VecDeque<Followed>,
-    /// How many channels were queued, and how many taken, since the lane began.
+    /// The number of channels ever queued (`marked`) and dequeued (`taken`), which order signals among the channels.
     marked: u64,
     taken: u64,
-    /// With the channels that the lane follows and whose subscribers get them.
+    /// Each signal lists the lane's channels whose subscribers receive it.
     signals: SignalQueue<Vec<Followed>>,
 }
 
 impl LaneWaker {
-    /// Queues a channel to be read, unless it is queued.
+    /// Queues a channel to be read, unless it is already queued.
     pub fn mark(&self, channel: Followed) {
         let added = {
             let mut dirty = self.dirty.lock();
@@ -56,7 +55,7 @@ impl LaneWaker {
         }
     }
 
-    /// The channel that waits longest.
+    /// Dequeues the channel that has waited longest.
     pub fn take(&self) -> Option<Followed> {
         let mut dirty = self.dirty.lock();
         let channel = dirty.order.pop_front()?;
@@ -65,7 +64,7 @@ impl LaneWaker {
         Some(channel)
     }
 
-    /// Queues a signal after the channels that are queued. Returns how many were dropped for it.
+    /// Queues a signal behind the currently queued channels. Returns the number of signals dropped to make room.
     pub fn signal(&self, signal: QueuedSignal<Vec<Followed>>) -> u64 {
         let dropped = {
             let mut dirty = self.dirty.lock();
@@ -76,14 +75,14 @@ impl LaneWaker {
         dropped
     }
 
-    /// The signal whose turn it is, and how many were dropped because they have waited too long.
+    /// Dequeues the next signal if the channels ahead of it were taken. Also returns the number of expired signals dropped.
     pub fn take_signal(&self, now: Instant) -> (Option<QueuedSignal<Vec<Followed>>>, u64) {
         let mut dirty = self.dirty.lock();
         let taken = dirty.taken;
         dirty.signals.take(taken, now)
     }
 
-    /// Has [`Self::marked`] return once more if channels or signals are left.
+    /// Wakes [`Self::marked`] again if channels or signals are still queued.
     pub fn again(&self) {
         let dirty = self.dirty.lock();
         if !dirty.order.is_empty() || !dirty.signals.is_empty() {
@@ -91,13 +90,13 @@ impl LaneWaker {
         }
     }
 
-    /// Waits until something may be queued. Cancel-safe.
+    /// Waits until work is queued; may wake spuriously. Cancel-safe.
     pub async fn marked(&self) {
         self.notify.notified().await;
     }
 }
 
-/// Which lanes follow which channels.
+/// Maps each followed channel to its lanes.
 #[derive(Debug, Default)]
 pub(crate) struct FeedRegistry {
     followers: RwLock<Followers>,
@@ -108,12 +107,12 @@ pub(crate) struct FeedRegistry {
 #[derive(Debug, Default)]
 struct Followers {
     lanes: HashMap<Followed, Vec<Arc<LaneWaker>>>,
-    /// The followed channels of each group, for fences.
+    /// The followed channels of each group, for fences and for signals to a whole group.
     groups: HashMap<FollowedGroup, HashSet<ChannelNumber>>,
 }
 
 impl FeedRegistry {
-    /// Wakes the lanes that follow a channel. Called for every append: one lookup when nobody does.
+    /// Wakes the lanes that follow a channel. Runs for every append, and costs one lookup if there are none.
     pub fn advanced(&self, channel: Followed) {
         if let Some(wakers) = self.followers.read().lanes.get(&channel) {
             for waker in wakers {
@@ -122,7 +121,7 @@ impl FeedRegistry {
         }
     }
 
-    /// Wakes every lane for every channel: for a replica whose state was replaced as a whole.
+    /// Wakes the lanes of all channels of a shard, after a snapshot has replaced its state or its replica has stopped.
     pub fn replaced(&self, shard: ShardId) {
         for (channel, wakers) in &self.followers.read().lanes {
             if channel.0 == shard {
@@ -131,7 +130,7 @@ impl FeedRegistry {
         }
     }
 
-    /// Wakes the lanes that follow channels of a group.
+    /// Wakes the lanes that follow any channel of a group.
     pub fn fenced(&self, group: &FollowedGroup) {
         let followers = self.followers.read();
         for channel in followers.groups.get(group).into_iter().flatten() {
@@ -142,12 +141,12 @@ impl FeedRegistry {
         }
     }
 
-    /// Whether a lane follows a channel of a group.
+    /// Whether any lane follows a channel of a group.
     pub fn is_followed(&self, group: &FollowedGroup) -> bool {
         self.followers.read().groups.contains_key(group)
     }
 
-    /// Queues a signal to the subscribers of a channel. Returns how many others were dropped for it.
+    /// Queues a signal on each lane that follows a channel. Returns the number of signals dropped to make room.
     pub fn signal(&self, channel: Followed, signal: &FedSignal) -> u64 {
         let since = Instant::now();
         let followers = self.followers.read();
@@ -162,12 +161,12 @@ impl FeedRegistry {
         lanes.map(queue).sum()
     }
 
-    /// Queues a signal to the subscribers of all channels of a group: once for each lane, which learns for which
-    /// channels. Returns how many others were dropped for it.
+    /// Queues a signal once on each lane that follows channels of a group, with the list of those channels. Returns the number of
+    /// signals dropped to make room.
     pub fn signal_group(&self, group: &FollowedGroup, signal: &FedSignal) -> u64 {
         let since = Instant::now();
         let followers = self.followers.read();
-        // In the order in which they are found: that of their addresses is another in each run.
+        // Keep the lanes in discovery order: an order by address would differ between runs of the simulation.
         let mut lanes: Vec<(&Arc<LaneWaker>, Vec<Followed>)> = Vec::new();
         let mut places: HashMap<*const LaneWaker, usize> = HashMap::new();
         for number in followers.groups.get(group).into_iter().flatten() {
@@ -190,7 +189,7 @@ impl FeedRegistry {
         lanes.into_iter().map(queue).sum()
     }
 
-    /// Adds a lane to a channel's followers.
+    /// Adds a lane to a channel's followers. Idempotent.
     pub fn follow(&self, channel: &ChannelInfo, waker: &Arc<LaneWaker>) {
         let mut followers = self.followers.write();
         let wakers = followers
@@ -205,7 +204,6 @@ impl FeedRegistry {
         self.audiences.open((channel.shard, channel.number));
     }
 
-    /// Removes a lane from a channel's followers.
     pub fn unfollow(&self, channel: &ChannelInfo, waker: &Arc<LaneWaker>) {
         let mut followers = self.followers.write();
         let followed = (channel.shard, channel.number);
@@ -234,7 +232,7 @@ impl LogListener for FeedRegistry {
 }
 
 impl Followers {
-    /// Drops a channel that nobody follows any more.
+    /// Removes a channel after its last lane has unfollowed it.
     fn forget(&mut self, channel: &ChannelInfo) {
         self.lanes.remove(&(channel.shard, channel.number));
         let group = group_of(channel);

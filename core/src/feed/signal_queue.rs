@@ -11,20 +11,19 @@ use tokio::time::Instant;
 
 use crate::limits::{SIGNAL_WAIT_MAX, SIGNALS_PER_LANE_MAX};
 
-/// A signal on its way to one lane.
 #[derive(Debug, Clone)]
 pub(crate) struct QueuedSignal<T> {
-    /// Whom of those after the lane it is for.
+    /// The recipients at the lane's edge: channels or users.
     pub to: T,
     pub signal: FedSignal,
-    /// When it came.
+    /// When it was first queued; it expires [`SIGNAL_WAIT_MAX`] later.
     pub since: Instant,
 }
 
-/// The signals that wait for a lane.
+/// A FIFO of at most [`SIGNALS_PER_LANE_MAX`] signals.
 #[derive(Debug)]
 pub(crate) struct SignalQueue<T> {
-    /// With the number of the last mark that each stands after.
+    /// Each with the number of channel wake-ups that must be dequeued before it.
     waiting: VecDeque<(u64, QueuedSignal<T>)>,
 }
 
@@ -41,7 +40,7 @@ impl<T> SignalQueue<T> {
         self.waiting.is_empty()
     }
 
-    /// Adds a signal after a mark. Returns how many were dropped for it.
+    /// Queues a signal behind the first `behind` channel wake-ups. Returns the number of signals dropped to make room.
     pub fn push(&mut self, behind: u64, signal: QueuedSignal<T>) -> u64 {
         let mut dropped = 0;
         while self.waiting.len() >= SIGNALS_PER_LANE_MAX {
@@ -53,8 +52,8 @@ impl<T> SignalQueue<T> {
         dropped
     }
 
-    /// The next signal whose turn it is when so many marks were taken. Also returns how many were dropped because they
-    /// have waited too long.
+    /// Dequeues the next signal if the wake-ups ahead of it are among the first `taken`. Also returns the number of expired signals
+    /// dropped.
     pub fn take(&mut self, taken: u64, now: Instant) -> (Option<QueuedSignal<T>>, u64) {
         let mut late = 0;
         while let Some((behind, signal)) = self.waiting.front() {

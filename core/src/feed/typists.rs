@@ -35,7 +35,7 @@ pub(super) struct Typists {
     all: BTreeMap<UserNumber, Typist>,
     /// A name stays for as long as its user types.
     named: Vec<UserNumber>,
-    /// The times of recent messages, which overtake typing signals that wait at an edge. Empty while nobody has typed lately.
+    /// The times of recent messages, which overtake typing signals that wait at an edge. Empty unless a user has typed lately.
     messages: BTreeMap<UserNumber, u64>,
     /// When the newest typing signal expires.
     active_until_ms: Option<u64>,

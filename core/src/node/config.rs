@@ -42,9 +42,8 @@ pub struct CoreConfig {
     /// Listen address for `/healthz`, `/readyz` and `/metrics`: plain HTTP without authentication. Disabled if `None`.
     #[serde(default)]
     pub observe: Option<SocketAddr>,
-    /// Certificate files.
     pub tls: TlsFiles,
-    /// The other core nodes of a new cluster.
+    /// The other core nodes. They determine the first map of a new cluster.
     #[serde(default)]
     pub peers: Vec<PeerConfig>,
     /// See [`CoreSettings::shards`].
@@ -107,23 +106,22 @@ impl Default for Storage {
     }
 }
 
-/// Certificate files of a node, PEM.
+/// The paths of a node's PEM files for mutual TLS.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsFiles {
-    /// The certificate authority of the cluster.
+    /// The certificate of the cluster's CA.
     pub ca: PathBuf,
     /// This node's certificate.
     pub cert: PathBuf,
-    /// The key of this node's certificate.
+    /// The private key for `cert`.
     pub key: PathBuf,
 }
 
-/// Another core node.
+/// The configured address of another core node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PeerConfig {
-    /// The node's id.
     pub id: NodeId,
     /// The node's `host:port`.
     pub address: String,
@@ -174,13 +172,12 @@ impl CoreConfig {
         }
     }
 
-    /// The address others reach this node at.
+    /// The advertised address: `advertise`, or else `listen`.
     pub fn address(&self) -> String {
         self.advertise.clone().unwrap_or_else(|| self.listen.to_string())
     }
 
-    /// The map of a new cluster of this node and its peers: the same on every node whose settings
-    /// name the same nodes.
+    /// The first map of a new cluster of this node and its peers. Nodes with the same node list and shard settings derive the same map.
     pub fn initial_map(&self) -> ClusterMap {
         let mut nodes: Vec<NodeInfo> = self
             .peers
@@ -340,7 +337,7 @@ mod tests {
         assert_eq!(node.shard_timing().beats_per_heartbeat(), 2);
         node.timings.heartbeat_ms = 10;
         assert!(fits(&node));
-        // Where not even two beats do, each carries the heartbeats.
+        // If two intervals do not fit into a lease, every node heartbeat carries Raft heartbeats.
         node.timings.heartbeat_ms = 390;
         assert_eq!(node.shard_timing().beats_per_heartbeat(), 1);
     }
@@ -349,7 +346,7 @@ mod tests {
     fn all_nodes_of_a_new_cluster_make_the_same_map() {
         let map = config(1, &[2, 3]).initial_map();
         assert_eq!(map, config(2, &[3, 1]).initial_map());
-        // A node that lists itself among its peers means the same.
+        // A node may list itself among its peers.
         assert_eq!(map, config(3, &[1, 2, 3]).initial_map());
         assert_eq!(map.nodes.len(), 3);
         assert_eq!(map.shards.len(), 1 + 4 + 8 + 2);
@@ -397,7 +394,7 @@ mod tests {
                     .all(|line| word.is_some_and(|word| line.contains(word))),
                 "{advice:?}"
             );
-            // Every node holds every shard, whatever that says.
+            // Every node holds every shard, regardless of `replicas`.
             node.shards.replicas = 3;
             let map = node.initial_map();
             assert!(

@@ -8,95 +8,83 @@ use throng_protocol::cluster::PeerId;
 use throng_raft_store::OpenError;
 use throng_transport::{BindError, TlsError};
 
-/// Why a core node does not start.
+/// Why a core node failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum CoreError {
-    /// The settings contradict each other.
+    /// The configuration is invalid.
     #[error("invalid configuration: {0}")]
     Config(String),
-    /// Another process listens there.
+    /// A listen address is already bound.
     #[error("{address} is in use: another process listens there; stop it or choose another address")]
     AddressInUse {
-        /// The address.
         address: SocketAddr,
     },
-    /// The address cannot be listened on for another reason.
+    /// Binding a listen address failed for another reason.
     #[error("cannot listen on {address}: {reason}")]
     Listen {
-        /// The address.
         address: SocketAddr,
-        /// What the system said.
         reason: String,
     },
-    /// A certificate or key cannot be used.
+    /// A certificate or key cannot be loaded.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The certificate is another node's.
+    /// The certificate identifies another peer.
     #[error(
         "the certificate belongs to {found}, but this is core node {expected}; give each node its own certificate"
     )]
     OtherIdentity {
-        /// The id of the configuration.
+        /// The configured node id.
         expected: u64,
-        /// Who the certificate names.
+        /// The identity in the certificate.
         found: PeerId,
     },
-    /// Another process uses the data folder.
+    /// Another process holds the lock of the data directory.
     #[error("{path} is locked: another process uses this data directory; stop it first")]
     Locked {
-        /// The folder.
         path: PathBuf,
     },
-    /// A newer build has written the data.
+    /// The data directory has a format that this build does not support.
     #[error(
         "{path} has format {found}, but this build supports up to {known}; run the build that wrote it or a newer one"
     )]
     NewerFormat {
-        /// The folder.
         path: PathBuf,
-        /// The format found.
         found: u32,
-        /// The newest format this build knows.
+        /// The newest format that this build supports.
         known: u32,
     },
-    /// The data is of a cluster of other nodes.
+    /// The stored map and the configuration each have nodes that the other lacks.
     #[error(
         "the data belongs to a cluster of the core nodes {found}, but the configuration names {configured}"
     )]
     OtherNodes {
-        /// The folder.
         path: PathBuf,
-        /// The nodes of that cluster.
+        /// The node ids of the stored map.
         found: String,
-        /// Those of the configuration.
+        /// The node ids of the configuration.
         configured: String,
     },
-    /// The disk has no room.
+    /// The disk is full, or a quota is exceeded.
     #[error("the disk of {path} is full; free space and start again")]
     DiskFull {
-        /// The folder.
         path: PathBuf,
     },
     /// The store cannot be opened for another reason.
     #[error("the store in {path} cannot be opened: {reason}")]
     Store {
-        /// The folder.
         path: PathBuf,
-        /// What it said.
         reason: String,
     },
-    /// A shard's Raft group does not start.
+    /// A shard's replica failed to start.
     #[error("shard {shard} cannot be started: {reason}")]
     Shard {
-        /// The shard.
         shard: u32,
-        /// What it said.
         reason: String,
     },
 }
 
 impl CoreError {
-    /// Why the store in a data folder cannot be opened.
+    /// Converts an error from opening the store in the directory `data`.
     pub fn store(data: &Path, error: OpenError) -> Self {
         let path = data.to_owned();
         match error {

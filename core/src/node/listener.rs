@@ -30,22 +30,22 @@ use crate::raft::{NODE_HEARTBEAT_LANE, is_log_reverted, is_raft_lane};
 use crate::refusal::refused;
 use crate::shard::until_cancelled;
 
-/// How long another node may take over its handshake.
+/// The timeout of an incoming handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a connection is served with.
+/// The accept loop, and the state that its connections share.
 #[derive(Clone)]
 pub(crate) struct Listener {
     pub ctx: Arc<Context>,
     pub traffic: Arc<PeerTraffic>,
-    /// All connections and lanes; waited for at the end.
+    /// The tasks of all connections and lanes, which the shutdown waits for.
     pub tasks: TaskTracker,
-    /// Ends them all.
+    /// Cancels those tasks.
     pub stop: CancellationToken,
 }
 
 impl Listener {
-    /// Takes connections until `stop`.
+    /// Accepts connections until `stop` is cancelled.
     pub async fn run(self, endpoint: Arc<ClusterEndpoint>) {
         loop {
             let handshake = tokio::select! {
@@ -73,15 +73,15 @@ impl Listener {
         }
     }
 
-    /// Writes down why a node was not taken, where somebody has to know.
+    /// Logs a failed handshake, at a level that depends on whether an operator must act.
     fn log_rejected(&self, error: &AcceptError) {
         match error {
-            // It tries again at once, and for as long as it runs.
+            // Warn only once per peer, because it keeps reconnecting.
             AcceptError::Version { peer, .. } if self.ctx.cluster.levels.note_refused(*peer) => {
                 tracing::warn!(%error, "connection from a node of an incompatible release refused");
             }
             AcceptError::Version { .. } => {}
-            // Nodes connect in several attempts side by side, and give up all but the first that gets through.
+            // Expected: peers dial several times in parallel, and abandon all but the first attempt that succeeds.
             AcceptError::Closed(
                 LinkClosed::Lost(_)
                 | LinkClosed::Peer {
@@ -94,7 +94,7 @@ impl Listener {
         }
     }
 
-    /// Serves the lanes a peer opens.
+    /// Accepts the lanes of a connection until it closes, and spawns a task for each.
     async fn connection(self, connection: ClusterConnection) {
         let (peer, address) = (connection.peer(), connection.remote_address());
         tracing::debug!(?peer, %address, "connected");
@@ -115,7 +115,7 @@ impl Listener {
         tracing::debug!(?peer, "disconnected");
     }
 
-    /// Serves a lane of a peer that speaks a version of the wire.
+    /// Runs the handler for a lane's kind, or resets the lane if this peer may not open it.
     async fn lane(
         self,
         peer: PeerId,
@@ -241,8 +241,8 @@ impl Listener {
                 if let Ok(Reply::Map(map)) = &mut answer
                     && version == FIRST_VERSION
                 {
-                    // Edges of the first release take the first map for good, and where a node is found for now may be the
-                    // port of a connection.
+                    // Edges of the first release never refresh their map, and a discovered address may be only a connection's temporary
+                    // source port.
                     ctx.cluster.peers.use_configured_addresses(map);
                 }
                 cluster::encode_answer(&answer, version)

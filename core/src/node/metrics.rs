@@ -33,9 +33,9 @@ use webhooks::WebhookMetrics;
 #[derive(Debug, Default)]
 pub(super) struct Metrics {
     counters: Counters,
-    /// One series that is 1, whose labels say what node this is.
+    /// An info metric: always 1, with the node's id, region and version as labels.
     info: Family<Labels, Gauge>,
-    /// The same with what it runs.
+    /// An info metric with the build and the newest wire version as labels.
     build: Family<Labels, Gauge>,
     level: Gauge,
     certificates: Certificates,
@@ -58,16 +58,16 @@ pub(super) struct Metrics {
     purged_index: Family<Labels, Gauge>,
 }
 
-/// What the store counts. The gauges are what these were called before they were counters, until the release after 0.1.
+/// The store's counters. The `old_` gauges export three of them under their deprecated names, until the release after 0.1.
 #[derive(Debug, Clone, Default)]
 struct StoreCounts {
-    /// Write transactions synced to disk.
+    /// Write transactions that were fsynced.
     transactions: Counter,
-    /// Batches those transactions made durable.
+    /// Write batches in those transactions.
     batches: Counter,
     /// Bytes of those batches.
     bytes: Counter,
-    /// How long the transactions took together.
+    /// The total duration of those transactions.
     seconds: Counter<f64, AtomicU64>,
     records_read: Counter,
     records_written: Counter,
@@ -84,7 +84,7 @@ impl Metrics {
         }
     }
 
-    /// Sets the gauges that are read off the replicas.
+    /// Updates the gauges of the replicas.
     pub fn observe(&self, replicas: &[ReplicaGauges]) {
         let count = |of: fn(&ReplicaGauges) -> bool| {
             i64::try_from(replicas.iter().filter(|replica| of(replica)).count()).unwrap_or(i64::MAX)
@@ -141,7 +141,7 @@ impl Metrics {
         store.seconds.inner().store(seconds, Ordering::Relaxed);
     }
 
-    /// Says what node this is.
+    /// Sets the labels of the two info metrics.
     pub fn identify(&self, node: NodeId, region: Option<&Region>) {
         let labels = [
             ("core", format!("core-{node}")),
@@ -158,17 +158,14 @@ impl Metrics {
         self.build.get_or_create(&labels).set(1);
     }
 
-    /// Takes over when certificates end.
     pub fn observe_certificates(&self, lifetimes: &[Lifetime]) {
         self.certificates.observe(lifetimes);
     }
 
-    /// Takes over what has gone between this node and others.
     pub fn observe_traffic(&self, paths: &BTreeMap<Option<PeerId>, PathStats>) {
         self.traffic.observe(paths);
     }
 
-    /// Sets the level of the cluster.
     pub fn observe_level(&self, level: Level) {
         self.level.set(level.number().into());
     }
@@ -188,7 +185,7 @@ impl Metrics {
             .set(unavailable.unwrap_or(i64::MAX));
     }
 
-    /// A registry with everything in it.
+    /// Builds a registry of all metrics of the node.
     pub fn registry(&self) -> Registry {
         let mut registry = Registry::default();
         self.register_requests(&mut registry);
@@ -546,7 +543,7 @@ impl Metrics {
     }
 }
 
-/// The registry as Prometheus reads it.
+/// Renders the registry in the OpenMetrics text format, followed by the push engine's metrics in `hosted`.
 pub(crate) fn render(registry: &Registry, hosted: &str) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     encode_registry(&mut text, registry)?;

@@ -23,15 +23,15 @@ const RECOVER: &str = "If a majority has lost its data, run `throng ctl recover`
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Readiness {
     pub draining: bool,
-    /// Whether an operator has taken the node out of the cluster.
+    /// Whether an operator has removed the node from the cluster.
     pub removed: bool,
     /// Whether the shards have followed, so that a removed node has no vote any more.
     pub released: bool,
     /// Why the node's data must not be served.
     pub halted: Option<String>,
-    /// Whether the cluster has begun.
+    /// Whether the cluster is bootstrapped.
     pub has_map: bool,
-    /// Replicas that serve nothing any more, and why.
+    /// The replicas that have failed or are not running, each with the reason.
     pub stopped: Vec<(ShardId, String)>,
     /// The replicas that are not voters yet, are stalled, or are catching up after their start, by reason.
     pub waiting: BTreeMap<String, Vec<ShardId>>,
@@ -41,11 +41,11 @@ pub(crate) struct Readiness {
     pub leaderless: Vec<ShardId>,
     /// The shards of other nodes that have none.
     pub remote_leaderless: Vec<ShardId>,
-    /// How many shards there are.
+    /// The number of shards in the cluster.
     pub shards: usize,
     /// The peers whose heartbeats are overdue.
     pub unreachable: Vec<NodeId>,
-    /// How many nodes there are, this one among them.
+    /// The number of core nodes, including this one.
     pub nodes: usize,
     /// Whether shards are on subsets of the nodes.
     pub is_placed: bool,
@@ -54,7 +54,7 @@ pub(crate) struct Readiness {
 }
 
 impl Readiness {
-    /// Looks at a node.
+    /// Collects the facts from a running node.
     pub fn of(cluster: &Cluster) -> Self {
         let (replicas, missing) = (cluster.replicas(), cluster.missing_replicas());
         let shards = cluster.shard_ids();
@@ -129,14 +129,14 @@ impl Readiness {
         applies.then(|| format!("degraded: {}", self.no_leader(&self.remote_leaderless)))
     }
 
-    /// What is missing, a line for each reason; empty if the node can serve.
+    /// The reasons why the node cannot serve, one per line; empty if it is ready.
     pub fn missing(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         if let Some(reason) = &self.halted {
             return vec![format!("this node has stopped serving: {reason}")];
         }
         if self.removed {
-            // What else is missing no longer matters.
+            // The other reasons are irrelevant for a removed node.
             let text = match self.released {
                 true => "this node was removed from its cluster: stop it",
                 false => {
@@ -246,7 +246,7 @@ mod tests {
     fn what_is_missing_is_named_with_what_to_do() {
         let cases: [(Readiness, &[&str]); 7] = [
             (whole(), &[]),
-            // One of three may be away.
+            // One unreachable node of three does not affect readiness.
             (
                 Readiness {
                     unreachable: vec![NodeId(2)],

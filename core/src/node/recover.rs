@@ -14,14 +14,14 @@ use throng_state::rebuild::incarnation::ClockError;
 
 use crate::node::error::CoreError;
 
-/// What is left in the data folder of a core node that does not run.
+/// A summary of the surviving store of a stopped core node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftOver {
-    /// The nodes of its cluster.
+    /// The nodes of the stored map.
     pub nodes: Vec<NodeInfo>,
-    /// When the newest message in it was sent, Unix milliseconds; 0 if there is none.
+    /// The timestamp of the newest message, in Unix milliseconds; 0 if there is none.
     pub newest_ms: u64,
-    /// Changes of rights, access and mentions that one shard has told another, and that are missing there.
+    /// Outbox records (rights, access and mentions) that their source has as acknowledged, but that their target lacks in this store.
     pub untold: u64,
 }
 
@@ -35,7 +35,7 @@ pub struct ShardGaps {
     pub in_transit: BTreeMap<NodeId, Vec<ShardId>>,
 }
 
-/// Looks at what is left in a store's folder, and changes nothing.
+/// Summarizes the store in a directory without modifying it.
 pub fn left_over(folder: &Path) -> Result<LeftOver, CoreError> {
     preview_recovery(folder, RecoverOptions::default()).map(|(left, ..)| left)
 }

@@ -172,7 +172,7 @@ mod tests {
         let older = of(&[(2, node(true, three)), (3, OlderRelease)]);
         assert_eq!(older, Some(DiscardBlocker::OlderRelease));
         assert!(of(&[(2, Unreachable), (3, Unreachable)]).is_some());
-        // Of five, three are enough.
+        // Three working nodes of five are a majority.
         let five = &[1, 2, 3, 4, 5];
         let [two, three, four] = [2, 3, 4].map(|id| (id, node(true, five)));
         assert_eq!(of(&[two.clone(), three.clone(), four, (5, Unreachable)]), None);

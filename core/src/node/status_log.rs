@@ -26,11 +26,11 @@ pub(crate) struct StatusLog {
     last_logged: (Option<Discriminant<Line>>, Instant),
     unreachable: BTreeSet<NodeId>,
     leads: BTreeSet<ShardId>,
-    /// What it leads since when, told or not.
+    /// The shards that the node currently leads, logged or not, and since when.
     seen: (BTreeSet<ShardId>, Instant),
 }
 
-/// One line.
+/// An event to log.
 #[derive(Debug, PartialEq, Eq)]
 enum Line {
     Ready,
@@ -51,7 +51,7 @@ impl StatusLog {
         }
     }
 
-    /// Writes down what is new.
+    /// Logs the changes since the last call.
     pub fn note(&mut self, now: Instant, readiness: &Readiness, leads: BTreeSet<ShardId>) {
         let (count, shards) = (leads.len(), readiness.shards);
         for line in self.lines(now, readiness, leads) {
@@ -72,7 +72,7 @@ impl StatusLog {
     fn lines(&mut self, now: Instant, readiness: &Readiness, leads: BTreeSet<ShardId>) -> Vec<Line> {
         let mut lines = Vec::new();
         if readiness.draining {
-            // Whoever stops hands everything over, and says that itself.
+            // A drain does its own logging, and would otherwise be reported as a loss of readiness and leadership.
             return lines;
         }
         lines.extend(self.nodes(now, readiness));
@@ -94,7 +94,7 @@ impl StatusLog {
     fn nodes(&mut self, now: Instant, readiness: &Readiness) -> Vec<Line> {
         let starting = self.last_logged.0.is_none() && now - self.last_logged.1 < STARTUP_GRACE;
         if starting {
-            // Nobody has been heard yet.
+            // Peers look unreachable until their first heartbeats arrive.
             return Vec::new();
         }
         let unreachable: BTreeSet<NodeId> = readiness.unreachable.iter().copied().collect();

@@ -21,7 +21,7 @@ use crate::limits::{INBOX_HINTS_BATCH, SIGN_OUTS_BATCH};
 use crate::shard::inbox_updates::Lagged;
 use crate::shard::replica::Replica;
 
-/// Why a lane ended before its edge finished it.
+/// Why a presence lane ended abnormally.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PresenceError {
     #[error(transparent)]
@@ -38,13 +38,13 @@ pub(crate) enum PresenceError {
     Stopped,
 }
 
-/// The users of an edge, as long as its lane lives.
+/// The online users of one lane. Dropping it unregisters them.
 struct Users<'a> {
     cluster: &'a Cluster,
     presence: &'a Presence,
     shard: ShardId,
     edge_presence: Arc<EdgePresence>,
-    /// What they count for in the metrics.
+    /// This lane's share of the gauge of online users.
     counted: i64,
     /// The online users who may have missed an inbox update, and get a hint.
     unhinted: BTreeSet<UserNumber>,
@@ -72,7 +72,7 @@ impl Drop for Users<'_> {
     }
 }
 
-/// Serves a lane until its edge finishes it, or until this node leads its shard no more.
+/// Serves a lane until the edge finishes it, or until this node loses the leadership of its shard.
 pub(crate) async fn serve(
     cluster: &Cluster,
     presence: &Presence,
@@ -116,12 +116,12 @@ pub(crate) async fn serve(
                 write_inboxes(&mut writer, version, hints).await?;
                 yield_now().await;
             }
-            // Fails only when the replica has stopped, and leads no more.
+            // An error means that the Raft group has stopped.
             changed = leadership.changed() => if changed.is_err() || !leads(&replica).await {
                 return Ok(());
             },
             () = sleep_until(beat_at) => {
-                // One that a partition has deposed hears of no change.
+                // A leader that was deposed during a partition sees no leadership change, so check the lease.
                 if !leads(&replica).await {
                     return Ok(());
                 }
@@ -144,7 +144,7 @@ async fn write_inboxes(
     writer.write_one(cluster::encode_at(&event, version)).await
 }
 
-/// Whether this node leads a shard, and can say so in time: its edges take a lane for dead that is silent for longer.
+/// Whether a lease check succeeds within one keepalive interval. Waiting longer would make the edge treat the lane as dead.
 async fn leads(replica: &Replica) -> bool {
     timeout(PRESENCE_BEAT, replica.check_lease())
         .await
@@ -218,7 +218,7 @@ impl Users<'_> {
         Ok(InboxUpdate::hints(versions))
     }
 
-    /// Hands over all signals that wait.
+    /// Writes all queued events: sign-outs, read positions, list changes and signals.
     async fn signal(&self, writer: &mut LaneWriter, version: u16) -> Result<(), LaneWriteError> {
         let sign_outs = self.edge_presence.take_sign_outs();
         for some in sign_outs

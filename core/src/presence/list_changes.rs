@@ -8,7 +8,7 @@ use throng_protocol::cluster::{
 use throng_protocol::ids::UserNumber;
 use throng_protocol::message::ChannelName;
 
-/// Users of one frame, at some five bytes each.
+/// Users per `Listed` frame, at about five bytes each.
 const LISTED_PER_FRAME_MAX: usize = 10_000;
 
 /// Queued row changes, at some 150 bytes each. The users of further ones request their lists.

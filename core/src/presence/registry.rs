@@ -14,14 +14,14 @@ use super::list_changes::ListChanges;
 use crate::feed::signal_queue::{QueuedSignal, SignalQueue};
 use crate::limits::ONLINE_PER_LANE_MAX;
 
-/// Users of an edge whom a signal is for, and the group it was sent in.
+/// The group of a signal, and its recipients at one edge.
 pub(super) type ToUsers = (GroupId, Vec<UserNumber>);
 
 /// The users of a shard who are online at one edge, and the events queued for them.
 #[derive(Debug)]
 pub(super) struct EdgePresence {
     edge: PeerId,
-    /// Where it is, as it says itself.
+    /// The region and address that the edge has reported.
     place: Mutex<Option<EdgePlace>>,
     online: RwLock<HashSet<UserNumber>>,
     /// The online users who have an active session there.
@@ -30,7 +30,7 @@ pub(super) struct EdgePresence {
     sign_outs: Mutex<BTreeMap<UserNumber, u64>>,
     signals: Mutex<SignalQueue<ToUsers>>,
     list_changes: Mutex<ListChanges>,
-    /// What users who are online there have read at other edges.
+    /// Unsent read positions that this edge's users have reported at other edges.
     reads: Mutex<DeviceReads>,
     notify: Notify,
 }
@@ -55,7 +55,7 @@ impl EdgePresence {
         *self.place.lock() = Some(place);
     }
 
-    /// These users have sessions at the edge. Returns how many there was no room for.
+    /// Marks users as online. Returns how many were rejected because of [`ONLINE_PER_LANE_MAX`].
     pub fn enter(&self, users: &[UserNumber]) -> usize {
         let mut online = self.online.write();
         let mut left_out = 0;
@@ -69,7 +69,7 @@ impl EdgePresence {
         left_out
     }
 
-    /// These have none any more.
+    /// Marks users as offline.
     pub fn leave(&self, users: &[UserNumber]) {
         let mut online = self.online.write();
         let mut active = self.active.lock();
@@ -102,7 +102,7 @@ impl EdgePresence {
         std::mem::take(&mut *self.sign_outs.lock()).into_iter().collect()
     }
 
-    /// How many users are online at the edge.
+    /// The number of users who are online at the edge.
     pub fn count(&self) -> usize {
         self.online.read().len()
     }
@@ -125,7 +125,7 @@ impl EdgePresence {
         update.restricted_to(|user| online.contains(&user))
     }
 
-    /// Those of some users who are online at the edge, each once.
+    /// Filters `users` to those who are online at the edge, without duplicates.
     fn among(&self, users: &[UserNumber]) -> Vec<UserNumber> {
         let online = self.online.read();
         let mut among: Vec<UserNumber> = Vec::new();
@@ -137,14 +137,14 @@ impl EdgePresence {
         among
     }
 
-    /// Queues a signal. Returns how many were dropped for it.
+    /// Queues a signal. Returns the number of signals dropped to make room.
     fn push(&self, signal: QueuedSignal<ToUsers>) -> u64 {
         let dropped = self.signals.lock().push(0, signal);
         self.notify.notify_one();
         dropped
     }
 
-    /// The next signal, and how many were dropped because they have waited too long.
+    /// Dequeues the next signal. Also returns the number of expired signals dropped.
     pub fn take(&self, now: Instant) -> (Option<QueuedSignal<ToUsers>>, u64) {
         self.signals.lock().take(0, now)
     }
@@ -182,7 +182,7 @@ impl EdgePresence {
         }
     }
 
-    /// What it took note of there.
+    /// Takes the queued read positions.
     pub fn take_reads(&self) -> Vec<DeviceRead> {
         self.reads.lock().take()
     }
@@ -192,21 +192,21 @@ impl EdgePresence {
         std::mem::take(&mut *self.list_changes.lock())
     }
 
-    /// Waits until something may be queued. Cancel-safe.
+    /// Waits until an event is queued; may wake spuriously. Cancel-safe.
     pub async fn wait_for_events(&self) {
         self.notify.notified().await;
     }
 }
 
-/// The edges that say who is online, by shard. A signal asks each of them for its users: there are a hundred edges or so,
-/// and a table of all users would be rebuilt under one lock whenever a leader changes.
+/// The presence lanes of each session shard. A lookup probes every lane instead of one table of all users: there are only about a
+/// hundred edges, and such a table would have to be rebuilt under one lock at each leader change.
 #[derive(Debug, Default)]
 pub(crate) struct Presence {
     edges: RwLock<HashMap<ShardId, Vec<Arc<EdgePresence>>>>,
 }
 
 impl Presence {
-    /// An edge begins to say who of a shard's users is online there.
+    /// Registers an edge's lane for a shard, with no online users yet.
     pub(super) fn open(&self, shard: ShardId, edge: PeerId) -> Arc<EdgePresence> {
         let edge = Arc::new(EdgePresence::new(edge));
         let mut edges = self.edges.write();
@@ -214,7 +214,7 @@ impl Presence {
         edge
     }
 
-    /// It says nothing any more: none of its users is looked for there.
+    /// Unregisters a lane, and with it all its users.
     pub(super) fn close(&self, shard: ShardId, edge: &Arc<EdgePresence>) {
         let mut edges = self.edges.write();
         if let Some(of_shard) = edges.get_mut(&shard) {
@@ -225,8 +225,8 @@ impl Presence {
         }
     }
 
-    /// The edges at which a user of a shard is online, ascending. One whose lane is dead and has another one already is named
-    /// once.
+    /// The edges at which a user is online, ascending. If an edge has reconnected and its dead lane is still registered, the newer
+    /// lane wins.
     pub fn edges_of(&self, shard: ShardId, user: UserNumber) -> Vec<OnlineAt> {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
         let mut found = BTreeMap::new();
@@ -286,8 +286,8 @@ impl Presence {
         others.for_each(|edge| edge.queue_reads(reads));
     }
 
-    /// Queues a signal to users of a shard wherever they are online: once for each edge, which learns for whom. Returns how
-    /// many others were dropped for it.
+    /// Queues a signal once for each edge at which any of `users` is online, with its recipients there. Returns the number of signals
+    /// dropped to make room.
     pub fn signal(&self, shard: ShardId, group: &GroupId, users: &[UserNumber], signal: &FedSignal) -> u64 {
         let since = Instant::now();
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();

@@ -40,7 +40,7 @@ pub(super) async fn purge_after_snapshots(raft: Raft, holds: Arc<LogHolds>, size
 
 fn replication(raft: &Raft) -> Replication {
     let metrics = raft.metrics();
-    // The guard blocks the group while it lives.
+    // The Raft group cannot publish metrics, and blocks, while this guard is held.
     let metrics = metrics.borrow_watched();
     let members = metrics.replication.iter().flatten();
     let matched = members.map(|(id, stored)| (*id, stored.as_ref().map_or(0, |last| last.index)));
@@ -74,7 +74,7 @@ impl ShardHandle {
         let snapshot = async {
             let mut is_requested = false;
             loop {
-                // The guard blocks the group while it lives.
+                // The guard blocks the Raft group, so it must not be held across an await.
                 let covered = metrics.borrow_watched().snapshot.map_or(0, |last| last.index);
                 if covered >= through {
                     return Ok(());

@@ -61,8 +61,8 @@ struct Queue {
     /// Whether one of the waiting proposals is [`Urgency::Immediate`].
     is_urgent: bool,
     waiting: Vec<Pending>,
-    /// The turn of the newest append. Only its end starts the next one. Otherwise each slow append that was overtaken would leave one
-    /// more chain of small appends.
+    /// The number of the newest append. Only its completion starts the next one; otherwise every slow append that the timer has
+    /// overtaken would start an additional chain of small appends.
     turn: u64,
     /// The recent batch size, which the next append waits for.
     target_batch: usize,
@@ -97,14 +97,14 @@ impl Drop for BatchGuard {
 }
 
 impl GroupCommit {
-    /// Commits and applies a command.
+    /// Proposes a command, alone or in a batch, and waits until it is committed and applied.
     pub async fn propose(self: &Arc<Self>, raft: &Raft, command: CommandBytes, urgency: Urgency) -> Outcome {
         match self.enqueue(command, urgency) {
             Ok((duty, answered)) => {
                 match duty {
                     Duty::None => {}
                     Duty::StartTimer(turn) => {
-                        // In a task of its own: others wait as well if this caller gives up.
+                        // A separate task, so that the batch is flushed even if this caller is cancelled.
                         tokio::spawn(Arc::clone(self).schedule_flush(raft.clone(), turn));
                     }
                     Duty::Flush(turn) => self.flush(raft, turn),
@@ -176,7 +176,7 @@ impl GroupCommit {
         let mut batches: Vec<Vec<Pending>> = Vec::new();
         let mut bytes = 0;
         for waiting in queue.waiting.drain(..) {
-            // Nobody learns what became of a command whose proposer has given up, and who tries again proposes it anew.
+            // Skip the command of a cancelled proposer: its result has no receiver, and a retry proposes it again.
             if waiting.answer.is_closed() {
                 continue;
             }
@@ -217,7 +217,7 @@ impl GroupCommit {
 
     /// Appends the queued proposals, or lets the next proposal go out at once if there are none.
     fn flush(self: &Arc<Self>, raft: &Raft, after: u64) {
-        // Without a runtime the node has ended, and nobody waits.
+        // Without a runtime the node has shut down, and no proposer is waiting.
         let Ok(runtime) = Handle::try_current() else {
             return;
         };
@@ -292,7 +292,7 @@ mod tests {
         CommandBytes(Bytes::from(vec![7; bytes]))
     }
 
-    /// How long the commands of appends are.
+    /// The command sizes of each batch.
     fn lengths(batches: Vec<Vec<Pending>>) -> Vec<Vec<usize>> {
         let lengths = |batch: &Vec<Pending>| batch.iter().map(|waiting| waiting.command.0.len()).collect();
         batches.iter().map(lengths).collect()
@@ -385,7 +385,7 @@ mod tests {
     #[tokio::test]
     async fn each_proposer_of_an_append_hears_that_the_group_has_stopped() {
         let (answers, answered): (Vec<_>, Vec<_>) = (0..4).map(|_| oneshot::channel()).unzip();
-        // As openraft does: it tells one failure, and panics if it is asked again.
+        // Like openraft's stream, this one yields one error and panics if it is polled after its end.
         let written = unfold(Some(()), |left| async move {
             left?;
             Some((Err(Fatal::Stopped), None))
@@ -417,7 +417,7 @@ mod tests {
         assert!(begun.elapsed() >= time, "eight are not");
         assert_eq!(lengths(proposals.take(0)), [[1, 1, 1]]);
         drop(answers);
-        // One has been answered alone since.
+        // With lone proposals, the target size halves until the wait ends.
         let begun = Instant::now();
         for waits in [true, true, false] {
             let before = begun.elapsed();

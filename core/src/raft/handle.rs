@@ -34,66 +34,62 @@ use crate::limits::{
     LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
 };
 
-/// Why a command was not carried out, or not known to be.
+/// Why a proposal or a read failed. After all variants but `NotLeader`, a proposal may still take effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ProposeError {
-    /// Another node leads, or nobody does; nothing was done here.
+    /// This replica is not the leader; the request had no effect.
     #[error("another node leads the shard")]
     NotLeader {
-        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// Accepted here, and then another node's log took its place in ours: it may have been committed
-    /// through that node, or may still be.
+    /// The entry was appended here, and then overwritten by a new leader's log. It may still be committed through another replica.
     #[error("leadership changed; the command may or may not be committed")]
     Discarded,
-    /// The replica has stopped for good; what was accepted may still be carried out elsewhere.
+    /// The Raft group has stopped for good. An entry that was already replicated may still be committed.
     #[error("the replica has stopped: {0}")]
     Stopped(String),
-    /// No quorum in time; it may still be carried out.
+    /// No quorum responded in time. The entry may still be committed.
     #[error("no quorum in time")]
     Timeout,
 }
 
-/// Who leads a shard, as one replica sees it.
+/// One replica's view of its shard's leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Leadership {
-    /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Whether it is this replica.
+    /// Whether this replica is the leader.
     pub leads: bool,
-    /// The term.
     pub term: u64,
     /// When the other fields last changed; `None` if they never have.
     pub since: Option<Instant>,
 }
 
-/// What a replica's Raft group says of itself.
+/// A snapshot of a Raft group's metrics on this replica.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct RaftStatus {
     pub term: u64,
     pub last_log: u64,
     pub applied: u64,
-    /// The last entry that is no longer in the log, because a snapshot holds what it did.
+    /// The last index that was purged from the log; a snapshot covers it.
     pub purged: u64,
-    /// Why it has stopped.
+    /// The fatal error that stopped the group.
     pub stopped: Option<String>,
 }
 
-/// A shard's Raft group. Clones share it.
+/// A cheaply clonable handle to a shard's Raft group on this node.
 #[derive(Clone)]
 pub(crate) struct ShardHandle {
     shard: ShardId,
     me: NodeId,
-    /// The group, once this replica knows which member of it it is.
+    /// Set by [`Self::start`], once the replica's member id is known.
     group: Arc<OnceLock<Group>>,
     /// Why the replica is not a voter yet.
     wait_reason: Arc<Mutex<Option<String>>>,
-    /// Whether it may stand for election.
+    /// Whether elections are enabled. Stored here too, since it can be set before the group starts.
     may_stand: Arc<AtomicBool>,
-    /// When something was accepted from a leader last, or the node was started.
+    /// When a leader's message was last accepted; initially the time of creation.
     accepted: Arc<Mutex<Instant>>,
-    /// Whether a replica of a later disk has its place.
+    /// Whether a later incarnation of this node's disk has replaced this replica in the group.
     is_replaced: Arc<AtomicBool>,
     watchdog: Arc<Watchdog>,
     pub(super) holds: Arc<LogHolds>,
@@ -105,7 +101,7 @@ pub(crate) struct ShardHandle {
     expedited: Arc<Mutex<Option<Instant>>>,
 }
 
-/// A replica's part in its group.
+/// A running Raft instance, with its member id and background tasks.
 #[derive(Clone)]
 pub(super) struct Group {
     pub raft: Raft,
@@ -114,7 +110,7 @@ pub(super) struct Group {
     pub log_size: LogSize,
     /// How long a member counts as alive after a response to this leader.
     pub alive_for: Duration,
-    /// Whether its store held anything when it began.
+    /// Whether the log had entries when the group started.
     began_with_entries: bool,
     _tasks: Arc<[AbortOnDropHandle<()>; 2]>,
 }
@@ -125,7 +121,7 @@ pub(crate) struct GroupParts {
 
     pub log: LogStore,
     pub state: StateMachine,
-    /// Whoever follows the leadership hears of the end of the group by that of this.
+    /// Dropping this sender signals to all watchers that the group has stopped.
     leadership: watch::Sender<Leadership>,
 }
 
@@ -174,7 +170,7 @@ impl ShardHandle {
         (handle, parts)
     }
 
-    /// Starts the Raft group, as this member of it.
+    /// Starts the Raft group under the id of `member`.
     pub async fn start(
         &self,
         member: Member,
@@ -200,7 +196,7 @@ impl ShardHandle {
         let raft = Raft::new(member.id(), config, network, log, state)
             .await
             .map_err(|error| error.to_string())?;
-        // The node sends them with its beats, for all its shards at once.
+        // Disable openraft's timer: the node triggers the heartbeats of all its shards together.
         raft.runtime_config().heartbeat(false);
         raft.runtime_config()
             .elect(self.may_stand.load(Ordering::Relaxed));
@@ -227,7 +223,7 @@ impl ShardHandle {
             .map_err(|_| "its Raft group is already running".to_owned())
     }
 
-    /// Sends a heartbeat, if this replica leads. A replica that has stopped sends none.
+    /// Triggers a Raft heartbeat. Has no effect unless this replica is running and leads.
     pub async fn heartbeat(&self) {
         if let Some(group) = self.group.get() {
             let _ = group.raft.trigger().heartbeat().await;
@@ -249,8 +245,7 @@ impl ShardHandle {
         }
     }
 
-    /// How often the group has begun to tick since it was started: its leader had become silent, or it
-    /// had lost its place.
+    /// How often ticks were re-enabled since the start, because the leader fell silent or this replica lost the leadership.
     pub fn silences(&self) -> u64 {
         self.ticks.silences()
     }
@@ -335,13 +330,13 @@ impl ShardHandle {
         self.has_live_leader() && !self.stalled().is_some_and(|position| position.leads)
     }
 
-    /// Whether a leader that a quorum follows is known, or was a moment ago.
+    /// Whether a leader with a quorum was known within the leaderless timeout.
     fn has_live_leader(&self) -> bool {
         if self.leadership().leads
             && let Some(group) = self.group.get()
         {
             let metrics = group.raft.metrics();
-            // The guard blocks the group while it lives.
+            // The guard blocks the Raft group, so keep its scope short.
             let ago = {
                 let metrics = metrics.borrow_watched();
                 let alone = metrics.heartbeat.as_ref().is_some_and(|nodes| nodes.len() == 1);
@@ -354,25 +349,25 @@ impl ShardHandle {
         self.liveness.has_leader()
     }
 
-    /// Forms the group of `voters` unless it has been formed before.
+    /// Initializes the Raft group with `voters`. Succeeds if it is already initialized.
     pub async fn initialize(&self, voters: &[NodeId]) -> Result<(), String> {
         let raft = &self.group()?.raft;
         let members = voters
             .iter()
             .map(|node| (Member::first(*node).id(), EmptyNode {}));
         match raft.initialize(members.collect::<BTreeMap<_, _>>()).await {
-            // Another replica was faster, and its entries have come here in the meantime.
+            // `NotAllowed`: the group was already initialized, perhaps by another replica.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(error.to_string()),
         }
     }
 
-    /// How this replica stands to its group.
+    /// The state that this replica reports to joining peers: empty, waiting for the group's initialization, or holding data.
     pub fn stand(&self) -> Stand {
         let Some(group) = self.group.get() else {
             return Stand::New;
         };
-        // The metrics are empty until the group runs.
+        // The metrics are empty for a moment after the start, even if the log is not.
         let holds = group.began_with_entries || {
             let metrics = group.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -385,7 +380,7 @@ impl ShardHandle {
         }
     }
 
-    /// Which member of its group this replica is, once it knows.
+    /// This replica's member id; `None` until the group has started.
     pub fn member(&self) -> Option<Member> {
         self.group.get().map(|group| group.member)
     }
@@ -412,11 +407,11 @@ impl ShardHandle {
         self.group.get().is_some_and(|group| group.is_without(node))
     }
 
-    /// Who has a vote in the group, as this replica knows it; `None` while it is in none.
+    /// The group's voters as this replica knows them; `None` until the group has started.
     pub fn members(&self) -> Option<GroupMembers> {
         let group = self.group.get()?;
         let metrics = group.raft.metrics();
-        // The guard blocks the group while it lives.
+        // The Raft group cannot publish metrics, and blocks, while this guard is held.
         let metrics = metrics.borrow_watched();
         let members = &metrics.membership_config;
         let voters: BTreeSet<NodeId> = members.voter_ids().map(|id| Member::of(id).node).collect();
@@ -443,7 +438,7 @@ impl ShardHandle {
         *self.wait_reason.lock() = what;
     }
 
-    /// The group itself, for this module.
+    /// The running group, or an error if it has not started.
     pub(super) fn group(&self) -> Result<&Group, String> {
         let group = self.group.get();
         group.ok_or_else(|| {
@@ -456,12 +451,11 @@ impl ShardHandle {
         self.leadership.has_changed().is_err()
     }
 
-    /// The shard.
     pub fn shard(&self) -> ShardId {
         self.shard
     }
 
-    /// Refuses unless this replica leads, as far as it knows.
+    /// Fails unless this replica believes that it leads. It does not confirm that with a quorum.
     pub fn must_lead(&self) -> Result<(), ProposeError> {
         let now = *self.leadership.borrow();
         if now.leads {
@@ -476,7 +470,7 @@ impl ShardHandle {
     pub async fn propose(&self, command: Bytes, urgency: Urgency) -> Result<Bytes, ProposeError> {
         self.must_lead()?;
         let raft = &self.group().map_err(ProposeError::Stopped)?.raft;
-        // Passed on at once: every variable that held it would make the futures of messages larger.
+        // The future is passed to `timeout` directly: a separate variable would enlarge the future of every message.
         let proposed = timeout(PROPOSE_TIMEOUT, async {
             let mut pause = LEASE_RETRY_PAUSE;
             loop {
@@ -490,7 +484,7 @@ impl ShardHandle {
                     Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))
                         if self.awaits_lease(&to) =>
                     {
-                        // The next one may be a good part of a lease away.
+                        // The next regular heartbeat, which would renew the lease, may be a large part of a lease away.
                         self.expedite_heartbeat().await;
                         wait(&mut pause).await;
                     }
@@ -507,8 +501,8 @@ impl ShardHandle {
         proposed.await.unwrap_or(Err(ProposeError::Timeout))
     }
 
-    /// Waits until a quorum has confirmed that this replica leads, and everything committed before
-    /// the call is applied: what is read then is linearizable.
+    /// A ReadIndex barrier: waits until a quorum has confirmed this replica as the leader, and all entries committed before the call
+    /// are applied. A read after it is linearizable.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
         self.confirm(ReadPolicy::ReadIndex).await
     }
@@ -544,7 +538,7 @@ impl ShardHandle {
         within(LINEARIZE_TIMEOUT, confirming).await
     }
 
-    /// A fresh leader has no lease until a quorum has answered it, moments later: not an error.
+    /// Whether this replica leads and only lacks a lease, as a new leader does until a quorum responds. The caller retries.
     fn awaits_lease(&self, to: &ForwardToLeader<TypeConfig>) -> bool {
         to.reason == ForwardReason::LeaseExpired && self.leadership.borrow().leads
     }
@@ -557,23 +551,22 @@ impl ShardHandle {
         ProposeError::NotLeader { leader }
     }
 
-    /// Who leads, as this replica sees it.
     pub fn leadership(&self) -> Leadership {
         *self.leadership.borrow()
     }
 
-    /// Follows who leads.
+    /// Watches the leadership. The channel closes when the group stops.
     pub fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
     }
 
-    /// Waits until a voter has answered this leader and has stored all that the log holds now: then it can lead.
+    /// Waits until a voter has acknowledged a fresh heartbeat and stored the whole current log, so that it can take over as leader.
     pub async fn catch_up(&self, node: NodeId) {
         let Ok(group) = self.group() else { return };
         let (began, mut metrics) = (Instant::now(), group.raft.metrics());
         let id = self.id_of(node);
         let wanted = metrics.borrow_watched().last_log_index;
-        // The next one may be a good part of a lease away.
+        // The next regular heartbeat may be a large part of a lease away.
         self.heartbeat().await;
         loop {
             let has_all = {
@@ -586,14 +579,14 @@ impl ShardHandle {
                 let is_there = answered.is_some_and(|sent| sent.elapsed() <= began.elapsed());
                 is_there && stored.map(|log| log.index) >= wanted
             };
-            // A group that has stopped says so to whoever asks it for more.
+            // If the group has stopped, the caller's next operation on it reports that.
             if has_all || metrics.changed().await.is_err() {
                 return;
             }
         }
     }
 
-    /// The id that a node's replica has in the group now.
+    /// The member id of a node's voter in the group; the id of its first incarnation if it has none.
     fn id_of(&self, node: NodeId) -> u64 {
         let voter = self.group.get().and_then(|group| {
             let metrics = group.raft.metrics();
@@ -606,13 +599,13 @@ impl ShardHandle {
         voter.unwrap_or(Member::first(node).id())
     }
 
-    /// Hands leadership to another voter. Returns at once; watch the leadership.
+    /// Starts a leadership transfer to another voter, without waiting for it. Watch the leadership for the result.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), String> {
         let transferred = self.group()?.raft.trigger().transfer_leader(self.id_of(to)).await;
         transferred.map_err(|error| error.to_string())
     }
 
-    /// Whether this replica may stand for election.
+    /// Enables or disables this replica's candidacy in elections.
     pub fn stand_for_election(&self, may: bool) {
         self.may_stand.store(may, Ordering::Relaxed);
         if let Some(group) = self.group.get() {
@@ -620,13 +613,13 @@ impl ShardHandle {
         }
     }
 
-    /// What the group says of itself.
+    /// The group's current metrics; the defaults until it has started.
     pub fn status(&self) -> RaftStatus {
         let Some(group) = self.group.get() else {
             return RaftStatus::default();
         };
         let metrics = group.raft.metrics();
-        // The guard blocks the group while it lives: it ends with this expression.
+        // The Raft group cannot publish metrics, and blocks, while this guard is held.
         let metrics = metrics.borrow_watched();
         RaftStatus {
             term: metrics.current_term,
@@ -637,7 +630,7 @@ impl ShardHandle {
         }
     }
 
-    /// Stops the group on this node.
+    /// Shuts down this node's Raft instance.
     pub async fn shutdown(&self) {
         if let Some(group) = self.group.get()
             && let Err(error) = group.raft.shutdown().await
@@ -651,7 +644,7 @@ fn stopped(fatal: &Fatal<TypeConfig>) -> ProposeError {
     ProposeError::Stopped(fatal.to_string())
 }
 
-/// Waits before the group is asked again, longer each time: thousands may wait for one lease.
+/// Exponential backoff between retries, since thousands of requests may wait for the same lease.
 async fn wait(pause: &mut Duration) {
     sleep(*pause).await;
     *pause = (*pause * 2).min(LEASE_RETRY_PAUSE_MAX);
@@ -664,7 +657,7 @@ async fn within<T>(
     timeout(limit, future).await.unwrap_or(Err(ProposeError::Timeout))
 }
 
-/// Copies who leads from openraft's metrics until the group or all handles are gone.
+/// Publishes the leadership from openraft's metrics, until the group stops or the last handle is dropped.
 async fn track_leadership(raft: Raft, me: Member, sender: watch::Sender<Leadership>) {
     let mut metrics = raft.server_metrics();
     loop {

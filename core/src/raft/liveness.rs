@@ -1,5 +1,5 @@
-//! Leader liveness as one replica sees it: whether the shard has a leader with a quorum, and when that leader was last heard
-//! from.
+//! Leader liveness as one replica sees it: whether the shard has a leader with a quorum, and when that leader's last message
+//! arrived.
 //!
 //! openraft reports a leader until another is elected, however long the old one has been dead or without a quorum. A replica
 //! therefore records its latest evidence: a leader the acks of its quorum, a follower the messages of its leader. A leader that
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::limits::LEASES_WITHOUT_LEADER;
 
-/// When a replica last heard from its leader, and last knew of a leader with a quorum.
+/// When a replica last received a message from its leader, and last knew of a leader with a quorum.
 #[derive(Debug)]
 pub(super) struct Liveness {
     timing: ShardTiming,
@@ -23,13 +23,13 @@ pub(super) struct Liveness {
 
 #[derive(Debug, Default)]
 struct Contact {
-    /// When the leader was heard last, by anything that says it leads.
+    /// The leader's last message: a Raft message, or a node heartbeat that claims the shard.
     heard: Option<Instant>,
-    /// The same by what its group said to this one.
+    /// The leader's last Raft message.
     heard_group: Option<Instant>,
-    /// When a leader that a quorum follows was known last.
+    /// The last evidence of a leader with a quorum.
     led: Option<Instant>,
-    /// The term whose leader has a quorum no more, as its node says.
+    /// The term whose leader's node heartbeats no longer claim the shard.
     given_up: Option<u64>,
 }
 
@@ -41,7 +41,7 @@ impl Liveness {
         }
     }
 
-    /// A quorum has answered this replica as its leader.
+    /// Records the time at which a quorum last acknowledged this replica as its leader.
     pub fn confirmed(&self, at: Instant) {
         let mut contact = self.contact.lock();
         if Some(at) > contact.led {
@@ -55,8 +55,8 @@ impl Liveness {
         (contact.heard, contact.led, contact.given_up) = (now, now, None);
     }
 
-    /// The leader's node says no more that it leads in a term. It has waited for its quorum before, so that half as long is
-    /// enough here; not at once, since a node that was started again says the same until there is another leader.
+    /// The leader's node no longer claims the shard in `term`. The shard counts as leaderless after at most half the timeout, since
+    /// the leader has already waited for its quorum, but not at once: a restarted node claims nothing either, and an election follows.
     pub fn given_up(&self, term: u64) {
         let mut contact = self.contact.lock();
         if contact.given_up != Some(term) {
@@ -80,7 +80,7 @@ impl Liveness {
         led.is_some_and(|at| at.elapsed() <= leaderless_timeout(self.timing))
     }
 
-    /// Whether the leader's node is silent, or its group there for as long as a lease.
+    /// Whether no message has come from the leader for the silence timeout, or no Raft message for the length of a lease.
     pub fn is_silent(&self) -> bool {
         let contact = self.contact.lock();
         let over = |last: Option<Instant>, limit| last.is_none_or(|last| last.elapsed() > limit);

@@ -26,11 +26,11 @@ use super::snapshot_sender::SnapshotSender;
 use super::transport::{SendError, Transport};
 use crate::limits::APPEND_TIMEOUT;
 
-/// What a follower answers to requests for entries, one after the other.
+/// The stream of a follower's responses to append requests.
 type Answers<'s> =
     Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>;
 
-/// Makes the networks of one shard.
+/// Creates the RPC clients of one shard's Raft group.
 #[derive(Debug, Clone)]
 pub(super) struct NetworkFactory<T> {
     shard: ShardId,
@@ -80,7 +80,7 @@ impl<T: Transport> RaftNetworkFactory<TypeConfig> for NetworkFactory<T> {
     }
 }
 
-/// The way to one replica.
+/// The RPC client for one member of the group.
 #[derive(Debug)]
 pub(super) struct Network<T> {
     from: NetworkFactory<T>,
@@ -113,8 +113,8 @@ impl<T: Transport> Network<T> {
         }
     }
 
-    /// What openraft should do about a failed call: try again at once when a connection was lost,
-    /// after a pause when there is no way to the node.
+    /// Maps a transport error to openraft's, which decides the retry: at once after a lost connection, with a backoff if the node is
+    /// unreachable.
     fn failed(&self, error: SendError, action: RPCTypes, timeout: Duration) -> RPCError<TypeConfig> {
         match error {
             SendError::Timeout => Timeout {
@@ -139,8 +139,8 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let timeout = if self.append_lane == HEARTBEAT_LANE {
-            // All of it: the answer waits for the follower's disk, and a read that a quorum must
-            // confirm waits for the answer.
+            // The hard deadline instead of the soft one: the response waits for the follower's disk, and linearizable reads depend
+            // on it.
             option.hard_ttl()
         } else {
             APPEND_TIMEOUT

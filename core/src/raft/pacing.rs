@@ -21,7 +21,7 @@ use crate::limits::{COMMIT_NOTICE_DELAY_MAX, PACED_BYTES_MAX, QUORUM_STALLS_AFTE
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// The last committed entry that a request to any follower of a shard has named, and since when.
+/// The highest commit index in a request to any follower of a shard, and when it first appeared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Committed(Arc<Mutex<Option<(u64, Instant)>>>);
 
@@ -35,7 +35,7 @@ impl Committed {
         }
     }
 
-    /// When the last commit was, if this entry is committed.
+    /// The time of the latest commit, if the commit index has reached `entry`.
     fn advanced_to(&self, entry: u64) -> Option<Instant> {
         let (index, at) = (*self.0.lock())?;
         (index >= entry).then_some(at)
@@ -45,11 +45,11 @@ impl Committed {
 struct Requests<S> {
     input: S,
     committed: Committed,
-    /// The last entry of the request before, if the next one may be paced.
+    /// The last index of the previous request, if the next request may be delayed.
     paced_after: Option<u64>,
-    /// When entries were sent last, or held back.
+    /// When entries were last sent, or the last pacing delay ended.
     sent: Option<Instant>,
-    /// Whether entries came soon after those before.
+    /// Whether the load is steady: the last entries followed the previous ones within [`COMMIT_NOTICE_DELAY_MAX`].
     is_busy: bool,
     is_over: bool,
 }
@@ -105,7 +105,7 @@ impl<S: Stream<Item = Request> + Unpin> Requests<S> {
         Some(request)
     }
 
-    /// Waits while the others commit without this follower.
+    /// Delays the next request for up to [`SPARE_FOLLOWER_PACE`], as long as commits advance without this follower.
     async fn pace(&mut self) {
         let (Some(answered), Some(sent)) = (self.paced_after.take(), self.sent) else {
             return;
@@ -116,7 +116,7 @@ impl<S: Stream<Item = Request> + Unpin> Requests<S> {
                 return;
             }
             sleep_until(until).await;
-            // This was no gap between entries.
+            // The delay must not count as an idle gap between entries.
             self.sent = Some(until);
         }
     }
@@ -128,7 +128,7 @@ impl<S: Stream<Item = Request> + Unpin> Requests<S> {
     }
 }
 
-/// About how many bytes the entries of a request take.
+/// The approximate size of a request's entries, in bytes.
 fn bytes(request: &Request) -> usize {
     let commands = request.entries.iter().map(|entry| match &entry.payload {
         EntryPayload::Normal(command) => command.0.len(),
@@ -148,7 +148,7 @@ mod tests {
 
     use super::*;
 
-    /// What is committed, after so many entries.
+    /// A request with this number of blank entries and this commit index.
     fn request(entries: u64, committed: u64) -> Request {
         let entry = |index| Entry {
             log_id: log_id(1, index),
@@ -169,7 +169,7 @@ mod tests {
         }))
     }
 
-    /// What comes out, with when: so many entries, and what is committed.
+    /// Paces requests that arrive at the given times, in quarters of the delay. Returns each output's time, entry count and commit index.
     async fn pass(requests: Vec<(u32, Request)>) -> Vec<(u32, usize, u64)> {
         let (sender, receiver) = mpsc::channel(1);
         let begun = Instant::now();
@@ -209,7 +209,7 @@ mod tests {
             (4, request(3, 2)),
             (5, request(0, 5)),
         ]);
-        // The last one waits for entries in vain.
+        // No entries follow the last commit index, so it is sent after the full delay.
         assert_eq!(told.await, [(0, 1, 0), (1, 1, 0), (4, 3, 2), (9, 0, 5)]);
     }
 
@@ -224,8 +224,8 @@ mod tests {
         assert_eq!(told.collect::<Vec<_>>().await, [1, 1, 0]);
     }
 
-    /// How long a follower waits for its next request after each answer. Each request has a command of so many bytes, which the others
-    /// commit before the answer or not.
+    /// The delay of a follower's next request after each response. Each request has one command of `bytes`; `committed_by_others` is
+    /// whether it commits before the follower responds.
     async fn delays<const N: usize>(bytes: usize, committed_by_others: [bool; N]) -> Vec<Duration> {
         let committed = Committed::default();
         let requests = (1..).map(move |index| Request {

@@ -38,7 +38,7 @@ impl Target {
     }
 }
 
-/// How far a newcomer is.
+/// The progress of a replica that is joining the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Admitted {
     pub life: u16,
@@ -46,21 +46,21 @@ pub(super) struct Admitted {
     pub votes: bool,
 }
 
-/// What a leader knows of the members.
+/// The group's membership, as this replica knows it.
 struct Members {
     all: BTreeSet<u64>,
     voters: BTreeSet<u64>,
-    /// Whether a change of members is between its steps.
+    /// Whether the group is in a joint configuration.
     is_joint: bool,
-    /// Whether a majority has stored who the members are.
+    /// Whether the membership entry is committed and applied here.
     is_committed: bool,
-    /// Whether the newcomer has nearly all of the log.
+    /// Whether the joining learner lags by at most [`PROMOTION_LAG_MAX`] entries.
     is_caught_up: bool,
 }
 
 impl Group {
-    /// Takes the next step towards a vote for a replica whose disk is new. Without a life it is only told which one it has: 0 where the
-    /// group has never heard of the node.
+    /// On the leader, takes the next step to make a new replica a member. Without a `life`, only returns the one that the replica
+    /// must use: 0 if the node is not in the group.
     pub(super) async fn admit(
         &self,
         node: NodeId,
@@ -68,7 +68,7 @@ impl Group {
         target: &Target,
     ) -> Result<Admitted, String> {
         self.check_admission(node, target)?;
-        // A leader that was replaced and has not heard of it would count the lives by members of before.
+        // A deposed leader would otherwise derive the next life from an outdated membership.
         self.within(self.raft.ensure_linearizable(ReadPolicy::ReadIndex))
             .await?;
         let of_node = |id: &u64| Member::of(*id).node == node;
@@ -105,7 +105,7 @@ impl Group {
             tracing::info!(%node, life, "promoting a replica that has caught up to voter");
             self.set_voters(voters, target).await?;
         } else if known.len() > 1 {
-            // Lives that never came to a vote.
+            // Remove the node's earlier lives that are still learners.
             let gone = known.into_iter().filter(|other| *other != id).collect();
             let removed = ChangeMembers::RemoveNodes(gone);
             self.within(self.raft.change_membership(removed, false)).await?;
@@ -240,7 +240,7 @@ impl Group {
 
     fn members(&self, learner: Option<Member>) -> Members {
         let metrics = self.raft.metrics();
-        // The guard blocks the group while it lives.
+        // The Raft group cannot publish metrics, and blocks, while this guard is held.
         let metrics = metrics.borrow_watched();
         let last = metrics.last_log_index.unwrap_or_default();
         let stored = learner.and_then(|member| {

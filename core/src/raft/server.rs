@@ -31,7 +31,7 @@ pub(crate) struct RaftServer {
     abdicated: CancellationToken,
     counters: Counters,
     snapshots: IncomingSnapshots,
-    /// How long an answer to a heartbeat is waited for.
+    /// The timeout for handling an append without entries.
     heartbeat_timeout: Duration,
 }
 
@@ -143,8 +143,8 @@ impl Group {
         }
         let last = request.entries.last().map(|entry| entry.log_id);
         let last = last.or(request.prev_log_id).map_or(0, |id| id.index);
-        // Raft has the request from here on; it is only its answer that a held disk keeps, and
-        // by then the leader has given the call up. What waits on must not fill the lane.
+        // The timeout abandons only the response, not the append. The leader has given up by then, and calls that wait for a stalled
+        // disk must not fill the lane.
         let limit = if request.entries.is_empty() {
             heartbeat_timeout
         } else {
@@ -213,7 +213,7 @@ impl Group {
         }
     }
 
-    /// The group, if this is the member of it that a message is meant for.
+    /// The running group, if this replica is the incarnation (`life`) that the message addresses.
     fn member(&self, life: u16) -> Result<&MemberGroup, String> {
         let group = self.handle.group()?;
         match group.member.life.cmp(&life) {
@@ -230,7 +230,7 @@ impl Group {
         }
     }
 
-    /// Takes a replica whose disk is new into the group, or tells it which life it has.
+    /// Handles a join request, if the shard's cluster version allows membership changes.
     async fn admit(&self, from: NodeId, life: Option<u16>, target: &Target) -> Result<RaftAnswer, String> {
         let group = self.handle.group()?;
         let level = self.reader.read(|view, _| throng_state::query::level(view));

@@ -246,7 +246,7 @@ impl Transfer {
             let received = self.offset;
             self.occupied
                 .update(|progress| progress.received_bytes = received);
-            // Nobody waits for it if the sender has given up; the slot is then freed by the timeout or by the next attempt.
+            // The send fails if the sender has given up; the slot is then freed by the timeout or by the next attempt.
             let _ = responder.send(Ok(RaftAnswer::SnapshotChunk));
         }
         Ok(())

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::liveness::Liveness;
 
-/// Whether a group ticks.
+/// Whether a group's ticks are enabled, and how often they were re-enabled.
 #[derive(Debug)]
 pub(super) struct Ticks {
     on: AtomicBool,
@@ -17,7 +17,7 @@ pub(super) struct Ticks {
 }
 
 impl Ticks {
-    /// Of a group that ticks, as all do at first.
+    /// Ticks start out enabled, as in openraft.
     pub fn new() -> Self {
         Self {
             on: AtomicBool::new(true),
@@ -25,7 +25,7 @@ impl Ticks {
         }
     }
 
-    /// Whether the group is to tick from now on, if that has changed.
+    /// Re-evaluates whether the group must tick. Returns the new state if it has changed.
     pub fn change(&self, leads: bool, liveness: &Liveness) -> Option<bool> {
         let on = !leads && liveness.is_silent();
         let changed = self.on.swap(on, Ordering::Relaxed) != on;
@@ -35,7 +35,7 @@ impl Ticks {
         changed.then_some(on)
     }
 
-    /// How often it has begun to tick.
+    /// How often ticks were re-enabled.
     pub fn silences(&self) -> u64 {
         self.silences.load(Ordering::Relaxed)
     }

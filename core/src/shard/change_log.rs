@@ -16,15 +16,15 @@ use crate::limits::CHANGE_LOG_MAX;
 /// The subject of a change.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
-    /// Something in the channel.
+    /// A channel's log.
     Channel(ChannelNumber),
-    /// Which channels of the group there are, and who gets in: for all members.
+    /// A group's set of channels or their access rules, for all members.
     Group(AppId, GroupId),
-    /// The same, for whoever has a mark.
+    /// Like `Group`, but only for the members that this mark selects.
     Marked(AppId, GroupId, u64),
-    /// A public channel of the group that is gone, with the log of this epoch.
+    /// The deletion of a public channel, with the epoch of its log.
     Gone(AppId, GroupId, ChannelId, Epoch),
-    /// What a member of the group may do.
+    /// A fence in the group, which changes members' rights.
     Member(AppId, GroupId),
 }
 
@@ -38,7 +38,7 @@ enum Change {
 }
 
 impl Scope {
-    /// The group, unless it takes a look at the channel to know it.
+    /// The app and group, or the channel number from which the caller must look them up.
     pub fn group(&self) -> Result<(&AppId, &GroupId), ChannelNumber> {
         match self {
             Self::Channel(channel) => Err(*channel),
@@ -82,7 +82,7 @@ pub(crate) struct ChangeLog(Mutex<Recent>);
 
 #[derive(Debug, Default)]
 struct Recent {
-    /// By the log index at which they could be read.
+    /// Each with the log index at which it became visible, ascending.
     changes: VecDeque<(u64, Change)>,
     /// Changes up to this index are no longer known; `None` before the first entry.
     truncated_at: Option<u64>,
@@ -103,7 +103,7 @@ impl Recent {
 }
 
 impl ChangeLog {
-    /// Entries up to a log index were applied.
+    /// Records the notices of the entries that were applied up to `index`.
     pub fn applied(&self, index: u64, notices: &[Notice]) {
         let mut recent = self.0.lock();
         let applied_index = recent.applied_index;
@@ -112,7 +112,7 @@ impl ChangeLog {
             .get_or_insert(index.saturating_sub(1).max(applied_index));
         recent.applied_index = index;
         for change in notices.iter().flat_map(changes) {
-            // A lively channel has one place among the newest.
+            // Coalesce consecutive equal changes, so that a busy channel does not flush the log.
             if recent.changes.back().is_some_and(|(_, last)| *last == change) {
                 recent.changes.pop_back();
             }
@@ -120,7 +120,7 @@ impl ChangeLog {
         }
     }
 
-    /// A snapshot replaced everything.
+    /// Clears the log, after a snapshot at `index` has replaced the state.
     pub fn replaced(&self, index: u64) {
         *self.0.lock() = Recent {
             changes: VecDeque::new(),

@@ -27,7 +27,7 @@ use crate::limits::{
 };
 use crate::shard::replica::Replica;
 
-/// What wakes a shard's sender, and what it tells.
+/// The notifications to and from a shard's outbox sender.
 #[derive(Debug, Clone)]
 pub(crate) struct OutboxSignals {
     added: Arc<Notify>,
@@ -44,18 +44,18 @@ impl Default for OutboxSignals {
 }
 
 impl OutboxSignals {
-    /// A record was added.
+    /// Wakes the sender after a record was added.
     pub fn added(&self) {
         self.added.notify_one();
     }
 
-    /// Tells after every acknowledgement.
+    /// A receiver that is notified after each committed acknowledgement.
     pub fn acked(&self) -> watch::Receiver<()> {
         self.acked.subscribe()
     }
 }
 
-/// Sends a shard's outboxes whenever this node leads it. Ends when the replica stops.
+/// Delivers a shard's outbox records whenever this node leads it. Ends when the replica stops.
 pub(super) async fn run(context: Arc<ShardContext>, env: Arc<impl ShardEnv>, replica: Arc<Replica>) {
     while_leading(replica.handle().watch_leadership(), || {
         lead(&context, &env, &replica)
@@ -63,8 +63,8 @@ pub(super) async fn run(context: Arc<ShardContext>, env: Arc<impl ShardEnv>, rep
     .await;
 }
 
-/// Sends while this node leads; ends only when the replica has failed. One task per target, so that
-/// a shard without a leader holds up nobody else's records.
+/// Spawns one task for each target with pending records, so that a target without a leader delays no other. Returns only if the
+/// replica has failed.
 async fn lead(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, replica: &Arc<Replica>) {
     let mut sending: HashSet<ShardId> = HashSet::new();
     let mut senders: JoinSet<ShardId> = JoinSet::new();
@@ -93,7 +93,7 @@ async fn lead(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, replica: &A
             Some(done) = senders.join_next() => {
                 match done {
                     Ok(target) => { sending.remove(&target); }
-                    // Its target is sent to anew already.
+                    // Aborted after another task's panic; the loop has already respawned it if necessary.
                     Err(error) if error.is_cancelled() => {}
                     Err(error) => {
                         tracing::error!(%error, "an outbox sender panicked");
@@ -106,7 +106,7 @@ async fn lead(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, replica: &A
     }
 }
 
-/// Sends the records for one shard until none is left.
+/// Delivers the records for one target, with retries, until none is pending.
 async fn drain(context: &ShardContext, env: &impl ShardEnv, replica: &Replica, target: ShardId) {
     let (source, mut is_retry) = (replica.shard(), false);
     loop {
@@ -177,7 +177,7 @@ impl Route {
     }
 }
 
-/// Sends records in order; returns the number of the last one the target has, 0 for none.
+/// Sends records in order, up to the first failure. Returns the number of the last one that the target accepted, or 0.
 async fn send(context: &ShardContext, env: &impl ShardEnv, route: Route, mut pending: &[Pending]) -> u64 {
     let mut through = 0;
     while let Some(first) = pending.first() {
@@ -221,7 +221,7 @@ fn accepted(route: Route, number: u64, count: usize, answer: Answer) -> usize {
     0
 }
 
-/// Commits that the target has records up to `through`.
+/// Commits the target's acknowledgement of the records up to `through`. Returns whether that succeeded.
 async fn acknowledge(replica: &Replica, target: ShardId, through: u64) -> bool {
     let command = match replica.plane() {
         Plane::Message => Command::Message(MessageCommand::OutboxAcked { target, through }),

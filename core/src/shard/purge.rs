@@ -17,7 +17,7 @@ use super::{ShardContext, events};
 use crate::limits::PURGE_PAUSE;
 use crate::shard::replica::Replica;
 
-/// Purges a shard whenever this node leads it. Ends when the replica stops.
+/// Runs the purge whenever this node leads the shard. Ends when the replica stops.
 pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
     while_leading(replica.handle().watch_leadership(), || lead(&context, &replica)).await;
 }
@@ -54,7 +54,7 @@ fn next_step(context: &ShardContext, view: &dyn View, plane: Plane) -> Result<Op
     })
 }
 
-/// Removes the next records; whether there may be more.
+/// Commits one purge step. Returns whether more work may be left; false on failure.
 async fn step(replica: &Replica, command: Command) -> bool {
     match replica.propose(command).await {
         Ok(StateReply::Purged { more }) => more,

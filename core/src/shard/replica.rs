@@ -33,15 +33,14 @@ use crate::shard::outbox::OutboxSignals;
 /// The progress of a replica's Raft group, for in-process observers such as the simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// The shard.
     pub shard: ShardId,
-    /// The term in which it leads, if it does.
+    /// The current term, if this replica is the leader.
     pub leads: Option<u64>,
-    /// The last entry that is no longer in the log; 0 if all are.
+    /// The last index that was purged from the log; 0 if none was.
     pub purged: u64,
-    /// The last entry of the snapshot that came from another node last; 0 if none did.
+    /// The last index of the most recently installed snapshot; 0 if there was none.
     pub installed: u64,
-    /// How often it has begun to look for a leader, since its own had become silent.
+    /// How often its election timer was re-enabled, because the leader fell silent or this replica lost the leadership.
     pub silences: u64,
 }
 
@@ -72,7 +71,7 @@ impl Encoded {
     }
 }
 
-/// One shard's replica.
+/// The interface through which handlers and tasks read a shard's state and propose commands.
 #[derive(Debug)]
 pub(crate) struct Replica {
     info: ShardInfo,
@@ -83,7 +82,7 @@ pub(crate) struct Replica {
     counters: Counters,
     events: EventRecorder,
     leasing: Mutex<()>,
-    /// Whether the shard is known to have the newest level.
+    /// Caches that the shard has reached the newest cluster version.
     newest: AtomicBool,
     is_transfer_only: AtomicBool,
     failed: OnceLock<String>,
@@ -119,12 +118,10 @@ impl Replica {
         }
     }
 
-    /// The shard.
     pub fn shard(&self) -> ShardId {
         self.info.id
     }
 
-    /// The shard's plane.
     pub fn plane(&self) -> Plane {
         self.info.plane
     }
@@ -134,7 +131,6 @@ impl Replica {
         &self.info.voters
     }
 
-    /// The Raft group.
     pub fn handle(&self) -> &ShardHandle {
         &self.handle
     }
@@ -144,7 +140,6 @@ impl Replica {
         &self.queues
     }
 
-    /// What wakes and follows the sender of this shard's outboxes.
     pub fn outbox(&self) -> &OutboxSignals {
         &self.observed.outbox
     }
@@ -154,7 +149,7 @@ impl Replica {
         &self.observed.journal
     }
 
-    /// Reads the applied state of one moment.
+    /// Runs a query on a snapshot of the applied state, which may lag the leader's. An error stops the replica.
     pub fn read<T>(&self, query: impl FnOnce(&dyn View) -> Result<T, ApplyError>) -> Result<T, Refusal> {
         self.check()?;
         self.reader
@@ -167,7 +162,7 @@ impl Replica {
         self.is_transfer_only.load(Ordering::Relaxed)
     }
 
-    /// Refuses what a leader answers with a clock that is wrong.
+    /// Refuses if the replica has failed, or if it may lead only to transfer its log.
     fn may_serve(&self) -> Result<(), Refusal> {
         self.check()?;
         match self.is_transfer_only() {
@@ -181,7 +176,7 @@ impl Replica {
         self.is_transfer_only.store(only, Ordering::Relaxed);
     }
 
-    /// Commits and applies a command.
+    /// Commits and applies a command. On a management shard, the reply takes at least [`MANAGEMENT_COMMIT_WAIT`].
     pub async fn propose(&self, command: Command) -> Result<Reply, Refusal> {
         let command = self.encode(&command)?;
         let earliest_reply = Instant::now() + MANAGEMENT_COMMIT_WAIT;
@@ -192,7 +187,7 @@ impl Replica {
         Ok(reply)
     }
 
-    /// A command as the log is to hold it.
+    /// Encodes a command for the log, at the shard's cluster version.
     pub fn encode(&self, command: &Command) -> Result<Encoded, Refusal> {
         self.may_serve()?;
         let level = self.level()?;
@@ -221,7 +216,7 @@ impl Replica {
         })
     }
 
-    /// Commits and applies a command that was encoded for this replica.
+    /// Waits for a turn in the commit queue, and then commits and applies a command from [`Self::encode`].
     pub async fn commit(&self, command: Encoded) -> Result<Reply, Refusal> {
         self.counters.proposals.inc();
         let _turn = self.queues.commit_turn(command.bytes.len(), command.flow).await?;
@@ -237,9 +232,9 @@ impl Replica {
         }
     }
 
-    /// The level of the shard, by which commands are written, and what others read later.
+    /// The shard's cluster version, which selects the encoding of its commands, outbox records and grants.
     pub fn level(&self) -> Result<Level, Refusal> {
-        // It only rises, and nothing is above the newest one.
+        // The level never falls, so the newest one can be cached.
         if self.newest.load(Ordering::Relaxed) {
             return Ok(Level::NEWEST);
         }
@@ -248,7 +243,7 @@ impl Replica {
         Ok(level)
     }
 
-    /// Makes what is read next linearizable.
+    /// A ReadIndex barrier: the next [`Self::read`] is linearizable. Refuses unless this replica leads.
     pub async fn linearize(&self) -> Result<(), Refusal> {
         self.may_serve()?;
         self.handle.linearize().await.map_err(|error| self.refusal(error))
@@ -263,14 +258,14 @@ impl Replica {
             .map_err(|error| self.refusal(error))
     }
 
-    /// Refuses unless this replica leads: what only a leader judges is not judged elsewhere.
+    /// Refuses unless this replica believes that it leads, so that a follower redirects a request before validating it.
     pub fn must_lead(&self) -> Result<(), Refusal> {
         self.may_serve()?;
         self.handle.must_lead().map_err(|error| self.refusal(error))
     }
 
-    /// Serves until it must not, and gives its place in the Raft group up then: a leader that
-    /// refuses what it is asked must not stay the leader, and heartbeats alone need no disk.
+    /// Waits until the replica fails, and then shuts down its Raft group. A failed leader would otherwise keep its leadership while it
+    /// refuses all requests, because heartbeats need no disk.
     pub async fn serve(&self) {
         tokio::select! {
             () = self.stopped() => {}
@@ -300,7 +295,7 @@ impl Replica {
         self.observed.applied.clone()
     }
 
-    /// Waits for the end of the Raft group and stops serving then.
+    /// Waits until the Raft group stops, and then marks the replica as failed.
     async fn stopped(&self) {
         let mut leadership = self.handle.watch_leadership();
         while leadership.changed().await.is_ok() {}
@@ -315,7 +310,7 @@ impl Replica {
         self.leasing.lock().await
     }
 
-    /// Why the replica has stopped, if it has.
+    /// The reason why the replica has stopped; `None` while it runs.
     pub fn failure(&self) -> Option<String> {
         self.failed
             .get()
@@ -324,13 +319,13 @@ impl Replica {
             .or_else(|| self.handle.status().stopped)
     }
 
-    /// Who leads the shard with a quorum, if anybody is known to.
+    /// The shard's leader, if one with a quorum is known.
     pub fn leader(&self) -> Option<NodeId> {
         let leader = self.handle.leadership().leader;
         leader.filter(|_| self.handle.has_leader())
     }
 
-    /// The replica, for operators.
+    /// The status for operators. Its `failed` also reports why the replica is waiting or stalled.
     pub fn status(&self) -> ShardStatus {
         let status = self.handle.status();
         ShardStatus {
@@ -377,12 +372,11 @@ impl Replica {
         &self.observed.changes
     }
 
-    /// The last log entry that is in what [`Self::read`] shows, or a later one is.
+    /// The applied index. A later [`Self::read`] reflects at least this entry.
     pub fn applied(&self) -> u64 {
         self.reader.applied_index()
     }
 
-    /// How far its Raft group is.
     pub fn progress(&self) -> Progress {
         let leadership = self.handle.leadership();
         Progress {
@@ -415,7 +409,7 @@ impl Replica {
         }
     }
 
-    /// Stops serving; the first reason is logged and stays.
+    /// Marks the replica as failed, and returns the refusal for its requests. Only the first reason is logged and kept.
     fn fail(&self, reason: &str) -> Refusal {
         let reason = self.failed.get_or_init(|| {
             tracing::error!(shard = %self.shard(), reason, "this replica has stopped and no longer serves requests");

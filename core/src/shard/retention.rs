@@ -18,12 +18,12 @@ use super::leader_task::while_leading;
 use crate::limits::{CLOCK_STEP_MS, SWEEP_ROUND_MAX, SWEEP_SCAN_MAX};
 use crate::shard::replica::Replica;
 
-/// Sweeps a shard's channels whenever this node leads it. Ends when the replica stops.
+/// Runs retention passes whenever this node leads the shard. Ends when the replica stops.
 pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
     while_leading(replica.handle().watch_leadership(), || lead(&context, &replica)).await;
 }
 
-/// Sweeps while this node leads, always by the time of an interval ago.
+/// Runs one pass per interval, with the timestamp from the start of that interval.
 async fn lead(context: &ShardContext, replica: &Replica) {
     loop {
         let start = PassStart {
@@ -31,9 +31,9 @@ async fn lead(context: &ShardContext, replica: &Replica) {
             at: Instant::now(),
         };
         sleep(context.sweep_every).await;
-        // One time for the whole round: what comes of age meanwhile waits for the next, so that each comes to an end.
+        // One timestamp for the whole pass, so that it terminates: entries that expire meanwhile wait for the next.
         let now_ms = start.unix_ms;
-        // Each turn takes a part of what there is to do in each channel, so that none waits for a large one.
+        // Each sweep removes a bounded part from every channel, so that a large channel delays no other.
         while start.is_recent(context) && sweep(context, replica, now_ms).await {}
     }
 }
@@ -58,7 +58,7 @@ impl PassStart {
     }
 }
 
-/// Goes through the channels once; whether there may be more to do.
+/// Proposes one removal for every channel with expired entries. Returns whether more may be left.
 async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> bool {
     let (mut after, mut more) = (ChannelNumber(0), false);
     loop {

@@ -1,4 +1,4 @@
-//! Private channels on real shards: when a change holds, what it refuses, and what becomes of deleted ones.
+//! Private channels and channel deletion: when an access change takes effect, and which requests it refuses.
 
 use throng_protocol::cluster::{AccessChange, FeedEvent, FenceKind, PeerId, Refusal};
 use throng_protocol::code::Code;
@@ -8,7 +8,7 @@ use crate::support::{
     TestCluster, TestPeer, append, change_access, channel, counted, feed_refusal, first_page, user,
 };
 
-/// Makes a change that must hold at once.
+/// Commits an access change that all shards must acknowledge in time; returns its version.
 async fn done(admin: &TestPeer, change: AccessChange) -> u64 {
     admin.fence(&change_access(change)).await
 }
@@ -52,7 +52,7 @@ async fn a_change_that_is_done_holds_for_every_grant() {
         other => panic!("{other:?}"),
     }
 
-    // By the user group, with the next grant; by name, with any.
+    // Access through a user group needs a new grant; access by name works with the existing one.
     let members = vec![(user("bob"), bob)];
     let fill = AccessChange::Fill {
         user_group: staff(),

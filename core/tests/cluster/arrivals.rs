@@ -1,4 +1,4 @@
-//! Users who come to an edge that does not know them.
+//! Login with prefetch (`Arrive`): one request returns a user's number, grants and channels.
 
 use throng_protocol::cluster::{Arrival, Reply, Request, UserRequest};
 use throng_protocol::ids::{ChannelId, GroupId, ShardId};
@@ -25,7 +25,7 @@ impl TestPeer {
     }
 }
 
-/// The groups that grants are for.
+/// The groups for which a login has returned grants.
 pub fn granted(arrival: &Arrival) -> Vec<String> {
     let claims = arrival.grants.iter().map(|grant| {
         let claims = grant.read().unwrap();
@@ -40,7 +40,7 @@ async fn who_arrives_is_told_with_all_that_other_shards_know_of_the_places_to_op
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let map = edge.map().await;
-    // Groups of both management shards, each led by another node.
+    // One group on each management shard, and a different leader for each shard.
     let placed = |name: &str| {
         map.shard_of(PlacementKey::Group(&app(), &group(name)))
             .unwrap()
@@ -67,7 +67,7 @@ async fn who_arrives_is_told_with_all_that_other_shards_know_of_the_places_to_op
         (two, None),
         ("none", None),
     ];
-    // What takes its time on a busy machine is left out.
+    // Retry, because a prefetch that times out on a busy machine is omitted from the reply.
     until_async("ann is told of her group and the hall", async || {
         let arrival = edge.arrive("ann", false, &opens).await;
         assert_eq!(arrival.number, Some(ann));
@@ -85,7 +85,7 @@ async fn who_arrives_is_told_with_all_that_other_shards_know_of_the_places_to_op
     })
     .await;
 
-    // A name that nobody has gets a number only if that is asked for.
+    // An unknown user gets a number only with `registers`.
     assert_eq!(edge.arrive("eve", false, &opens).await.number, None);
     let registered = edge.arrive("eve", true, &opens).await;
     assert_eq!(registered.number, Some(edge.user("eve").await));
@@ -101,7 +101,7 @@ async fn who_arrives_is_told_though_a_group_cannot_be_asked() {
     let directory = edge.map().await;
     let directory = directory.shard_of(PlacementKey::Directory(&app(), &user("ann")));
     cluster.settled(directory.unwrap().id).await;
-    // Without a quorum nobody says who is a member; numbers are known all the same.
+    // Without a quorum, membership cannot be confirmed, but an existing number is still returned.
     cluster.kill(0).await;
     cluster.kill(1).await;
     let request = Request::User(UserRequest::Arrive {

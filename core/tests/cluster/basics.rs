@@ -1,4 +1,4 @@
-//! What a healthy cluster answers.
+//! Basic requests against a healthy cluster.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ async fn users_have_one_number_each_and_members_only_get_grants() {
     assert_ne!(ann, bob);
     assert_eq!(edge.user("ann").await, ann);
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
-    // Ann's number does not help Bob.
+    // A member's number does not work under another user's name.
     assert_eq!(edge.grant("town", "bob", ann).await, Err(Code::NotMember));
     assert_eq!(edge.grant("nowhere", "ann", ann).await, Err(Code::GroupUnknown));
     let join = join("town", "bob", bob);
@@ -80,7 +80,7 @@ async fn in_a_settled_cluster_nobody_looks_for_a_leader() {
     };
     let followers = 2 * cluster.node(0).progress().len() as u64;
     let (first, before) = (beats(&cluster), silences(&cluster));
-    // Four seconds of beats from two other nodes, in which a group that heard none would begin to tick about ten times.
+    // Four seconds of heartbeats from two peers. A group that received none would re-enable its ticks about ten times.
     until("the nodes hear each other", || {
         let now = beats(&cluster);
         now.iter().zip(&first).all(|(now, first)| now - first >= 60)
@@ -128,7 +128,7 @@ async fn unknown_channels_and_wrong_grants_are_refused() {
         edge.append(&hall, &grant, 1, &large).await,
         Err(Code::MessageTooLarge)
     );
-    // None of them has left anything.
+    // The refused messages have consumed neither a `seq` nor the idempotency key.
     let appended = edge.append(&hall, &grant, 1, "hello").await.unwrap();
     assert_eq!((appended.seq, appended.repeat), (Seq(1), false));
 }

@@ -1,4 +1,4 @@
-//! Core nodes whose disks were emptied: nothing is lost or begins anew while another one has the data.
+//! Core nodes that restart with an empty disk: no data is lost, and no second cluster forms beside a node that has the data.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ impl TestCluster {
         std::fs::remove_dir_all(self.closed_store(place).await).unwrap();
     }
 
-    /// Starts a node on an empty disk; the old data is kept aside.
+    /// Moves a stopped node's store aside, and starts the node without one.
     pub async fn empty(&mut self, place: usize) {
         let aside = self.configs[place].data.join("aside");
         let _ = std::fs::remove_dir_all(&aside);
@@ -39,14 +39,14 @@ impl TestCluster {
         self.start_node(place).await;
     }
 
-    /// Starts a node on the data that was kept aside.
+    /// Restores the store that [`Self::empty`] moved aside, and starts the node.
     pub async fn give_back(&mut self, place: usize) {
         self.wipe(place).await;
         std::fs::rename(self.configs[place].data.join("aside"), self.store(place)).unwrap();
         self.start_node(place).await;
     }
 
-    /// Finishes the upgrade, as soon as all nodes reach each other.
+    /// Finishes the upgrade, retrying until no node blocks it.
     pub async fn finish_upgrade(&self) {
         let admin = self.peer(PeerId::Admin);
         let request = finish_upgrade();
@@ -58,7 +58,7 @@ impl TestCluster {
     }
 }
 
-/// Somebody who writes and reads in one channel.
+/// A user who appends numbered messages to one channel, and verifies its whole history after each batch.
 pub struct Writer {
     edge: TestPeer,
     pub hall: ChannelInfo,
@@ -82,7 +82,7 @@ impl Writer {
         }
     }
 
-    /// Asks nodes too that were not there when this began.
+    /// Recreates the edge, so that it also knows the nodes that were added since.
     pub fn know_all(&mut self, cluster: &TestCluster) {
         self.edge = cluster.edge();
     }
@@ -137,14 +137,14 @@ async fn an_emptied_node_gets_everything_back_and_votes_again() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(30).await;
-    // The second time its first replacement is lost as well.
+    // The second round empties the same node again.
     for (emptied, killed) in [(0, 1), (0, 2), (1, 0)] {
         cluster.kill(emptied).await;
         cluster.empty(emptied).await;
         writer.write(5).await;
         cluster.ready().await;
         cluster.kill(killed).await;
-        // Of three one is away, so what is acknowledged is on the disk that was empty.
+        // With one node down, every commit needs the refilled node.
         writer.write(5).await;
         cluster.start_node(killed).await;
         cluster.ready().await;
@@ -196,7 +196,7 @@ async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
             .flatten()
             .all(|node| !node.unready().is_empty())
     );
-    // One of the lost disks is found again.
+    // Restoring one of the lost stores restores the majority.
     cluster.kill(0).await;
     cluster.give_back(0).await;
     cluster.ready().await;
@@ -229,7 +229,7 @@ async fn a_node_with_a_wrong_clock_gives_the_only_whole_log_to_another() {
     writer.write(10).await;
     cluster.kill(0).await;
     cluster.kill(2).await;
-    // Takes no part before the upgrade is finished, but knows the time.
+    // The emptied node cannot vote before the upgrade is finished, but it answers clock queries.
     cluster.empty(2).await;
     cluster.start_node(1).await;
     cluster.start_node_with_clock(0, Arc::new(Ahead(3_600_000))).await;

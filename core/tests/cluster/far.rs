@@ -1,4 +1,4 @@
-//! Nodes so far from each other that a beat is due before the last one is answered.
+//! Distant nodes, whose round-trip time exceeds the heartbeat interval.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -15,13 +15,13 @@ use tokio::time::{Instant, sleep_until};
 use crate::arrivals::granted;
 use crate::support::{TestCluster, app, feed_refusal, follow, management_of, until, until_async, user};
 
-/// From one node to the other.
+/// The one-way delay between two nodes.
 const WAY: Duration = Duration::from_millis(100);
 
-/// Datagrams on their way; further ones are lost, as in a network.
+/// Datagrams in flight per direction; further ones are dropped.
 const ON_THE_WAY_MAX: usize = 4_096;
 
-/// Carries datagrams from one socket to where they go, each so much later.
+/// Relays datagrams in one direction with a delay. It records the source address in `sender`, and sends to `receiver` if given.
 async fn carry(
     from: Arc<UdpSocket>,
     to: Arc<UdpSocket>,
@@ -32,7 +32,7 @@ async fn carry(
     let deliver = async move {
         while let Some((at, datagram)) = queued.recv().await {
             sleep_until(at).await;
-            // A node that is gone refuses; it may be back later.
+            // Ignore send errors: the node may be down for now.
             let _ = match receiver.as_ref().map(|receiver| receiver.get()) {
                 Some(Some(address)) => to.send_to(&datagram, *address).await,
                 Some(None) => Ok(0),
@@ -55,7 +55,7 @@ async fn carry(
     tokio::join!(deliver, take);
 }
 
-/// An address at which one node reaches another that is far away.
+/// Starts a UDP proxy that delays one caller's traffic to and from `to`, and returns its address.
 async fn long_way(to: SocketAddr) -> SocketAddr {
     let bind = async || Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let (near, far) = (bind().await, bind().await);
@@ -67,7 +67,7 @@ async fn long_way(to: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Three nodes, all far from each other, with timings that bear it.
+/// Three nodes that reach each other only through delaying proxies.
 async fn far_apart() -> TestCluster {
     let mut cluster = TestCluster::prepare();
     for place in 0..3 {
@@ -89,7 +89,7 @@ async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over(
     let (_, hall, grant) = edge.town().await;
     edge.append(&hall, &grant, 1, "one").await.unwrap();
 
-    // Only a node that is heard is given a shard; each is to hear each.
+    // A transfer needs recent heartbeats from its target, so passing the shard around checks them for each pair of nodes.
     let admin = cluster.peer(PeerId::Admin);
     for to in [0, 1, 2, 0] {
         until_async("the next node leads", async || {
@@ -113,14 +113,14 @@ async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over(
         .await;
     }
 
-    // What a leader does not know it asks its quorum about, however far that is.
+    // The leader confirms an unknown channel with its quorum, and the timeout must allow for the distance.
     let mut feed = edge.feed(cluster.leader_of(hall.shard).await).await;
     let mut unknown = hall.clone();
     unknown.number = ChannelNumber(hall.number.0 + 1_000);
     let first = feed.ask(&follow(&unknown, 1, 1)).await;
     assert_eq!(feed_refusal(first), Code::ChannelUnknown);
 
-    // A node that stops hands over what it leads, which only nodes take that it hears.
+    // A drain offers shards only to peers with recent heartbeats.
     let led = cluster.node(0).claims_to_lead();
     assert!(led.contains(&hall.shard));
     let offers = cluster.nodes[0]

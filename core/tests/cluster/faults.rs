@@ -1,4 +1,4 @@
-//! What survives the loss of nodes.
+//! Node failures, restarts, snapshots, a full store and skewed clocks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +41,7 @@ async fn appends_and_feeds_go_on_when_the_leader_is_lost() {
             .unwrap();
         assert_eq!((appended.seq, appended.epoch), (Seq(n), Epoch(1)));
     }
-    // Retries of what the lost leader acknowledged are repeats.
+    // The new leader deduplicates the retry of a message that the old one acknowledged.
     let repeated = edge.append(&hall, &grant, 20, "message 20").await.unwrap();
     assert_eq!((repeated.seq, repeated.repeat), (Seq(20), true));
 
@@ -51,14 +51,14 @@ async fn appends_and_feeds_go_on_when_the_leader_is_lost() {
     assert_eq!(seen, bodies(40));
     assert_eq!(edge.history(&hall).await, bodies(40));
 
-    // The lost node comes back and serves everything as well.
+    // After its restart, the old leader serves the whole log too.
     cluster.start_node(leader).await;
     cluster.ready().await;
     let mut feed = edge.feed(leader).await;
     whole(&mut feed, &hall, 40).await;
 }
 
-/// Reads a channel from its first entry until `count` entries have come.
+/// Follows a channel from its start, and asserts that it delivers the first `count` numbered messages.
 async fn whole(feed: &mut TestFeed, channel: &ChannelInfo, count: usize) {
     feed.follow(channel, 0).await;
     let mut seen = Vec::new();
@@ -99,7 +99,7 @@ async fn a_restart_of_all_nodes_finds_everything() {
     assert_eq!(edge.map().await, map);
     assert_eq!(edge.user("ann").await, ann);
     assert_eq!(edge.create_channel("town", "hall", ann).await, hall);
-    // The grant was sealed before: the key has survived as well.
+    // The grant is from before the restart, so this also shows that the cluster key has survived.
     let repeated = edge.append(&hall, &grant, 30, "message 30").await.unwrap();
     assert_eq!((repeated.seq, repeated.repeat), (Seq(30), true));
     let appended = edge.append(&hall, &grant, 31, "message 31").await.unwrap();
@@ -107,8 +107,8 @@ async fn a_restart_of_all_nodes_finds_everything() {
     assert_eq!(edge.history(&hall).await, bodies(31));
 }
 
-/// The channel is committed while its message shard has no leader, and the leader of its management
-/// shard is lost before there is one: only the outbox can open the channel's log.
+/// The channel is committed while its message shard has no leader, and the management shard's leader dies before that changes. Only
+/// the replicated outbox can then open the channel's log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_message_shard() {
     let mut cluster = TestCluster::start().await;
@@ -163,7 +163,7 @@ async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_messa
 async fn a_drained_node_leads_nothing_and_costs_no_election() {
     slow_motion::start();
     let mut cluster = TestCluster::start_with(|config| {
-        // An election would take longer than the test allows.
+        // Make an election take longer than the test allows.
         config.timings.election_min_ms = 8_000;
         config.timings.election_max_ms = 10_000;
     })
@@ -202,8 +202,8 @@ async fn a_replica_that_was_away_for_long_gets_a_snapshot() {
     let leader = cluster.leader_of(hall.shard).await;
     let (away, third) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(away).await;
-    // A leader keeps the log while it sends from it to the node that is away. The third node sends
-    // nothing, so its log is gone up to a snapshot; it leads when the node comes back.
+    // The leader may retain log entries that it is sending to the stopped node. The third node replicates nothing and so purges
+    // its log; as the next leader it must send a snapshot.
     let observed = cluster.observed(third);
     let purged = format!("throng_core_purged_index{{shard=\"{}\"}}", hall.shard);
     let mut count = 0;
@@ -217,7 +217,7 @@ async fn a_replica_that_was_away_for_long_gets_a_snapshot() {
     let mut feed = edge.feed(away).await;
     whole(&mut feed, &hall, usize::try_from(count).unwrap()).await;
     let observed = cluster.observed(away);
-    // Its entries can be read a moment before the install is over and counted.
+    // Poll the metric: the entries are readable shortly before the install is counted.
     counted(observed, "throng_core_snapshots_installed_total").await;
 }
 
@@ -237,7 +237,7 @@ async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
     let body = "x".repeat(100 * 1024);
     let mut acked = 0;
     for n in 1..=80 {
-        // Whoever leads then: the node with the small store first, another later.
+        // Start at the node with the small store, and fall back to the new leader once that has failed.
         if edge.append_anywhere(2, &append(&hall, &grant, n, &body)).await {
             acked += 1;
         }
@@ -259,7 +259,7 @@ async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
     assert!(status.contains("503"), "{status}");
     assert!(reasons.contains("has stopped"), "{reasons}");
     assert_eq!(edge.history(&hall).await.len(), 80);
-    // The feed does not fall silent: it says that it has ended.
+    // The feed must end with an explicit refusal instead of falling silent.
     let refused = loop {
         match feed.next().await {
             Some(FeedEvent::Batch { .. }) => {}
@@ -269,7 +269,7 @@ async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
     assert_eq!(feed_refusal(refused), Code::StoreFailed);
 }
 
-/// A clock that runs so many milliseconds ahead.
+/// The system clock plus an offset in milliseconds.
 #[derive(Debug)]
 pub struct Ahead(pub i64);
 

@@ -7,7 +7,7 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
 
 use crate::support::{TestCluster, TestFeed, follow, text};
 
-/// Reads a channel's batches until `bodies` has `count`; checks that they are dense.
+/// Reads a channel's batches until `bodies` has `count` entries, and asserts that they have no gaps.
 pub async fn collect(feed: &mut TestFeed, info: &ChannelInfo, bodies: &mut Vec<String>, count: usize) {
     while bodies.len() < count {
         let Some(event) = feed.next().await else {
@@ -77,7 +77,7 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
         let first = feed.ask(&follow(&hall, epoch, seq)).await;
         assert_eq!(first, reset);
     }
-    // A follow without a position starts at the head, and replaces the one before.
+    // A follow without a position starts at the head, and replaces the previous follow.
     let from_head = follow(&hall, 0, 0);
     feed.send(&from_head).await;
     let opened = FeedEvent::Opened {
@@ -106,8 +106,8 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
         panic!("not refused")
     };
     assert_eq!((channel, code), (ChannelNumber(77), Code::ChannelUnknown));
-    // The refusal came after the unfollow, so nothing of this message may come before the next
-    // event, which is that of a new follow.
+    // The refusal proves that the unfollow was handled. This message must therefore not be delivered, and the next event is the
+    // reply to the new follow.
     edge.append(&hall, &grant, 3, "three").await.unwrap();
     feed.send(&from_head).await;
     let Some(FeedEvent::Opened { head, .. }) = feed.next().await else {

@@ -1,4 +1,4 @@
-//! Kicks, mutes and leaving: what they end, when, and on which replicas.
+//! Fences of kicks, mutes and leaves: which requests they refuse, from which entry on, and on which replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::support::{
     kick, management_of, message_of, metric, mute, now_ms, page, quick_failover, until, user,
 };
 
-/// The whole log with its fences.
+/// Reads a channel's first 100 entries, with their fences.
 async fn whole(edge: &TestPeer, info: &ChannelInfo) -> Page {
     let (start, direction) = (Anchor::Seq(Seq(0)), Direction::After);
     let request = ChannelRequest::Page {
@@ -38,7 +38,7 @@ fn fence_places(page: &Page) -> Vec<(u64, Seq)> {
     fences.map(|fence| (fence.version, fence.after)).collect()
 }
 
-/// Whether the grant of a request is stale to the leader.
+/// Whether the leader refuses a request with `GrantStale`. Panics on any other refusal.
 async fn is_stale(edge: &TestPeer, request: &Request) -> bool {
     match edge.ask_leader(request).await {
         Err(Refusal::GrantStale) => true,
@@ -47,7 +47,7 @@ async fn is_stale(edge: &TestPeer, request: &Request) -> bool {
     }
 }
 
-/// Channels of `town` on two different shards.
+/// Creates two channels of `town` on different shards.
 async fn two_channels(edge: &TestPeer, creator: UserNumber) -> [ChannelInfo; 2] {
     let map = edge.map().await;
     let names = (0..).map(|n| format!("hall-{n}"));
@@ -80,7 +80,7 @@ async fn a_kick_is_done_when_no_shard_takes_or_shows_anything_to_the_user() {
     for info in &channels {
         assert!(is_stale(&edge, &append(info, &bobs, 2, "behind")).await);
         assert!(is_stale(&edge, &first_page(info, &bobs)).await);
-        // What was acked before is answered the same, and whoever was not kicked goes on.
+        // The retry of a message from before the kick still gets its ack, and other members are unaffected.
         let repeat = edge.append(info, &bobs, 1, "before").await.unwrap();
         assert_eq!((repeat.seq, repeat.repeat), (Seq(1), true));
         assert_eq!(edge.append(info, &anns, 3, "ann").await.unwrap().seq, Seq(2));
@@ -109,7 +109,7 @@ async fn rights_are_taken_by_the_creator_and_by_operators_only() {
     for request in [kick("bob", bob, Some(eve)), mute("bob", bob, now_ms(), Some(bob))] {
         assert_eq!(edge.ask(&request).await, Err(Code::Forbidden));
     }
-    // An edge has no right of its own.
+    // An edge may not act as the app.
     assert_eq!(edge.ask(&kick("bob", bob, None)).await, Err(Code::Forbidden));
     assert_eq!(edge.ask(&kick("eve", bob, Some(ann))).await, Err(Code::NotMember));
     admin.fence(&kick("bob", bob, None)).await;
@@ -118,7 +118,7 @@ async fn rights_are_taken_by_the_creator_and_by_operators_only() {
         edge.ask(&mute("eve", eve, 1, Some(ann))).await,
         Err(Code::NotMember)
     );
-    // Who else was removed is told to no reader.
+    // Members may not read fences, which would reveal who was removed.
     let grant = edge.grant("town", "ann", ann).await.unwrap();
     let mut curious = first_page(&hall, &grant);
     if let Request::Channel {
@@ -129,7 +129,7 @@ async fn rights_are_taken_by_the_creator_and_by_operators_only() {
         *fences = true;
     }
     assert_eq!(edge.ask(&curious).await, Err(Code::InvalidField));
-    // The app itself may remove anyone.
+    // The app may kick any member, even the creator.
     admin.fence(&kick("ann", ann, None)).await;
     assert_eq!(edge.grant("town", "ann", ann).await, Err(Code::NotMember));
 }
@@ -201,7 +201,7 @@ async fn a_kick_that_a_shard_cannot_take_names_its_channels_and_holds_once_it_ca
     );
     let observed = cluster.observed(0);
     assert_eq!(metric(observed, "throng_core_fences_pending_total").await, 1);
-    // No new grant in the meantime, and asked again the answer is the same while it is so.
+    // No new grant is issued meanwhile, and retries report the same version and channel until the shard is back.
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
     cluster.start_node(lost).await;
     let deadline = Instant::now() + PATIENCE;
@@ -226,8 +226,8 @@ async fn a_kick_that_a_shard_cannot_take_names_its_channels_and_holds_once_it_ca
     assert_eq!(whole(&edge, &hall).await.fences[0].after, Seq(1));
 }
 
-/// Another node leads before a kick that was stored is answered: the answer must not be the one that
-/// says nothing was done.
+/// Leadership moves while a committed kick waits for its fence. The answer must not be `NotLeader`, which promises that the request
+/// had no effect.
 #[tokio::test]
 async fn a_kick_whose_leader_hands_over_before_the_answer_is_not_told_as_not_done() {
     slow_motion::start();
@@ -255,9 +255,8 @@ async fn a_kick_whose_leader_hands_over_before_the_answer_is_not_told_as_not_don
     assert_eq!(answer.unwrap().map_err(code_of), Err(Code::Unavailable));
 }
 
-/// The kick is committed while its message shard has no leader, and the leader of the management
-/// shard is lost before there is one: whoever leads next tells the fence, and a kick that is asked
-/// for again is the same one.
+/// The kick is committed while its message shard has no leader, and the management shard's leader dies before that changes. The next
+/// leader delivers the fence, and a retry of the kick adds no second one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_kick_whose_leader_is_lost_before_the_answer_is_made_once_and_told() {
     let Leaderless {
@@ -324,7 +323,7 @@ async fn whoever_is_back_before_the_fence_has_arrived_sends_behind_it() {
     assert_eq!(appended.seq, Seq(2));
     let found = whole(&edge, &hall).await;
     assert_eq!(fence_places(&found), [(version, Seq(1))]);
-    // The grant from before the fence is worth nothing, though its user is a member again.
+    // The grant from before the kick stays stale, although its user has rejoined.
     assert!(is_stale(&edge, &append(&hall, &bobs, 3, "old")).await);
 }
 
@@ -352,7 +351,7 @@ async fn a_fence_holds_on_a_new_leader_after_a_restart_and_after_a_snapshot() {
     cluster.lead(third, hall.shard).await;
     assert!(is_stale(&edge, &stale).await);
 
-    // The node that was away gets the fence in a snapshot, and leads then.
+    // The stopped node receives the fence in a snapshot, and must enforce it as the leader.
     let observed = cluster.observed(third);
     let purged = format!("throng_core_purged_index{{shard=\"{}\"}}", hall.shard);
     let mut count = 10;
@@ -378,7 +377,7 @@ async fn a_fence_holds_on_a_new_leader_after_a_restart_and_after_a_snapshot() {
     assert_eq!(places(whole(&edge, &hall).await), [Seq(1)]);
 }
 
-/// Reads events until a fence comes; returns the last entry before it.
+/// Reads a feed up to its next fence. Returns the last `seq` delivered, the fence's `after`, and the fence.
 async fn until_fence(feed: &mut TestFeed, mut seq: Seq) -> (Seq, Seq, Fence) {
     loop {
         match feed.next().await {
@@ -411,7 +410,7 @@ async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_tabl
         send(n).await;
     }
     let kicked = edge.fence(&kick("bob", bob, Some(ann))).await;
-    // A fence wakes feeds though nothing is said in the channel.
+    // A fence wakes the feeds even without a new message.
     for feed in &mut live {
         let fence = Fence {
             version: kicked,
@@ -432,7 +431,7 @@ async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_tabl
         assert_eq!((fence.version, fence.kind), (muted, FenceKind::Mute));
     }
     for place in 0..3 {
-        // After the place: in the table. The mute is none that ends reading.
+        // A feed that starts at or after the kick gets it in its table. The mute is not listed, since it does not end reading.
         let bobs = Fenced {
             number: bob,
             version: kicked,
@@ -444,7 +443,7 @@ async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_tabl
             assert_eq!((table.floor, table.last), (0, muted));
             assert_eq!(table.fenced, [bobs]);
         }
-        // Before the place: at it.
+        // A feed that starts earlier gets both fences in order among the entries.
         let mut feed = edge.feed(place).await;
         assert_eq!(feed.follow(&hall, 3).await, FenceTable::default());
         let (before, after, fence) = until_fence(&mut feed, Seq(3)).await;
@@ -535,7 +534,7 @@ async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it(
     clock.stop_at(until - 1_500);
     edge.fence(&mute("bob", bob, until, Some(ann))).await;
     assert!(is_stale(&edge, &append(&hall, &old, 1, "muted")).await);
-    // Reading goes on, under the old grant too.
+    // A muted user can still read, even with the old grant.
     assert!(!is_stale(&edge, &first_page(&hall, &old)).await);
     let leave = GroupRequest::Leave { number: bob }.of(&app(), &group("town"));
     assert_eq!(edge.ask(&leave).await, Ok(Reply::Done));
@@ -553,7 +552,7 @@ async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it(
     );
     let kinds: Vec<FenceKind> = found.fences.iter().map(|fence| fence.kind).collect();
     assert_eq!(kinds, [FenceKind::Mute, FenceKind::Left]);
-    // An end of a mute needs no shard, and a grant from before it is refused by nobody but itself.
+    // An unmute sends no fence, so a grant from during the mute is not stale: its own claim refuses the message.
     edge.fence(&mute("bob", bob, now_ms() + 3_600_000, Some(ann)))
         .await;
     let muted = edge.grant("town", "bob", bob).await.unwrap();

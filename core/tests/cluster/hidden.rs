@@ -1,4 +1,4 @@
-//! What users hide for themselves, on their session shards.
+//! Messages that users hide for themselves, stored on their session shards.
 
 use throng_protocol::cluster::{Grant, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
@@ -45,7 +45,7 @@ async fn what_a_user_hid_is_hidden_although_the_leader_that_heard_it_is_lost() {
     assert_eq!(edge.hidden(&anns, 0).await, Ok(((1..=300).collect(), true)));
     assert_eq!(edge.hidden(&anns, 300).await, Ok((vec![301], false)));
     assert_eq!(edge.hidden(&bobs, 0).await, Ok((vec![], false)));
-    // More than an edge may forward, and a grant that nobody has sealed.
+    // A batch above the limit and a forged grant are refused.
     let refused = edge.ask(&hide(&anns, 1..=301)).await;
     assert_eq!(refused, Err(Code::InvalidField));
     let forged = Grant {

@@ -1,4 +1,4 @@
-//! Leaders go where the operator wants them: by preference of the configuration, and by request.
+//! Leader placement, by configured preference and by an operator's transfer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,7 +88,7 @@ async fn an_operator_moves_leaders_and_hears_why_one_stays() {
     assert_eq!(shards.len(), SHARDS);
     for place in [0, 1] {
         let me = Some(NodeId(place as u64 + 1));
-        // A node that starts has not heard the others yet.
+        // Retry, because a transfer fails until the target's first heartbeat has arrived.
         until_async("a node hands over what it leads", async || {
             let told = leaders(&admin, place, Some((shards.clone(), NodeId(3)))).await;
             told.shards.iter().all(|(_, leader)| *leader != me)
@@ -108,7 +108,7 @@ async fn an_operator_moves_leaders_and_hears_why_one_stays() {
     );
 
     cluster.kill(0).await;
-    // It is silent a moment later.
+    // Until the dead node counts as unresponsive, the transfer fails because it does not catch up.
     let refused = loop {
         let told = leaders(&admin, 2, Some((shards[..1].to_vec(), NodeId(1)))).await;
         let (_, reason) = told.kept.first().expect("nobody takes it").clone();

@@ -1,4 +1,4 @@
-//! The level of a cluster: it rises when all nodes know it, and not before.
+//! The cluster version (`level`) rises only when all nodes support it.
 
 use throng_protocol::cluster::{
     BACKUP_LANE, BackupEvent, ClusterVersions, FIRST_VERSION, FenceRequest, HoldsBack, NodeRequest, PeerId,
@@ -43,7 +43,7 @@ impl TestPeer {
         (seen.level, seen.holding_back().collect())
     }
 
-    /// Asks every core node what all nodes run, until each says so: any of them may decide on the next request.
+    /// Waits until the survey of every core node satisfies `is`, since any of them may handle the next request.
     async fn until(&self, what: &str, is: impl Fn(&ClusterVersions) -> bool) {
         let survey = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Survey {
             without: Vec::new(),
@@ -116,7 +116,7 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
         matches!(&event, BackupEvent::Failed(why) if why.ends_with("upgrade it")),
         "it cannot write the new format"
     );
-    // A node that starts again goes by what its folder may hold.
+    // After a restart, the format of the data directory keeps the older edge out.
     cluster.kill(1).await;
     cluster.start_node(1).await;
     assert!(older.refused_by(1).await.is_some());

@@ -1,4 +1,4 @@
-//! Where members were mentioned, from shards of two planes.
+//! Mention queries, merged from message and session shards.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ impl TestPeer {
         }
     }
 
-    /// Sends a message that mentions, as an edge forwards it.
+    /// Appends a message with mentions, in the form in which an edge forwards it.
     async fn mention(&self, to: &ChannelInfo, by: &Grant, id: u64, mentions: Mentions) {
         let as_of = self.extent(None).await.0;
         let said = Qualities {
@@ -35,7 +35,7 @@ impl TestPeer {
         assert!(matches!(stored, Ok(Reply::Appended { .. })), "{stored:?}");
     }
 
-    /// A page of a member's mentions, as an edge puts it together.
+    /// Reads a page of a member's mentions from all shards, and merges it as an edge does.
     async fn mentions(&self, name: &str, number: UserNumber, since: &str) -> Digest {
         let (_, shards) = self.extent(Some(name)).await;
         let grant = self.grant("town", name, number).await.unwrap();
@@ -57,7 +57,7 @@ impl TestPeer {
         cursor.merge(answers, 50)
     }
 
-    /// Reads on until so many mentions have come; returns their channels and places, and the cursor.
+    /// Polls until `count` mentions have arrived. Returns their channels and `seq`s, and the cursor.
     async fn await_mentions(
         &self,
         name: &str,
@@ -99,7 +99,7 @@ fn places(expected: &[(&str, u64)]) -> BTreeSet<(String, Seq)> {
     expected.iter().map(place).collect()
 }
 
-/// Two channels on different shards.
+/// Creates two channels on different shards.
 async fn channels(edge: &TestPeer, by: UserNumber) -> [ChannelInfo; 2] {
     let hall = edge.create_channel("town", "hall", by).await;
     for n in 0.. {
@@ -123,14 +123,14 @@ async fn every_mention_is_found_once_although_the_leader_that_stored_it_is_lost(
     edge.mention(&hall, &grant, 2, naming("bob")).await;
     edge.mention(&room, &grant, 1, naming("bob")).await;
     edge.mention(&room, &grant, 2, naming("eve")).await;
-    // What it owes to the inboxes another leader sends.
+    // The next leader must deliver any outbox records that are still pending for the mention inboxes.
     let leader = cluster.leader_of(hall.shard).await;
     cluster.kill(leader).await;
     let other = room.channel.as_str();
     let (found, since) = edge.await_mentions("bob", bob, 3).await;
     assert_eq!(found, places(&[("hall", 1), ("hall", 2), (other, 1)]));
 
-    // Eve was named before she came, and is meant by what is said from now on.
+    // Eve gets only the mentions from after her join, not the earlier one by name.
     let eve = edge.join("eve").await;
     edge.mention(&room, &grant, 3, all()).await;
     let (found, _) = edge.await_mentions("eve", eve, 1).await;

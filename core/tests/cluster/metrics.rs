@@ -1,4 +1,4 @@
-//! What a core node tells operators of the ways between it and others.
+//! The per-peer traffic metrics of a core node.
 
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::EdgeId;
@@ -19,7 +19,7 @@ async fn bytes_and_round_trips_are_told_by_edge_and_core_node() {
     };
     for peer in ["edge-7", "core-2", "core-3"] {
         assert!(figure("round_trip_seconds", peer).await.unwrap() > 0.0);
-        // A handshake with certificates on both sides.
+        // The mutual TLS handshake alone exceeds 1,000 bytes in each direction.
         assert!(figure("sent_bytes_total", peer).await.unwrap() > 1_000.0);
         assert!(figure("received_bytes_total", peer).await.unwrap() > 1_000.0);
     }

@@ -1,4 +1,4 @@
-//! Nodes that get new addresses.
+//! Nodes whose addresses change.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use throng_protocol::model::Level;
 
 use crate::support::{TestCluster, free_addresses, start_again, until_async};
 
-/// Writes a node's new address into the configuration that all nodes share.
+/// Sets a node's new address in all configurations. Running nodes are unaffected until they restart.
 fn move_node(cluster: &mut TestCluster, place: usize, address: SocketAddr) {
     let id = cluster.configs[place].id;
     cluster.configs[place].listen = address;
@@ -60,7 +60,7 @@ async fn nodes_that_run_find_one_that_has_moved() {
         move_node(&mut cluster, place, address);
         cluster.start_node(place).await;
         cluster.ready().await;
-        // With the two that were not told, this one takes part in everything.
+        // The other two nodes still run with the old address, and the moved node must be able to lead anyway.
         cluster.lead(place, hall.shard).await;
         let edge = cluster.edge();
         let grant = edge.grant("town", "ann", ann).await.unwrap();
@@ -76,7 +76,7 @@ async fn nodes_that_run_find_one_that_has_moved() {
             told.iter().all(|told| *told == address.to_string())
         })
         .await;
-        // Edges of the first release take a map for good: they are told what is configured, and not what holds for now.
+        // Edges of the first release never refresh their map, so they get the configured address instead of the discovered one.
         let older = cluster.peer_speaking(PeerId::Edge(EdgeId(1)), &[FIRST_VERSION]);
         let told = older.map_of((place + 1) % 3).await;
         assert_eq!(told.node(NodeId(id)).unwrap().address, before);

@@ -1,4 +1,4 @@
-//! Core nodes that come and go while people write.
+//! Adding, removing, replacing and draining core nodes between writes.
 
 use bytes::Bytes;
 use throng_core::PeerConfig;
@@ -72,7 +72,7 @@ impl TestCluster {
         until_async("the change is accepted", is_accepted).await;
     }
 
-    /// Makes a change, and waits until the groups of all shards have followed.
+    /// Commits a change, and waits until the Raft groups of all shards match the new map.
     pub async fn change_and_wait(&self, change: NodesChange, force: bool) {
         until_async("no election hinders the change", async || {
             let answer = self.change(change.clone(), force).await;
@@ -96,7 +96,7 @@ async fn a_node_comes_and_another_goes_while_people_write() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(20).await;
-    // Nobody has added it, so it waits, and harms nobody.
+    // Until it is added, the new node only waits.
     cluster.prepare_another();
     writer.know_all(&cluster);
     cluster.start_node(3).await;
@@ -107,15 +107,15 @@ async fn a_node_comes_and_another_goes_while_people_write() {
         .await;
     cluster.ready().await;
     writer.write(10).await;
-    // Asked again, it is there already.
+    // Adding it again is idempotent.
     assert!(cluster.change(NodesChange::Add(new), false).await.is_ok());
-    // Of four nodes three decide, the new one among them.
+    // A quorum is now three of four, so with one node down every commit needs the new one.
     cluster.kill(0).await;
     writer.write(10).await;
     cluster.start_node(0).await;
     cluster.ready().await;
 
-    // The leader of a shard goes like any other.
+    // Remove the node that leads the channel's shard.
     let gone = cluster.leader_of(writer.hall.shard).await;
     let scraped = cluster.observed((gone + 1) % 4);
     let series = format!("peer=\"core-{}\"", cluster.configs[gone].id);
@@ -128,14 +128,14 @@ async fn a_node_comes_and_another_goes_while_people_write() {
     until_async("its metrics are gone", async || !is_exported().await).await;
     writer.write(10).await;
     cluster.kill(gone).await;
-    // As long as the groups of others need its vote it has to start, and says what it is.
+    // A removed node must still start, because shards may need its vote, and must report its removal.
     cluster.start_node(gone).await;
     cluster.until_says(gone, "was removed").await;
     cluster.kill(gone).await;
     cluster.ready().await;
     writer.write(10).await;
 
-    // It may come back, as one that knows nothing.
+    // With an empty store, it can be added again.
     cluster.wipe(gone).await;
     cluster.start_node(gone).await;
     cluster.until_says(gone, "`throng ctl node add`").await;
@@ -158,7 +158,7 @@ async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
     cluster.ready().await;
     writer.write(3).await;
     cluster.kill(2).await;
-    // As after a crash between the return of the node and the commit that would have told of it. It had not joined one shard yet.
+    // Simulate a crash after the node was added again, but before it stored that map or joined one of the shards.
     let missing = writer.hall.shard;
     {
         let mut opened = None;
@@ -187,7 +187,7 @@ async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
         }
         submit_and_wait(&store, batch).await.unwrap();
     }
-    // From now on the log of the meta shard has a newer map.
+    // Put a newer map into the meta shard's log.
     let removes = || NodesChange::Remove(NodeId(4));
     cluster.change_when_possible(removes(), true).await;
     cluster.change_and_wait(removes(), true).await;
@@ -213,7 +213,7 @@ async fn of_two_changes_at_once_one_is_made_and_the_other_told_why_not() {
         }
         other => panic!("{other:?}"),
     };
-    // The other change is in the way, or what comes of it: groups that have lost their leader choose another.
+    // The obstacle is the other change, or an election that it has caused.
     let next = ["throng ctl node list", "throng ctl status"];
     assert!(
         next.iter().any(|next| hindrance.next.contains(next)),
@@ -234,17 +234,17 @@ async fn a_new_node_takes_the_place_of_a_dead_one() {
         old: NodeId(3),
         new: cluster.new_node(3),
     };
-    // The groups have leaders again a moment after the death.
+    // Retry until the dead node's shards have elected new leaders.
     cluster.change_when_possible(replace(&cluster), false).await;
     cluster.change_and_wait(replace(&cluster), false).await;
     cluster.ready().await;
     writer.write(10).await;
-    // Any of the three may fail now.
+    // The cluster tolerates a failure again.
     cluster.kill(0).await;
     writer.write(10).await;
     cluster.start_node(0).await;
     cluster.ready().await;
-    // The old one was dead when it was replaced, and hears of it when it is back.
+    // The old node was down during its replacement, and detects its removal after a restart.
     cluster.start_node(2).await;
     cluster.until_says(2, "was removed").await;
     writer.write(10).await;
@@ -292,7 +292,7 @@ async fn a_drained_node_leads_nothing_until_it_is_started_again() {
     assert_eq!(drained, Some(Ok(Reply::Nodes(NodesReply::Drained(Vec::new())))));
     assert!(cluster.node(place).claims_to_lead().is_empty());
     let leader = cluster.leader_of(writer.hall.shard).await;
-    // It takes nothing over, though it has everything.
+    // It refuses a leadership transfer, although its log is complete.
     let _ = cluster
         .node(leader)
         .transfer_leader(writer.hall.shard, cluster.configs[place].id)
@@ -324,7 +324,7 @@ async fn a_new_node_with_other_shards_in_its_configuration_takes_those_of_the_cl
 }
 
 impl TestCluster {
-    /// Settings of one more node, which knows all others; they do not know it.
+    /// Configures one more node, with all others as its peers. Their configurations stay unchanged.
     pub fn prepare_another(&mut self) {
         let id = self.configs.len() as u64 + 1;
         let config = self.config_of(id);
@@ -344,7 +344,7 @@ async fn an_emptied_node_whose_configuration_names_nobody_begins_no_cluster_of_i
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     cluster.kill(0).await;
-    // As it was when this node began the cluster alone.
+    // The configuration of a node that bootstrapped the cluster alone.
     cluster.configs[0].peers.clear();
     cluster.wipe(0).await;
     cluster.start_node(0).await;

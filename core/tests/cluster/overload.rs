@@ -43,10 +43,10 @@ async fn messages_of_low_priority_are_refused_while_others_find_room() {
             .await;
     }
     let quiet = edge.grant("village", "bob", bob).await.unwrap();
-    // With room it is a message like any other.
+    // Without overload, a low-priority message is accepted.
     edge.ask(&low(&hall, &grant, 1)).await.unwrap();
 
-    // Without a quorum nothing is committed, and everything waits.
+    // Without a quorum nothing commits, so the commit queue fills up.
     let leader = cluster.leader_of(hall.shard).await;
     for place in (0..3).filter(|place| *place != leader) {
         cluster.kill(place).await;

@@ -1,4 +1,4 @@
-//! Who is online, as edges say it to the leader of a session shard, and signals to them.
+//! Presence lanes from edges to the leader of a session shard, and signals to online users.
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
@@ -14,19 +14,19 @@ use tokio::time::{Duration, Instant, timeout};
 
 use crate::support::{PATIENCE, TestCluster, TestPeer, app, group, join, mute, now_ms, until_async, user};
 
-/// The id of signals that try who is online.
+/// The id of the signals that probe whether a user is online.
 const TRIES: u64 = 10_000;
-/// How long each is waited for; it is on its way for less than a millisecond.
+/// The timeout of one probe; delivery normally takes less than a millisecond.
 const MOMENT: Duration = Duration::from_millis(20);
 
-/// The lane of an edge.
+/// The edge's end of a presence lane.
 pub struct TestLane {
     writer: LaneWriter,
     reader: LaneReader,
 }
 
 impl TestLane {
-    /// Opens one; `None` if the node does not lead the shard.
+    /// `None` if the node does not lead the shard.
     pub async fn open(edge: &TestPeer, place: usize, shard: ShardId) -> Option<Self> {
         let (writer, reader) = edge.lane(place, PRESENCE_LANE).await;
         let mut lane = Self { writer, reader };
@@ -40,7 +40,7 @@ impl TestLane {
         self.writer.write_one(cluster::encode(&request)).await.unwrap();
     }
 
-    /// The next event but those that say that nothing has changed; `None` at the end of the lane.
+    /// The next event other than a keepalive; `None` at the end of the lane.
     pub async fn next(&mut self) -> Option<PresenceEvent> {
         loop {
             let frame = self.reader.next().await.ok().flatten()?;
@@ -51,7 +51,7 @@ impl TestLane {
         }
     }
 
-    /// The next signal that did not only try who is online, and whom it is for.
+    /// The id and recipients of the next signal that is not a probe.
     async fn told(&mut self) -> (u64, Vec<u64>) {
         loop {
             let told = self.signal().await;
@@ -61,7 +61,7 @@ impl TestLane {
         }
     }
 
-    /// The next signal, and whom it is for.
+    /// The id and recipients of the next signal.
     async fn signal(&mut self) -> (u64, Vec<u64>) {
         match timeout(PATIENCE, self.next()).await.expect("no signal comes") {
             Some(PresenceEvent::Signal {
@@ -77,7 +77,7 @@ impl TestLane {
         }
     }
 
-    /// Says that users are online, and waits until the node has taken it: until each hears a signal.
+    /// Reports users as online, and probes each with signals until one is delivered.
     async fn online(&mut self, edge: &TestPeer, shard: ShardId, users: &[u64], by: &Grant) {
         let numbers = users.iter().copied().map(UserNumber).collect();
         self.say(PresenceRequest::Online { users: numbers }).await;
@@ -119,7 +119,7 @@ pub async fn session_shard(edge: &TestPeer) -> ShardId {
     shard.unwrap().id
 }
 
-/// A member's grant, and the session shard.
+/// Creates the group `town`; returns its creator's grant and the session shard.
 async fn town(edge: &TestPeer) -> (Grant, ShardId) {
     let ann = edge.create_group("town", "ann").await;
     (

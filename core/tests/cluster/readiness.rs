@@ -1,4 +1,4 @@
-//! What a node says of itself when others are gone, and how a whole cluster stops.
+//! Readiness without a quorum, and the shutdown of a whole cluster.
 
 use std::time::Duration;
 
@@ -49,8 +49,8 @@ async fn nodes_that_stop_together_do_not_wait_for_each_other() {
     let cluster = TestCluster::start().await;
     let shards = cluster.node(0).status().shards.len();
     let offers = join_all((0..3).map(|place| cluster.node(place).drain(Duration::from_secs(8)))).await;
-    // One to each other node, and some that came before its answer; who did not hear that the others stop would make eight
-    // for each shard.
+    // One offer per peer, plus some sent before its refusal arrived. A node that ignored the refusals would make eight offers per
+    // shard.
     let offers: usize = offers.into_iter().sum();
     assert!(offers <= shards * 4, "{offers} offers of {shards} shards");
 }

@@ -1,4 +1,4 @@
-//! A cluster of which one node is left.
+//! Disaster recovery from the store of one surviving node.
 
 use throng_core::{left_over, recover};
 use throng_protocol::cluster::{AccessChange, FenceRequest, NodesChange};
@@ -8,7 +8,7 @@ use throng_protocol::ids::NodeId;
 use crate::emptied::Writer;
 use crate::support::{TestCluster, app, group, info_of, kick};
 
-/// Has the first two nodes take part again, which begin with nothing.
+/// Starts the first two nodes, whose stores were wiped, and adds them to the cluster.
 async fn add_emptied(cluster: &mut TestCluster) {
     for place in 0..2 {
         cluster.start_node(place).await;
@@ -49,7 +49,7 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
     );
     assert!(left.newest_ms > 0);
     let me = info_of(&config);
-    // Twice, as after an interruption.
+    // Recover twice, as an operator would after an interruption.
     recover(&store, me.clone()).await.unwrap();
     let map = recover(&store, me).await.unwrap();
     assert_eq!(map.nodes.len(), 1);
@@ -59,7 +59,7 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
     let (edge, core) = (edge.beginning_at(2), core.beginning_at(2));
     let hall = writer.hall.clone();
     assert_eq!(edge.history(&hall).await.len(), 30);
-    // Nothing that was granted before counts any more, and a kick after it holds.
+    // Grants from before the recovery are refused, and new fences take effect.
     assert!(
         edge.ask_leader(&crate::support::append(&hall, &old, 1, "old"))
             .await
@@ -76,7 +76,7 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
     );
     assert_eq!(edge.grant("town", "bob", bob).await.unwrap_err(), Code::NotMember);
     assert_eq!(edge.grant("town", "eve", eve).await.unwrap_err(), Code::NotMember);
-    // New users, groups and channels.
+    // New users, groups and channels can be created, and user numbers continue far above the old ones.
     let zoe = edge.create_group("village", "zoe").await;
     assert!(zoe.0 > u64::from(u32::MAX), "{zoe}");
     edge.create_channel("village", "square", zoe).await;

@@ -1,4 +1,4 @@
-//! Retention in a healthy cluster: the leader sweeps by itself, and every replica tells.
+//! Retention in a healthy cluster: the leader runs the passes unprompted, and the feeds of all replicas report the removal.
 
 use futures_util::{StreamExt as _, stream};
 use throng_protocol::cluster::{Anchor, Direction, FeedEvent, FenceRequest, PeerId, Reply, Retention};
@@ -6,11 +6,11 @@ use throng_protocol::ids::Seq;
 
 use crate::support::{TestCluster, TestFeed, app, channel, follow, group, page};
 
-/// Entries beyond those that are kept.
+/// The number of entries above the retention limit.
 const MORE: u64 = 10;
 const KEPT: u64 = 1_000;
 
-/// Waits until a feed tells that entries are gone.
+/// Waits until a feed reports a removal, and returns the oldest remaining `seq`.
 async fn oldest(feed: &mut TestFeed) -> Seq {
     loop {
         match feed.next().await.expect("the lane goes on") {
@@ -47,7 +47,7 @@ async fn what_a_quiet_channel_keeps_no_longer_goes_by_itself_on_every_replica() 
         by: None,
     }
     .of(&app(), &group("town"));
-    // The app's own request, which no edge may make.
+    // Only the app may set retention without naming a member, so the request comes from the admin peer.
     assert!(matches!(admin.ask(&request).await, Ok(Reply::Fenced { pending, .. }) if pending.is_empty()));
     for feed in &mut feeds {
         assert_eq!(oldest(feed).await, Seq(MORE + 1));
@@ -55,7 +55,7 @@ async fn what_a_quiet_channel_keeps_no_longer_goes_by_itself_on_every_replica() 
     let first = page(&hall, Anchor::Seq(Seq(0)), Direction::After, 1, None);
     let page = edge.page(&first).await;
     assert_eq!((page.prev, page.oldest), (Seq(MORE), Seq(MORE + 1)));
-    // A feed from before goes on after what is gone.
+    // A feed that starts at a removed entry skips to the oldest remaining one.
     feeds[0].send(&follow(&hall, 1, 3)).await;
     let Some(FeedEvent::Opened { from, fences, .. }) = feeds[0].next().await else {
         panic!("not opened")

@@ -1,4 +1,4 @@
-//! Signals through the leader of a message shard to those who follow its channels.
+//! Signals from the leader of a message shard to the feeds of its channels.
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
@@ -26,7 +26,7 @@ fn signal(id: u64, channel: Option<&ChannelInfo>, shard: ShardId, grant: &Grant)
     .to(shard)
 }
 
-/// The next signal of a feed, with the channels it is for; what else comes before it is no entry.
+/// The next signal of a feed, with its channels. Records earlier fences in `fenced`, and panics on any other event.
 async fn heard(feed: &mut TestFeed, fenced: &mut u64) -> (Vec<u64>, FedSignal) {
     loop {
         match feed.next().await {
@@ -71,7 +71,7 @@ async fn a_signal_goes_from_a_member_to_followers_and_not_from_one_who_is_muted(
         let refused = edge.ask(&signal(2, channel, hall.shard, &muted)).await;
         assert_eq!(refused, Err(Code::Muted));
     }
-    // The next one that is heard is behind all that were refused, and the fence comes before it.
+    // Signals are ordered, so receiving this one next proves that the refused ones were not sent. The fence must precede it.
     assert_eq!(
         edge.ask(&signal(3, Some(&hall), hall.shard, &anns)).await,
         Ok(Reply::Done)
@@ -98,7 +98,7 @@ async fn a_signal_to_a_group_comes_once_on_a_lane_for_all_its_channels_of_the_sh
         channels.push(edge.create_channel("town", &name, ann).await);
     }
     let mut feed = edge.feed(cluster.leader_of(shard).await).await;
-    // Of a channel that nobody follows here nothing is told.
+    // The third channel is not followed, so the lane must get no signal for it.
     for followed in &channels[..2] {
         feed.follow(followed, 0).await;
     }

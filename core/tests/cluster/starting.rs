@@ -1,4 +1,4 @@
-//! What keeps a node from starting, and what it says then.
+//! Startup errors and their messages.
 
 use throng_core::{CoreError, CoreNode};
 

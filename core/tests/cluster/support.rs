@@ -1,4 +1,4 @@
-//! A cluster of core nodes in one process, and peers that ask it.
+//! The test harness: a cluster of core nodes in one process, and peers that send it requests.
 
 mod requests;
 
@@ -34,7 +34,7 @@ pub use self::requests::*;
 pub const CLUSTER: &str = "test";
 /// The one session shard of a default cluster.
 pub const SESSION: ShardId = ShardId(201);
-/// How long a cluster on a busy machine may take for anything.
+/// The timeout of every wait, long enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// How long a peer that can try other nodes waits for one.
@@ -80,7 +80,7 @@ impl TestCluster {
         cluster
     }
 
-    /// Settings of three nodes, none started.
+    /// Configures three nodes without starting them.
     pub fn prepare() -> Self {
         Self::prepare_nodes(3)
     }
@@ -134,7 +134,7 @@ impl TestCluster {
         }
     }
 
-    /// Settings of another node like the first one.
+    /// The configuration of a further node, derived from the first node's.
     pub fn config_of(&self, id: u64) -> CoreConfig {
         let address = free_addresses(1)[0];
         CoreConfig {
@@ -187,7 +187,7 @@ impl TestCluster {
         self.nodes[place].as_ref().unwrap()
     }
 
-    /// What a node's replica has applied.
+    /// The applied index of a node's replica.
     pub fn applied(&self, place: usize, shard: ShardId) -> u64 {
         let status = self.node(place).status();
         status
@@ -198,7 +198,7 @@ impl TestCluster {
             .applied
     }
 
-    /// Waits until all nodes have applied all of a shard's log.
+    /// Waits until all running nodes agree on a shard's leader and have applied its whole log.
     pub async fn settled(&self, shard: ShardId) {
         until("a shard is settled", || {
             let of = |node: &CoreNode| {
@@ -213,7 +213,7 @@ impl TestCluster {
         .await;
     }
 
-    /// Makes a node the leader of a shard.
+    /// Transfers a shard's leadership to a node, and waits for that.
     pub async fn lead(&self, place: usize, shard: ShardId) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -221,7 +221,7 @@ impl TestCluster {
             if leader == place {
                 return;
             }
-            // A follower that is behind refuses; the next attempt finds it caught up.
+            // The transfer fails while the target lags, so retry.
             let _ = self
                 .node(leader)
                 .transfer_leader(shard, self.configs[place].id)
@@ -241,7 +241,7 @@ impl TestCluster {
         }
     }
 
-    /// Stops a node without handing anything over.
+    /// Stops a node without transferring its leadership.
     pub async fn kill(&mut self, place: usize) {
         let node = self.nodes[place].take().unwrap();
         node.stop().await;
@@ -254,7 +254,7 @@ impl TestCluster {
         }
     }
 
-    /// The place of the node that leads a shard.
+    /// Waits until a node claims to lead a shard, and returns its index.
     pub async fn leader_of(&self, shard: ShardId) -> usize {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -288,7 +288,7 @@ impl TestCluster {
         self.peer_speaking(peer, cluster::VERSIONS)
     }
 
-    /// A peer of a release that speaks these versions of the wire.
+    /// A peer that supports only these wire versions, like one of an older release.
     pub fn peer_speaking(&self, peer: PeerId, versions: &[u16]) -> TestPeer {
         let files = self.files(peer);
         let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, CLUSTER).unwrap();
@@ -306,7 +306,7 @@ impl TestCluster {
     }
 }
 
-/// Starts a node where one may have run before, whose tasks may hold its store and its socket for a moment longer than it.
+/// Starts a node, retrying while the tasks of its previous run still hold the store's lock or the socket.
 pub async fn start_again(config: &CoreConfig, clock: SharedClock) -> Result<CoreNode, CoreError> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -342,7 +342,7 @@ pub fn says(node: &CoreNode, part: &str) -> bool {
     node.unready().iter().any(|line| line.contains(part))
 }
 
-/// An edge or another peer of the cluster.
+/// A client of the cluster wire, with the certificate of an edge, an operator or a core node.
 #[derive(Clone)]
 pub struct TestPeer {
     pool: ClusterPool,
@@ -352,14 +352,14 @@ pub struct TestPeer {
 }
 
 impl TestPeer {
-    /// The same that asks this node first, as the others are dead.
+    /// Makes the peer try this node first, to avoid the timeouts of dead ones.
     pub fn beginning_at(mut self, place: usize) -> Self {
         self.nodes.swap(0, place);
         self.first = Arc::default();
         self
     }
 
-    /// Asks one node once; `None` without an answer.
+    /// Sends a request to one node, without retries; `None` if no response arrives.
     pub async fn ask_node(&self, place: usize, request: &Request) -> Option<Answer> {
         self.attempt(place, request, PATIENCE).await
     }
@@ -378,7 +378,7 @@ impl TestPeer {
         Some(cluster::decode_answer(&answer, client.version()).unwrap())
     }
 
-    /// [`Self::ask_leader`] for requests whose grant is not stale.
+    /// [`Self::ask_leader`] with only the error code. Panics on a refusal without one, such as `GrantStale`.
     pub async fn ask(&self, request: &Request) -> Result<Reply, Code> {
         self.ask_leader(request).await.map_err(|refusal| match refusal {
             Refusal::Code { code, .. } => code,
@@ -386,7 +386,7 @@ impl TestPeer {
         })
     }
 
-    /// Asks until a node answers with anything but "not me" or "not now". Like an edge, it passes over a node that has halted.
+    /// Sends a request, following redirects and retrying `Unavailable`. Like an edge, it skips a node that has halted.
     pub async fn ask_leader(&self, request: &Request) -> Result<Reply, Refusal> {
         let deadline = Instant::now() + PATIENCE;
         let mut place = self.first.load(Ordering::Relaxed);
@@ -418,7 +418,7 @@ impl TestPeer {
         }
     }
 
-    /// The map as one node tells it.
+    /// The map that one node returns.
     pub async fn map_of(&self, place: usize) -> ClusterMap {
         match self.ask_node(place, &Request::Meta(MetaRequest::Map)).await {
             Some(Ok(Reply::Map(map))) => map,
@@ -495,7 +495,7 @@ impl TestPeer {
         }
     }
 
-    /// Bodies of a whole channel, by pages; checks that they are dense.
+    /// Pages through a channel's whole history and returns the bodies. Asserts that there are no gaps.
     pub async fn history(&self, info: &ChannelInfo) -> Vec<String> {
         let mut bodies = Vec::new();
         loop {
@@ -514,8 +514,7 @@ impl TestPeer {
         }
     }
 
-    /// Appends at whichever node takes it, beginning with one, as an edge does: a replica that has
-    /// stopped is passed over.
+    /// Tries an append at each node in turn, starting at `first`, until one stores it. Returns false on timeout.
     pub async fn append_anywhere(&self, first: usize, request: &Request) -> bool {
         let deadline = Instant::now() + PATIENCE;
         let mut place = first;
@@ -529,7 +528,7 @@ impl TestPeer {
         false
     }
 
-    /// Why a node does not take this peer.
+    /// The error of connecting to a node; `None` if it accepts this peer.
     pub async fn refused_by(&self, place: usize) -> Option<String> {
         let (id, address) = self.nodes[place];
         let connected = self.pool.connection(PeerId::Core(id), address).await;
@@ -571,7 +570,7 @@ pub struct Appended {
     pub repeat: bool,
 }
 
-/// A feed lane.
+/// The edge's end of a feed lane.
 pub struct TestFeed {
     writer: LaneWriter,
     reader: LaneReader,
@@ -607,8 +606,8 @@ impl TestFeed {
         }
     }
 
-    /// Follows a channel from after a position of its first epoch; follows again while the replica
-    /// is behind it. Returns the fences the feed begins with.
+    /// Follows a channel after `seq` of its first epoch, retrying while the replica refuses, as it does when it lags. Returns the
+    /// feed's initial fence table.
     pub async fn follow(&mut self, channel: &ChannelInfo, seq: u64) -> FenceTable {
         self.reopen(channel, seq, 0).await
     }
@@ -674,26 +673,25 @@ pub fn channel(name: &str) -> ChannelId {
     ChannelId::new(name).unwrap()
 }
 
-/// The management shard of a group.
 pub fn management_of(map: &ClusterMap, name: &str) -> ShardId {
     map.shard_of(PlacementKey::Group(&app(), &group(name)))
         .unwrap()
         .id
 }
 
-/// The message shard of a channel.
+/// The message shard to which a channel's name hashes.
 pub fn message_of(map: &ClusterMap, in_group: &str, name: &str) -> ShardId {
     map.shard_of(PlacementKey::Channel(&app(), &group(in_group), &channel(name)))
         .unwrap()
         .id
 }
 
-/// A moment between two questions about what nodes do in their own time.
+/// Sleeps for one polling interval.
 pub async fn moment() {
     sleep(Duration::from_millis(10)).await;
 }
 
-/// Waits until something holds.
+/// Polls until a condition holds, and panics on timeout.
 pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds() {
@@ -702,7 +700,7 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Waits until something holds that has to be asked for.
+/// [`until`] for an async condition.
 pub async fn until_async(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds().await {
@@ -711,7 +709,7 @@ pub async fn until_async(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
-/// The value of a metric.
+/// Scrapes the value of the first series whose line starts with `name`.
 pub async fn metric(address: SocketAddr, name: &str) -> u64 {
     let (_, metrics) = http(address, "/metrics").await;
     let line = metrics
@@ -730,7 +728,7 @@ pub async fn counted(address: SocketAddr, name: &str) {
     }
 }
 
-/// What an HTTP endpoint answers: its status line and body.
+/// Sends a GET request, and returns the status line and the body.
 pub async fn http(address: SocketAddr, path: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n");

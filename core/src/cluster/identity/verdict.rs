@@ -27,7 +27,7 @@ pub(super) enum Verdict {
     Foreign(String),
 }
 
-/// Judges the identity `own` of one of the `configured` nodes by the claims of its reachable peers.
+/// Compares the identity `own` of one of the `configured` nodes with the claims of its reachable peers.
 pub(super) fn judge(
     own: ClusterIdentity,
     configured: &BTreeSet<NodeId>,

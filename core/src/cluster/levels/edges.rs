@@ -11,7 +11,7 @@ use throng_transport::ClusterConnection;
 
 use crate::limits::EDGES_KNOWN_MAX;
 
-/// The edges that have been connected since this node started.
+/// The edges that have connected since this node started; at most [`EDGES_KNOWN_MAX`].
 #[derive(Debug, Default)]
 pub(super) struct Edges {
     known: Mutex<BTreeMap<EdgeId, Edge>>,
@@ -21,14 +21,14 @@ pub(super) struct Edges {
 
 #[derive(Debug)]
 struct Edge {
-    /// The newest last.
+    /// The open connections, the newest last.
     open: Vec<ClusterConnection>,
-    /// What the newest connection spoke, and what the edge said over it that it runs.
+    /// The wire version of the newest connection; `build` is the one that the edge reported on it.
     wire: u16,
     build: Option<Arc<str>>,
 }
 
-/// An edge that is connected until this is dropped.
+/// A guard that keeps a connection registered as open.
 pub(crate) struct Connected<'a> {
     edges: &'a Edges,
     connection: &'a ClusterConnection,
@@ -72,7 +72,7 @@ impl Edges {
         }
     }
 
-    /// All of them, ascending.
+    /// The versions of all known edges, ascending by id.
     pub fn list(&self) -> Vec<EdgeVersions> {
         let known = self.known.lock();
         let edges = known.iter().map(|(id, edge)| EdgeVersions {
@@ -84,7 +84,7 @@ impl Edges {
         edges.collect()
     }
 
-    /// Closes the connections that speak none of these versions.
+    /// Closes the connections whose wire version is not in the list.
     pub fn close_others(&self, spoken: &[u16]) {
         let (known, cores) = (self.known.lock(), self.cores.lock());
         for connection in known.values().flat_map(|edge| &edge.open).chain(cores.iter()) {
@@ -93,7 +93,7 @@ impl Edges {
     }
 }
 
-/// Closes a connection that speaks none of these versions.
+/// Closes a connection if its wire version is not in the list.
 pub(super) fn close_other(connection: &ClusterConnection, spoken: &[u16]) {
     if !spoken.contains(&connection.version()) {
         let reason = "the cluster upgrade is finalized: start this node with the newer release";
@@ -101,7 +101,7 @@ pub(super) fn close_other(connection: &ClusterConnection, spoken: &[u16]) {
     }
 }
 
-/// Makes room by forgetting an edge that is away. Returns whether there was one.
+/// Evicts one disconnected edge. Returns whether there was one.
 fn forget_one(known: &mut BTreeMap<EdgeId, Edge>) -> bool {
     let away = known.iter().find(|(_, edge)| edge.open.is_empty());
     let away = away.map(|(id, _)| *id);

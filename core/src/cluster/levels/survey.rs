@@ -23,7 +23,7 @@ use crate::refusal::refused;
 #[derive(Debug)]
 pub(super) enum SurveyAnswer {
     Versions(NodeVersions),
-    /// It does not know the question.
+    /// The node's release does not support the query.
     Older,
     Unreachable,
 }
@@ -172,7 +172,7 @@ pub(crate) async fn finish(
     seen.give_up(cores);
     let level = meta.level()?;
     if level >= Level::NEWEST || seen.holding_back().next().is_some() {
-        // What this node has told itself of the cluster may be a moment older.
+        // The survey's level may be slightly older than the linearized one.
         return Ok(ClusterVersions {
             level: level.number(),
             ..seen
@@ -199,7 +199,7 @@ pub(super) async fn hold_all(cluster: &Cluster, nodes: &[NodeId], level: Level) 
     held.into_iter().collect()
 }
 
-/// Has a core node hold the level, this one or another.
+/// Raises the data directory format of one core node, which may be this one.
 async fn hold(cluster: &Cluster, node: NodeId, level: Level) -> Result<(), String> {
     if node == cluster.id() {
         let held = cluster.hold(level).await;
@@ -313,7 +313,7 @@ mod tests {
 
     #[test]
     fn an_edge_counts_where_it_is_connected_and_is_not_waited_for_when_that_is_said() {
-        // It was of the first release when node 1 saw it last, and has come back to node 2 alone.
+        // Node 1 last saw the edge on the first release. It has since been upgraded, and has reconnected only to node 2.
         let back = || {
             [
                 versions(1, &[(1, 1, false)]),

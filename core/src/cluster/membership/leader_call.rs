@@ -44,7 +44,7 @@ async fn call(
     Err(Unanswered::Failed)
 }
 
-/// The version of the map as the leader of the meta shard has it.
+/// Queries the leader of the meta shard for the current map version.
 pub(super) async fn newest_version(cluster: &Cluster, fallback: Option<NodeId>) -> Option<u64> {
     match call(cluster, META_SHARD, fallback, NodesRequest::MapVersion).await {
         Ok(NodesReply::MapVersion(version)) => Some(version),

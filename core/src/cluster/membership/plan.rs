@@ -27,7 +27,7 @@ pub(super) struct Survey {
 #[derive(Debug)]
 pub(super) enum Candidate {
     Answers(NodeGroups),
-    /// It does not, for this reason.
+    /// The query failed, for this reason.
     Unreachable(String),
 }
 
@@ -41,7 +41,7 @@ pub(super) fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hin
     }
 }
 
-/// Two operators change the nodes at once.
+/// The obstacle when another change was committed concurrently.
 pub(super) fn concurrent_change() -> Hindrance {
     hindrance(
         "the membership was changed concurrently",
@@ -49,23 +49,22 @@ pub(super) fn concurrent_change() -> Hindrance {
     )
 }
 
-/// The least number of nodes that is more than half.
 fn majority(nodes: usize) -> usize {
     nodes / 2 + 1
 }
 
-/// How many nodes may fail.
+/// How many of `nodes` may fail without the loss of a majority.
 fn failures_tolerated(nodes: usize) -> usize {
     nodes.saturating_sub(1) / 2
 }
 
 impl Survey {
-    /// What the leader of each shard says of its group.
+    /// The membership of each shard's Raft group, as its leader reports it.
     pub(super) fn groups(&self) -> BTreeMap<ShardId, &GroupMembers> {
         let mut groups: BTreeMap<ShardId, &GroupMembers> = BTreeMap::new();
         let reported = self.nodes.values().flatten().flat_map(|node| &node.groups);
         for group in reported.filter(|group| group.leads && self.map.shard(group.shard).is_some()) {
-            // One that was replaced may not know it yet.
+            // A deposed leader may still claim the shard, so the highest term wins.
             let known = groups.entry(group.shard).or_insert(group);
             if group.term > known.term {
                 *known = group;
@@ -88,7 +87,7 @@ impl Survey {
         group.voters.iter().filter(may_work).count() >= majority(group.voters.len())
     }
 
-    /// All nodes that have a vote in some shard.
+    /// The nodes that are voters of at least one shard.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> + use<> {
         let groups = self.groups();
         let voters: BTreeSet<NodeId> = groups
@@ -120,7 +119,7 @@ impl Survey {
         )
     }
 
-    /// What operators are told.
+    /// The membership status for operators.
     pub fn report(&self) -> ClusterNodes {
         let groups = self.groups();
         let count = |node: NodeId, counts: &dyn Fn(&GroupMembers, NodeId) -> bool| {
@@ -213,7 +212,7 @@ impl Survey {
                 ),
             ));
         }
-        // Whoever was to come and did not may be replaced itself.
+        // A node that is stuck joining may itself be replaced.
         self.check_settled(Some(old))?;
         self.check_quorum(&self.ids())?;
         check_candidate(new, candidate)?;
@@ -346,7 +345,7 @@ impl Survey {
         if self.placement.replicas.is_some() {
             return Ok(());
         }
-        // Where one was to come in the place of another and did not, that one still has its votes.
+        // If `except` is stuck joining as a replacement, its predecessor is still leaving, which must not block the change.
         let never_came = report
             .changing()
             .any(|node| Some(node.node) == except && node.address.is_some());
@@ -482,7 +481,7 @@ mod tests {
         }
     }
 
-    /// A cluster of `nodes` in the map, of which the first leads all shards with these voters, and some do not answer.
+    /// A survey of a map of `nodes`, of which `silent` are unreachable. All shards have `voters`; the first reachable node leads them.
     fn seen(nodes: &[u64], voters: &[u64], silent: &[u64]) -> Survey {
         let leader = nodes.iter().find(|id| !silent.contains(id));
         let all: BTreeSet<u64> = nodes.iter().chain(voters).copied().collect();
@@ -556,21 +555,21 @@ mod tests {
             judged(&five, NodesChange::Remove(NodeId(5))),
             Some(vec![1, 2, 3, 4])
         );
-        // Asked again, while the groups still know the old one.
+        // A retry, while the old node is still a voter.
         let replaced = seen(&[1, 2, 4], &[1, 2, 3], &[3]);
         assert_eq!(judged(&replaced, replace(3, 4)), None);
-        // Whoever was to come never does, and goes again.
+        // A node that is stuck joining can be removed.
         let never = seen(&[1, 2, 3, 4], &[1, 2, 3], &[4]);
         assert_eq!(
             judged(&never, NodesChange::Remove(NodeId(4))),
             Some(vec![1, 2, 3])
         );
-        // The same where it was to come in the place of another, which is dead.
+        // A node that is stuck replacing a dead one can itself be replaced.
         let never = seen(&[1, 2, 4], &[1, 2, 3], &[3, 4]);
         assert_eq!(judged(&never, replace(4, 5)), Some(vec![1, 2, 5]));
     }
 
-    /// Expects that a change is refused, with these words in what is told and in what is to be done.
+    /// Asserts that a change is refused, with `what` in the cause and `next` in the remedy.
     fn refused(seen: &Survey, change: &NodesChange, candidate: &Candidate, what: &str, next: &str) {
         let hindrance = seen.plan(change, candidate, false).expect_err(what);
         assert!(
@@ -659,12 +658,12 @@ mod tests {
             "only core node",
             "add another",
         );
-        // Of the two that stay only one would answer.
+        // Only one of the two remaining nodes is reachable.
         let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[3]);
         refused(&one_away, &remove(2), &new(), "core-3 cannot vote", "replace");
         let of_four = seen(&[1, 2, 3, 4], &[1, 2, 3, 4], &[4]);
         assert!(of_four.plan(&remove(3), &new(), false).is_ok());
-        // Asked again after it has gone.
+        // Removing a former node again is a no-op.
         assert_eq!(three.plan(&remove(7), &new(), false), Ok(None));
         refused(&three, &remove(8), &new(), "has no core-8", "one of these");
         let (old, member) = (NodeId(8), at(3));

@@ -32,7 +32,7 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
     }
 }
 
-/// Takes the next step; tells whether none is left.
+/// Takes the next reconciliation step. Returns whether the group already matches the map.
 async fn step(cluster: &Cluster, replica: &Replica) -> bool {
     if cluster.is_removed() {
         evacuate(cluster, replica).await;
@@ -85,11 +85,11 @@ async fn transfer_to_any(cluster: &Cluster, replica: &Replica, nodes: Vec<NodeId
     result
 }
 
-/// Notices that this node was removed, also while it did not run: then its own replica of the meta shard never hears of it, and the
-/// others are asked.
+/// Detects that this node was removed. If that happened while it was down, its meta replica never receives the change, so it also
+/// polls its peers for their map.
 pub(crate) async fn watch(cluster: Arc<Cluster>) {
     let (mut metadata, mut logged) = (cluster.metadata.subscribe(), false);
-    // The map of a node that has just started may be from before it came back, and the others tell it that first.
+    // After a start, the local map may predate this node's re-addition. Give the meta replica time to catch up.
     sleep(REMOVAL_CHECK_INTERVAL).await;
     loop {
         metadata.mark_unchanged();

@@ -23,7 +23,7 @@ pub(super) struct Backoff {
     quiet: Duration,
     began: Instant,
     shards: BTreeMap<ShardId, ShardHistory>,
-    /// Since when each other node has been heard without a break.
+    /// Since when each live peer has been alive without interruption.
     steady: BTreeMap<NodeId, Instant>,
 }
 
@@ -90,13 +90,13 @@ impl Backoff {
         self.quiet.saturating_mul(2_u32.pow(doubled))
     }
 
-    /// Whether a shard may go to a node that is preferred.
+    /// Whether a shard's backoff has expired.
     pub fn is_settled(&self, now: Instant, shard: ShardId) -> bool {
         let led = self.shards.get(&shard);
         led.is_some_and(|led| now - led.failed_at >= self.pause(led.failures))
     }
 
-    /// Whether a node has been there for long enough to be given shards.
+    /// Whether a peer has been alive for long enough to receive shards.
     pub fn is_steady(&self, now: Instant, node: NodeId) -> bool {
         let since = self.steady.get(&node);
         since.is_some_and(|since| now - *since >= self.quiet)
@@ -111,7 +111,7 @@ mod tests {
     const QUIET: Duration = Duration::from_secs(30);
     const SHARD: ShardId = ShardId(101);
 
-    /// Node 1 is preferred to 2 and 3.
+    /// A backoff on a manual clock, with node 1 preferred to nodes 2 and 3.
     struct Seen {
         now: Instant,
         backoff: Backoff,
@@ -134,7 +134,7 @@ mod tests {
             .then(0, leader)
         }
 
-        /// So many quiet times later another node leads.
+        /// Advances the clock by `quiet` periods of `QUIET`, and records a leader.
         fn then(mut self, quiet: u32, leader: u64) -> Self {
             self.now += QUIET * quiet;
             self.backoff
@@ -142,7 +142,7 @@ mod tests {
             self
         }
 
-        /// After how many quiet times the shard may go to another node.
+        /// The remaining backoff, in periods of `QUIET`.
         fn pause(&self) -> u32 {
             let settled = |quiet: &u32| self.backoff.is_settled(self.now + QUIET * *quiet, SHARD);
             (0..100).find(settled).unwrap()

@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::limits::LEADER_PAUSE;
 use crate::shard::replica::Replica;
 
-/// Looks at each round of heartbeats until dropped. Without a wish there is nothing to do.
+/// Checks for a transfer after each round of heartbeats, until dropped. Returns at once if no preference is configured.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
     let leaders = &cluster.placement;
     if leaders.prefer.is_empty() {
@@ -38,7 +38,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
                 backoff.record_failure(Instant::now(), shard);
             }
         }
-        // Nodes that hand over at the same time do not go on doing so in step.
+        // Jitter keeps nodes from transferring shards in lockstep.
         let pause = LEADER_PAUSE.mul_f64(rand::rng().random_range(0.5..=1.5));
         sleep(pause).await;
     }
@@ -55,9 +55,9 @@ fn observe(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &mut Backoff) 
     }
 }
 
-/// A shard that this node leads and another one is to lead.
+/// The next transfer: a shard that this node leads, and a preferred voter that can take it.
 fn next(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &Backoff) -> Option<(Arc<Replica>, NodeId)> {
-    // Whoever stops hands everything over, and so does a clock that is wrong.
+    // A node that has abdicated or has a skewed clock transfers its shards by other means.
     if cluster.abdicated.is_cancelled() || cluster.skew.offset_ms() != 0 {
         return None;
     }

@@ -78,7 +78,7 @@ pub(crate) async fn evacuate(cluster: &Cluster, replica: &Replica) -> usize {
             break;
         }
         offers += 1;
-        // A follower that is late or away does not take over; another may.
+        // The wait is bounded: a voter that lags or is down does not take over, but the next one may.
         let over = async {
             tokio::select! {
                 _ = leadership.wait_for(|now| !now.leads) => {}

@@ -13,7 +13,7 @@ pub(crate) struct Demand<'a> {
     pub cost: u32,
     pub group: Option<&'a GroupId>,
     pub channel: Option<ChannelNumber>,
-    /// `None` for the app itself.
+    /// `None` if the app's back end makes the request.
     pub user: Option<(UserNumber, &'a UserId)>,
     /// The version of its grant; 0 without one.
     pub grant_version: u64,

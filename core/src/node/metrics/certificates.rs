@@ -7,12 +7,12 @@ use throng_transport::Lifetime;
 
 use super::Labels;
 
-/// Unix seconds by what a certificate is for, of which there are a few, and by who renews it.
+/// Expiry times in Unix seconds, labelled by the certificate's purpose and by whether the process renews it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Certificates(Family<Labels, Gauge>);
 
 impl Certificates {
-    /// Takes over which are in use now.
+    /// Updates the series of the certificates in use.
     pub fn observe(&self, lifetimes: &[Lifetime]) {
         for lifetime in lifetimes {
             let labels = |renews: &str| {

@@ -16,7 +16,7 @@ use super::Labels;
 /// Figures by peer, of which at most [`TRAFFIC_PEERS_MAX`](crate::limits::TRAFFIC_PEERS_MAX) are told apart.
 #[derive(Debug, Default)]
 pub(super) struct TrafficMetrics {
-    /// Of peers that are connected.
+    /// Has series only for connected edges and core nodes.
     round_trip: Family<Labels, Gauge<f64, AtomicU64>>,
     sent: Family<Labels, Counter>,
     received: Family<Labels, Counter>,
@@ -24,7 +24,7 @@ pub(super) struct TrafficMetrics {
     exported: Mutex<BTreeSet<Option<PeerId>>>,
 }
 
-/// What operators call a peer.
+/// The value of the `peer` label.
 fn name(peer: Option<PeerId>) -> String {
     match peer {
         Some(PeerId::Core(node)) => format!("core-{node}"),
@@ -47,7 +47,7 @@ impl TrafficMetrics {
         *exported = paths.keys().copied().collect();
         for (peer, path) in paths {
             let labels = vec![("peer".to_owned(), name(*peer))];
-            // Tools come and go, from anywhere.
+            // Operator tools share one label and connect from anywhere, so their round-trip time is meaningless.
             let is_node = matches!(peer, Some(PeerId::Core(_) | PeerId::Edge(_)));
             match path.round_trip.filter(|_| is_node) {
                 Some(round_trip) => {

@@ -16,7 +16,7 @@ use super::*;
 
 const NODE: NodeId = NodeId(2);
 const LOOK: Request = Request::Node(NodeRequest::Nodes(NodesRequest::Look));
-/// Long enough for a busy machine; no test waits for it to pass.
+/// Long enough for a busy machine; a passing test never waits for it to expire.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 fn member() -> Claim {
