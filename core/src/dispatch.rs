@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_a_client_wants_is_told_from_one_of_a_back_end() {
+    fn only_a_group_creation_from_an_edge_counts_as_a_clients() {
         let found = GroupRequest::CreateGroup {
             user: UserId::new("ann").unwrap(),
             number: UserNumber(1),

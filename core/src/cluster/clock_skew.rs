@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_another_clock_makes_none_wrong() {
+    fn a_long_round_trip_is_not_mistaken_for_skew() {
         let ahead = |round_trip, theirs| ahead_by(10_000, Duration::from_millis(round_trip), theirs);
         assert_eq!(
             [ahead(0, 9_400), ahead(200, 9_500), ahead(200, 10_700)],
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_is_wrong_only_if_a_majority_says_so() {
+    fn a_clock_is_skewed_only_if_a_majority_confirms_it() {
         // This node and the unresponsive peer count as agreeing, so one dissenting peer is no majority.
         assert_eq!(ahead_of_majority(3, &of(&[900])), 0);
         assert_eq!(ahead_of_majority(3, &of(&[900, 0])), 0);

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn of_two_nodes_one_asks_and_the_other_only_when_it_is_not_asked() {
+    async fn the_lower_id_initiates_and_the_higher_one_only_after_a_silence() {
         let (beats, low, high) = (Heartbeats::default(), NodeId(1), NodeId(2));
         assert!(beats.initiates(low, high, PERIOD));
         assert!(beats.initiates(high, low, PERIOD), "nobody has asked yet");

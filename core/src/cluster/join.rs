@@ -453,7 +453,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_waits_says_for_whom_and_what_to_do() {
+    fn a_wait_reason_names_the_missing_nodes_and_the_remedy() {
         let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
         let one_away = PeerStates {
             new: nodes(&[2]),

@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_older_edge_that_connects_while_the_level_rises_does_not_stay() {
+    async fn an_older_edge_whose_handshake_races_with_an_upgrade_is_disconnected() {
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
         let bind = |peer| {

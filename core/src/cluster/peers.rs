@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_says_where_a_node_is_until_it_is_added_again_elsewhere() {
+    fn the_configured_address_wins_until_the_stored_one_changes() {
         let mut entry = NodeAddress {
             configured: true,
             ..NodeAddress::default()
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_moved_if_it_is_alive_elsewhere_and_for_as_long_as_it_is_connected() {
+    fn an_unreachable_live_node_is_dialled_at_its_source_address_while_connected() {
         let mut entry = NodeAddress::default();
         assert_eq!(
             entry.on_unreachable(Some(at(1)), true),

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_goes_to_the_first_that_is_preferred_and_can() {
+    fn a_shard_goes_to_the_most_preferred_available_voter() {
         let voters = [4, 2, 1, 3].map(NodeId);
         let better = |leaders: &Leaders, leader, away: &[u64]| {
             let can = |node: NodeId| !away.contains(&node.0);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_preferred_has_to_be_there() {
+    fn a_preference_for_an_unknown_node_or_region_is_rejected() {
         let nodes = [1, 2, 3].map(NodeId);
         let check = |prefer| leaders(&[prefer]).check(&nodes);
         assert_eq!(check(Preferred::Region(region("us"))), Ok(()));

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_timings_bear_a_continent_and_no_ocean() {
+    fn the_default_timings_tolerate_80_ms_round_trips_but_not_250_ms() {
         let defaults = Timings::default();
         assert_eq!(timing(defaults).round_trip_max(), Duration::from_millis(150));
         assert_eq!(verdict(defaults, [1, 80], SAMPLES_MIN), None);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timings_that_are_named_work_and_fit() {
+    fn recommended_timings_are_valid_and_fit_their_round_trip() {
         for round_trip in (0..3_000).map(Duration::from_millis) {
             let fit = Timings::for_round_trip(round_trip);
             assert_eq!(fit.check(), Ok(()), "{round_trip:?}");
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_minutes_ago_is_forgotten() {
+    fn old_round_trip_samples_leave_the_window() {
         let monitor = RttMonitor::new(timing(Timings::default()));
         let record = |ms| {
             (0..SAMPLES_MAX).for_each(|_| monitor.record([(FAR, Duration::from_millis(ms))].into_iter()))

@@ -281,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_late_shard_has_not_taken_is_never_told_as_done() {
+    fn a_fence_with_a_late_shard_is_never_reported_as_complete() {
         let (hall, council) = (
             ChannelId::new("hall").unwrap(),
             ChannelId::new("council").unwrap(),

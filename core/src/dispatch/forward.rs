@@ -273,7 +273,7 @@ mod tests {
     const SIGNAL_KNOWN: Duration = Duration::from_secs(8);
 
     #[test]
-    fn a_signal_is_not_asked_for_so_long_that_it_is_heard_twice() {
+    fn retries_of_a_signal_end_within_the_deduplication_window() {
         let signal = Signal {
             id: 1,
             channel: None,

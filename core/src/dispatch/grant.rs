@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_grant_is_taken_until_it_is_too_old() {
+    fn a_sealed_grant_is_accepted_until_it_expires() {
         let grant = seal(&key(1), &claims(), Level::FIRST);
         let keys = [key(1), key(2)];
         let of_second = seal(&key(1), &claims(), Level::SECOND);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_of_the_wrong_age_is_renewed_and_one_that_was_changed_refused() {
+    fn an_expired_or_future_grant_is_stale_and_a_tampered_one_forbidden() {
         for wrong in [
             GrantError::Expired { age_ms: 1 },
             GrantError::FromFuture { ahead_ms: 1 },
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_grant_and_one_of_another_key_are_refused() {
+    fn a_tampered_grant_and_one_sealed_with_another_key_are_refused() {
         let mut grant = seal(&key(1), &claims(), Level::SECOND);
         assert_eq!(verify(&[key(2)], &grant, NOW), Err(GrantError::KeyUnknown(1)));
         let stranger = ClusterKey {

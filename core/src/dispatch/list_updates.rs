@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_floor_makes_all_members_ask_only_when_it_may_have_risen() {
+    fn all_members_reload_their_lists_only_if_the_floor_may_have_risen() {
         let message = [Scope::Channel(ChannelNumber(1))];
         assert_eq!(gone(0, &message, Vec::new()), Gone::All);
         assert_eq!(gone(7, &message, Vec::new()), Gone::Users(Vec::new()));

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_group_and_each_channel_is_asked_for_once() {
+    fn each_group_and_each_channel_is_looked_up_once() {
         let app = AppId::new("app").unwrap();
         let user = UserId::new("ann").unwrap();
         let town = GroupId::new("town").unwrap();

@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_hears_once_of_a_channel_that_grew_twice() {
+    fn two_appends_to_a_channel_wake_its_lane_once() {
         let registry = FeedRegistry::default();
         let waker = Arc::new(LaneWaker::default());
         registry.follow(&info("g", 7), &waker);

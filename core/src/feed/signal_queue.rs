@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_stands_behind_what_was_there_and_before_what_came_later() {
+    fn a_signal_is_ordered_after_earlier_wake_ups_and_before_later_ones() {
         let (mut signals, now) = (SignalQueue::default(), Instant::now());
         signals.push(2, signal(1, false, now));
         signals.push(3, signal(2, false, now));

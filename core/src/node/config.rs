@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_of_a_new_cluster_make_the_same_map() {
+    fn all_nodes_of_a_new_cluster_derive_the_same_map() {
         let map = config(1, &[2, 3]).initial_map();
         assert_eq!(map, config(2, &[3, 1]).initial_map());
         // A node may list itself among its peers.
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_work_are_named() {
+    fn an_invalid_setting_is_rejected_with_its_name() {
         assert_eq!(config(1, &[2, 3]).check(), Ok(()));
         assert!(config(1, &[2, 2]).check().unwrap_err().contains("id 2"));
         assert_eq!(config(1, &[2, NODE_MAX.0]).check(), Ok(()));
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_even_number_of_nodes_comes_to_is_said() {
+    fn an_even_number_of_nodes_causes_a_warning() {
         for (nodes, word) in [
             (1, None),
             (3, None),
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_of_a_cluster_that_exists_are_not_ignored_in_silence() {
+    fn settings_that_an_existing_cluster_ignores_cause_a_warning() {
         let mut node = config(1, &[2, 3]);
         node.shards.replicas = 5;
         let map = node.initial_map();

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_with_what_to_do() {
+    fn an_unready_node_reports_the_cause_and_the_remedy() {
         let cases: [(Readiness, &[&str]); 7] = [
             (whole(), &[]),
             // One unreachable node of three does not affect readiness.
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_lacks_data_says_what_it_waits_for() {
+    fn lagging_and_waiting_replicas_are_reported_with_their_shards() {
         let cases: [(Readiness, &[&str]); 2] = [
             (
                 Readiness {

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_starts_says_that_it_is_ready_or_what_it_waits_for() {
+    fn a_starting_node_logs_its_readiness_or_the_reason_for_waiting() {
         let began = Instant::now();
         let mut log = StatusLog::new(began);
         let none = BTreeSet::new;
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_that_change_hands_together_are_one_line() {
+    fn simultaneous_leadership_changes_are_logged_as_one_line() {
         let began = Instant::now();
         let mut log = StatusLog::new(began);
         let whole = readiness(0, &[]);

@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_goes_once_to_each_edge_that_has_somebody_it_is_for() {
+    fn a_signal_is_queued_once_for_each_edge_with_a_recipient() {
         let presence = Presence::default();
         let [first, second, third] = [1, 2, 3].map(|id| presence.open(SHARD, edge(id)));
         let elsewhere = presence.open(ShardId(8), edge(1));
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_left_an_edge_is_not_looked_for_there() {
+    fn a_user_who_has_left_an_edge_gets_no_signal_there() {
         let presence = Presence::default();
         let [first, second] = [1, 2].map(|id| presence.open(SHARD, edge(id)));
         first.enter(&[BOB]);
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_found_at_each_edge_once_with_what_the_edge_says_of_itself() {
+    fn each_edge_of_a_user_is_listed_once_with_its_reported_location() {
         let presence = Presence::default();
         let place = |region: &str| EdgePlace {
             region: Some(Region::new(region).unwrap()),
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_is_told_how_many_users_there_was_no_room_for() {
+    fn users_beyond_the_lane_limit_are_rejected_and_counted() {
         let edge = EdgePresence::new(edge(1));
         let all: Vec<UserNumber> = (0..ONLINE_PER_LANE_MAX as u64).map(UserNumber).collect();
         assert_eq!(edge.enter(&all), 0);

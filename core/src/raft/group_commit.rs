@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_alone_waits_for_nothing_and_others_share_an_append() {
+    fn a_lone_proposal_goes_out_at_once_and_concurrent_ones_share_an_append() {
         let proposals = GroupCommit::default();
         assert!(
             proposals.enqueue(command(1), Immediate).is_err(),
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_end_of_an_append_that_was_overtaken_begins_no_other() {
+    async fn the_completion_of_an_overtaken_append_starts_no_batch() {
         let proposals = GroupCommit::default();
         let (slow, _) = proposals.enqueue(command(1), Immediate).unwrap_err();
         let _second = proposals.enqueue(command(2), Immediate).unwrap();
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_given_up_is_left_out() {
+    fn a_cancelled_proposal_is_left_out_of_its_batch() {
         let proposals = GroupCommit::default();
         assert!(proposals.enqueue(command(1), Immediate).is_err());
         drop(proposals.enqueue(command(2), Immediate).unwrap());
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_ends_with_the_command_that_fills_it() {
+    fn a_batch_is_split_after_the_command_that_reaches_the_byte_limit() {
         let proposals = GroupCommit::default();
         assert!(proposals.enqueue(command(1), Immediate).is_err());
         let half = GROUP_COMMIT_BYTES_MAX / 2 + 1;
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_proposer_of_an_append_hears_that_the_group_has_stopped() {
+    async fn every_proposer_of_a_batch_gets_an_error_when_the_group_stops() {
         let (answers, answered): (Vec<_>, Vec<_>) = (0..4).map(|_| oneshot::channel()).unzip();
         // Like openraft's stream, this one yields one error and panics if it is polled after its end.
         let written = unfold(Some(()), |left| async move {
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_crowd_is_waited_for_until_it_is_there_or_its_time_is_over() {
+    async fn the_next_append_waits_for_its_target_size_or_a_timeout() {
         let (proposals, time) = (GroupCommit::default(), Duration::from_millis(4));
         assert!(proposals.enqueue(command(1), Immediate).is_err());
         let begun = Instant::now();

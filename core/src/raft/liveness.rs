@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_shard_is_led_until_nothing_is_heard_for_longer_than_an_election_takes() {
+    async fn a_shard_becomes_leaderless_after_a_silence_longer_than_the_timeout() {
         let (liveness, time_limit) = liveness();
         assert!(!liveness.has_leader(), "nobody has been heard yet");
         liveness.on_group_message(1);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_old_answer_of_a_quorum_takes_nothing_back() {
+    async fn an_old_quorum_ack_does_not_override_newer_evidence() {
         let (liveness, time_limit) = liveness();
         let before = Instant::now();
         tokio::time::advance(time_limit * 2).await;
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_leader_that_has_lost_its_quorum_is_believed_until_it_says_otherwise_or_another_leads() {
+    async fn an_unclaimed_shard_is_leaderless_until_a_new_claim_or_term() {
         let (liveness, time_limit) = liveness();
         liveness.on_node_heartbeat();
         liveness.given_up(4);

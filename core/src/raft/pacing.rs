@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_is_told_at_once_after_a_message_that_came_alone() {
+    async fn the_commit_index_is_sent_at_once_after_an_isolated_entry() {
         let told = pass(vec![
             (0, request(1, 0)),
             (1, request(0, 1)),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_rides_with_entries_that_come_one_after_the_other() {
+    async fn the_commit_index_is_piggybacked_on_entries_under_steady_load() {
         let told = pass(vec![
             (0, request(1, 0)),
             (1, request(1, 0)),
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_that_waits_is_told_when_nothing_comes_any_more() {
+    async fn a_delayed_commit_index_is_sent_when_the_stream_ends() {
         let (sender, receiver) = mpsc::channel(4);
         for request in [request(1, 0), request(1, 0), request(0, 2)] {
             sender.send(request).await.unwrap();
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_follower_is_paced_after_a_message_that_came_alone() {
+    async fn no_follower_is_paced_after_an_isolated_entry() {
         assert_eq!(delays(300, [true]).await, [Duration::ZERO]);
     }
 

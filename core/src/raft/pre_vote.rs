@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn of_two_requests_that_cross_one_is_granted() {
+    async fn only_one_of_two_crossing_pre_votes_is_granted() {
         let (low, high) = (TieBreaker::new(MOMENT), TieBreaker::new(MOMENT));
         for _each_voter in 0..2 {
             assert!(low.may_request(&request(2, 1, 9)) && high.may_request(&request(2, 2, 9)));
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_replica_that_has_just_granted_does_not_ask() {
+    async fn a_replica_that_has_just_granted_a_pre_vote_requests_none() {
         let tie_breaker = TieBreaker::new(MOMENT);
         assert!(tie_breaker.may_grant(&request(2, 2, 9)));
         assert!(!tie_breaker.may_request(&request(2, 1, 9)));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_longer_log_or_a_later_term_is_granted_whatever_its_id() {
+    async fn a_longer_log_or_a_later_term_is_granted_regardless_of_the_id() {
         for rival in [request(2, 2, 10), request(3, 2, 9)] {
             let tie_breaker = TieBreaker::new(MOMENT);
             assert!(tie_breaker.may_request(&request(2, 1, 9)));

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_group_ticks_until_it_hears_its_leader_and_again_when_that_is_silent() {
+    async fn a_follower_ticks_only_while_its_leader_is_silent() {
         let (ticks, liveness, time_limit) = ticks();
         assert_eq!(ticks.change(false, &liveness), None, "it ticks from the start");
         liveness.on_group_message(1);
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_leader_does_not_tick_and_one_that_has_lost_its_place_does() {
+    async fn a_leader_ticks_only_after_losing_its_leadership() {
         let (ticks, liveness, time_limit) = ticks();
         assert_eq!(ticks.change(true, &liveness), Some(false));
         tokio::time::advance(10 * time_limit).await;
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_is_heard_speaks_for_its_group_as_long_as_a_lease() {
+    async fn node_heartbeats_alone_suppress_ticks_for_at_most_one_lease() {
         let (ticks, liveness, time_limit) = ticks();
         liveness.on_node_heartbeat();
         assert_eq!(

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_asks_is_told_what_came_since() {
+    fn a_poll_returns_the_changes_after_its_index_if_the_log_covers_it() {
         let news = ChangeLog::default();
         assert_eq!(channels(news.since(0)), (0, None), "nothing was applied yet");
         news.applied(7, &[advanced(1), advanced(2)]);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_long_ago_is_forgotten() {
+    fn a_full_change_log_drops_its_oldest_entries() {
         let news = ChangeLog::default();
         let kept = CHANGE_LOG_MAX as u64;
         for index in 1..=kept + 5 {

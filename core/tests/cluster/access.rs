@@ -18,7 +18,7 @@ fn staff() -> UserGroupId {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_change_that_is_done_holds_for_every_grant() {
+async fn a_completed_access_change_applies_to_old_and_new_grants() {
     let cluster = TestCluster::start().await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;

@@ -36,7 +36,7 @@ pub fn granted(arrival: &Arrival) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_arrives_is_told_with_all_that_other_shards_know_of_the_places_to_open() {
+async fn a_login_prefetches_grants_and_channels_from_other_shards() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let map = edge.map().await;
@@ -93,7 +93,7 @@ async fn who_arrives_is_told_with_all_that_other_shards_know_of_the_places_to_op
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_arrives_is_told_though_a_group_cannot_be_asked() {
+async fn a_login_succeeds_while_its_groups_shard_has_no_quorum() {
     // Later levels erase users, so that a number needs a leader too.
     let mut cluster = TestCluster::start_at(Level::SECOND).await;
     let edge = cluster.edge();

@@ -15,7 +15,7 @@ use crate::support::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn messages_are_appended_paged_and_repeated() {
+async fn messages_are_appended_paged_and_deduplicated() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (_, hall, grant) = edge.town().await;
@@ -44,7 +44,7 @@ async fn messages_are_appended_paged_and_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn users_have_one_number_each_and_members_only_get_grants() {
+async fn each_user_has_one_number_and_only_members_get_grants() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
@@ -66,7 +66,7 @@ async fn users_have_one_number_each_and_members_only_get_grants() {
 }
 
 #[tokio::test]
-async fn in_a_settled_cluster_nobody_looks_for_a_leader() {
+async fn followers_in_a_stable_cluster_rarely_enable_their_election_timers() {
     slow_motion::start();
     let cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
@@ -134,7 +134,7 @@ async fn unknown_channels_and_wrong_grants_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn peers_ask_only_what_is_theirs() {
+async fn requests_are_authorized_by_the_kind_of_peer() {
     let cluster = TestCluster::start().await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     assert_eq!(
@@ -161,7 +161,7 @@ async fn peers_ask_only_what_is_theirs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn every_node_answers_back_ends_whoever_leads_and_whoever_is_gone() {
+async fn every_node_serves_back_ends_also_after_a_leader_is_lost() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     edge.create_group("town", "ann").await;
@@ -196,7 +196,7 @@ async fn every_node_answers_back_ends_whoever_leads_and_whoever_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn only_the_leader_takes_an_append_and_others_name_it() {
+async fn only_the_leader_accepts_an_append_and_followers_redirect_to_it() {
     let cluster = TestCluster::start().await;
     let edge = cluster.peer(PeerId::Edge(EdgeId(9)));
     let (ann, hall, grant) = edge.town().await;

@@ -133,7 +133,7 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_emptied_node_gets_everything_back_and_votes_again() {
+async fn an_emptied_node_is_refilled_and_votes_again() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(30).await;
@@ -155,7 +155,7 @@ async fn an_emptied_node_gets_everything_back_and_votes_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
+async fn a_node_on_a_replaced_disk_is_not_ready_and_reports_why() {
     let mut cluster = TestCluster::start_for_failover().await;
     cluster.kill(0).await;
     cluster.empty(0).await;
@@ -170,7 +170,7 @@ async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
+async fn two_emptied_nodes_bootstrap_no_cluster_beside_one_that_has_data() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
@@ -220,7 +220,7 @@ async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_with_a_wrong_clock_gives_the_only_whole_log_to_another() {
+async fn a_skewed_node_replicates_the_only_complete_log_and_steps_down() {
     // The node must compare its clock, which it does every 2 s, before its first election.
     let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let mut writer = Writer::new(&cluster).await;

@@ -83,7 +83,7 @@ async fn far_apart() -> TestCluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over() {
+async fn distant_nodes_exchange_heartbeats_open_feeds_and_transfer_leadership() {
     let mut cluster = far_apart().await;
     let edge = cluster.edge();
     let (_, hall, grant) = edge.town().await;
@@ -139,7 +139,7 @@ async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_arrives_is_told_what_a_node_far_away_knows() {
+async fn a_login_prefetches_a_grant_from_a_distant_leader() {
     let cluster = far_apart().await;
     let edge = cluster.edge();
     let map = edge.map().await;

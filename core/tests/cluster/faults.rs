@@ -21,7 +21,7 @@ fn bodies(count: u64) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn appends_and_feeds_go_on_when_the_leader_is_lost() {
+async fn appends_and_feeds_continue_after_a_failover() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let (_, hall, grant) = edge.town().await;
@@ -67,7 +67,7 @@ async fn whole(feed: &mut TestFeed, channel: &ChannelInfo, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_end_of_a_node_is_not_told_as_a_failure_of_its_replicas() {
+async fn a_shutdown_is_not_reported_to_feeds_as_a_replica_failure() {
     let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (_, hall, grant) = edge.town().await;
@@ -87,7 +87,7 @@ async fn the_end_of_a_node_is_not_told_as_a_failure_of_its_replicas() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_restart_of_all_nodes_finds_everything() {
+async fn all_state_survives_a_restart_of_all_nodes() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let (ann, hall, grant) = edge.town().await;
@@ -110,7 +110,7 @@ async fn a_restart_of_all_nodes_finds_everything() {
 /// The channel is committed while its message shard has no leader, and the management shard's leader dies before that changes. Only
 /// the replicated outbox can then open the channel's log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_channel_is_opened_though_the_leader_was_lost_before_it_told_the_message_shard() {
+async fn a_new_leader_opens_a_channel_from_the_outbox_of_its_predecessor() {
     let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
@@ -191,7 +191,7 @@ async fn a_drained_node_leads_nothing_and_costs_no_election() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_replica_that_was_away_for_long_gets_a_snapshot() {
+async fn a_replica_behind_the_purged_log_gets_a_snapshot() {
     let mut cluster = TestCluster::start_with(|config| {
         config.storage.snapshot_every = 40;
         config.storage.log_keep = 5;
@@ -222,7 +222,7 @@ async fn a_replica_that_was_away_for_long_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_whose_store_is_full_says_why_and_acknowledges_nothing() {
+async fn a_node_with_a_full_store_reports_it_and_acknowledges_nothing() {
     let mut cluster = TestCluster::prepare();
     cluster.configs.iter_mut().for_each(quick_failover);
     cluster.configs[2].storage.mib_max = 4;
@@ -310,7 +310,7 @@ async fn leads_nothing(ahead_ms: i64, side: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_tells_what_it_does_over_http() {
+async fn a_node_serves_health_readiness_and_metrics_over_http() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (_, hall, grant) = edge.town().await;

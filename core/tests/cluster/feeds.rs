@@ -36,7 +36,7 @@ pub fn take(event: FeedEvent, info: &ChannelInfo, bodies: &mut Vec<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_feed_of_every_replica_tells_each_message_once_and_in_order() {
+async fn a_feed_from_any_replica_delivers_each_message_once_and_in_order() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (_, hall, grant) = edge.town().await;

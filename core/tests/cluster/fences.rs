@@ -62,7 +62,7 @@ async fn two_channels(edge: &TestPeer, creator: UserNumber) -> [ChannelInfo; 2] 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_kick_is_done_when_no_shard_takes_or_shows_anything_to_the_user() {
+async fn after_a_completed_kick_every_shard_refuses_the_users_writes_and_reads() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
@@ -100,7 +100,7 @@ async fn a_kick_is_done_when_no_shard_takes_or_shows_anything_to_the_user() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn rights_are_taken_by_the_creator_and_by_operators_only() {
+async fn the_creator_and_the_app_may_kick_but_ordinary_members_may_not() {
     let cluster = TestCluster::start().await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
@@ -172,7 +172,7 @@ async fn leaderless() -> Leaderless {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_kick_that_a_shard_cannot_take_names_its_channels_and_holds_once_it_can() {
+async fn a_kick_names_the_channels_of_a_leaderless_shard_and_applies_there_later() {
     let Leaderless {
         mut cluster,
         hall,
@@ -229,7 +229,7 @@ async fn a_kick_that_a_shard_cannot_take_names_its_channels_and_holds_once_it_ca
 /// Leadership moves while a committed kick waits for its fence. The answer must not be `NotLeader`, which promises that the request
 /// had no effect.
 #[tokio::test]
-async fn a_kick_whose_leader_hands_over_before_the_answer_is_not_told_as_not_done() {
+async fn a_committed_kick_is_not_answered_not_leader_after_a_leadership_transfer() {
     slow_motion::start();
     let Leaderless {
         cluster, ann, bob, ..
@@ -258,7 +258,7 @@ async fn a_kick_whose_leader_hands_over_before_the_answer_is_not_told_as_not_don
 /// The kick is committed while its message shard has no leader, and the management shard's leader dies before that changes. The next
 /// leader delivers the fence, and a retry of the kick adds no second one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_kick_whose_leader_is_lost_before_the_answer_is_made_once_and_told() {
+async fn a_kick_whose_leader_dies_before_the_reply_is_delivered_exactly_once() {
     let Leaderless {
         mut cluster,
         hall,
@@ -301,7 +301,7 @@ async fn a_kick_whose_leader_is_lost_before_the_answer_is_made_once_and_told() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn whoever_is_back_before_the_fence_has_arrived_sends_behind_it() {
+async fn a_message_after_a_rejoin_is_ordered_behind_the_pending_fence() {
     let Leaderless {
         mut cluster,
         hall,
@@ -392,7 +392,7 @@ async fn until_fence(feed: &mut TestFeed, mut seq: Seq) -> (Seq, Seq, Fence) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_table_later() {
+async fn feeds_deliver_a_fence_in_log_order_or_in_their_opening_table() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
@@ -519,7 +519,7 @@ impl Clock for StoppableClock {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it() {
+async fn a_mute_expires_by_the_message_timestamp_and_survives_a_rejoin() {
     let (mut cluster, clock) = (TestCluster::prepare(), Arc::new(StoppableClock::default()));
     for place in 0..3 {
         cluster.start_node_with_clock(place, clock.clone()).await;
@@ -563,7 +563,7 @@ async fn a_mute_ends_by_the_time_of_the_message_and_leaving_does_not_shorten_it(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn pages_by_time_stamp_are_those_by_position() {
+async fn pages_anchored_by_timestamp_equal_those_anchored_by_seq() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (_, hall, anns) = edge.town().await;
@@ -584,7 +584,7 @@ async fn pages_by_time_stamp_are_those_by_position() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_shard_that_gets_the_groups_first_channel_later_takes_no_older_grant() {
+async fn a_shard_whose_first_channel_follows_a_kick_refuses_older_grants() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;

@@ -31,7 +31,7 @@ impl TestPeer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_a_user_hid_is_hidden_although_the_leader_that_heard_it_is_lost() {
+async fn hidden_messages_stay_hidden_after_a_failover() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;

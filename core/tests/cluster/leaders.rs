@@ -49,7 +49,7 @@ async fn leaders(admin: &TestPeer, place: usize, hand_over: Option<(Vec<ShardId>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn leaders_go_to_the_preferred_node_stay_there_and_come_back_after_its_restart() {
+async fn leadership_moves_to_the_preferred_node_and_returns_after_its_restart() {
     let mut cluster = TestCluster::start_with(prefer_second).await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
@@ -81,7 +81,7 @@ async fn leaders_go_to_the_preferred_node_stay_there_and_come_back_after_its_res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_operator_moves_leaders_and_hears_why_one_stays() {
+async fn an_operator_transfers_leadership_and_gets_the_reason_for_each_failure() {
     let mut cluster = TestCluster::start().await;
     let admin = cluster.peer(PeerId::Admin);
     let shards: Vec<ShardId> = terms(&cluster, 0).into_keys().collect();

@@ -130,7 +130,7 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_core_node_that_is_away_holds_the_level_back() {
+async fn an_unreachable_core_node_blocks_the_upgrade() {
     let mut cluster = TestCluster::start_for_failover_at(Level::FIRST).await;
     let admin = cluster.peer(PeerId::Admin);
     cluster.kill(2).await;

@@ -141,7 +141,7 @@ async fn every_mention_is_found_once_although_the_leader_that_stored_it_is_lost(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_cluster_without_session_shards_knows_mentions_as_well() {
+async fn mentions_work_without_session_shards() {
     let cluster = TestCluster::start_with(|config| config.shards.session = 0).await;
     let edge = cluster.edge();
     assert!(

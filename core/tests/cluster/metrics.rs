@@ -6,7 +6,7 @@ use throng_protocol::ids::EdgeId;
 use crate::support::{TestCluster, http, until_async};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn bytes_and_round_trips_are_told_by_edge_and_core_node() {
+async fn bytes_and_round_trips_are_exported_for_each_edge_and_core_node() {
     let cluster = TestCluster::start().await;
     let edge = cluster.peer(PeerId::Edge(EdgeId(7)));
     edge.map_of(0).await;

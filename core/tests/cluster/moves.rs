@@ -21,7 +21,7 @@ fn move_node(cluster: &mut TestCluster, place: usize, address: SocketAddr) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_cluster_goes_on_when_all_its_nodes_have_other_addresses() {
+async fn a_cluster_restarts_with_new_addresses_for_all_nodes() {
     let mut cluster = TestCluster::start_for_failover().await;
     let edge = cluster.edge();
     let (ann, hall, grant) = edge.town().await;
@@ -49,7 +49,7 @@ async fn a_cluster_goes_on_when_all_its_nodes_have_other_addresses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nodes_that_run_find_one_that_has_moved() {
+async fn running_nodes_discover_the_new_address_of_a_peer() {
     // Only this level accepts the edges of the first release.
     let mut cluster = TestCluster::start_for_failover_at(Level::FIRST).await;
     let ann = cluster.edge().create_group("town", "ann").await;

@@ -92,7 +92,7 @@ impl TestCluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_comes_and_another_goes_while_people_write() {
+async fn writes_continue_while_nodes_are_added_and_removed() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(20).await;
@@ -147,7 +147,7 @@ async fn a_node_comes_and_another_goes_while_people_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
+async fn a_member_that_is_missing_from_its_stored_map_rejoins_all_shards() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     cluster.prepare_another();
@@ -199,7 +199,7 @@ async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn of_two_changes_at_once_one_is_made_and_the_other_told_why_not() {
+async fn one_of_two_concurrent_changes_is_refused_with_a_remedy() {
     let cluster = TestCluster::start().await;
     let remove = |id| cluster.change(NodesChange::Remove(NodeId(id)), true);
     let (first, second) = tokio::join!(remove(2), remove(3));
@@ -222,7 +222,7 @@ async fn of_two_changes_at_once_one_is_made_and_the_other_told_why_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_new_node_takes_the_place_of_a_dead_one() {
+async fn a_new_node_replaces_a_dead_one() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(20).await;
@@ -339,7 +339,7 @@ impl TestCluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_emptied_node_whose_configuration_names_nobody_begins_no_cluster_of_its_own() {
+async fn an_emptied_node_without_configured_peers_bootstraps_no_new_cluster() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;

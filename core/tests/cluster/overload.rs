@@ -30,7 +30,7 @@ fn low(hall: &ChannelInfo, grant: &Grant, id: u64) -> Request {
 }
 
 #[tokio::test]
-async fn messages_of_low_priority_are_refused_while_others_find_room() {
+async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_first() {
     slow_motion::start();
     let mut cluster = TestCluster::start().await;
     let edge = cluster.edge();

@@ -129,7 +129,7 @@ async fn town(edge: &TestPeer) -> (Grant, ShardId) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_signal_to_users_comes_once_to_each_edge_that_has_some_of_them() {
+async fn a_signal_to_users_is_sent_once_to_each_edge_with_a_recipient() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (grant, shard) = town(&edge).await;
@@ -151,7 +151,7 @@ async fn a_signal_to_users_comes_once_to_each_edge_that_has_some_of_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn only_the_leader_listens_and_it_ends_its_lanes_when_another_node_leads() {
+async fn only_the_leader_accepts_presence_lanes_and_a_leader_change_ends_them() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (grant, shard) = town(&edge).await;
@@ -167,7 +167,7 @@ async fn only_the_leader_listens_and_it_ends_its_lanes_when_another_node_leads()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn signals_to_users_are_judged_and_members_told_from_others() {
+async fn signals_to_users_are_authorized_and_non_members_are_identified() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let (grant, shard) = town(&edge).await;
@@ -197,7 +197,7 @@ async fn signals_to_users_are_judged_and_members_told_from_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_operator_learns_at_which_edges_a_user_is_and_where_these_are() {
+async fn an_operator_can_query_a_users_edges_and_their_locations() {
     let cluster = TestCluster::start().await;
     let [first, second] = [1, 2].map(|id| cluster.peer(PeerId::Edge(EdgeId(id))));
     let (admin, ann) = (cluster.peer(PeerId::Admin), first.user("ann").await);

@@ -19,7 +19,7 @@ async fn add_emptied(cluster: &mut TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
+async fn the_last_node_recovers_alone_and_admits_new_nodes() {
     let mut cluster = TestCluster::start_for_failover().await;
     cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;

@@ -22,7 +22,7 @@ async fn oldest(feed: &mut TestFeed) -> Seq {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_a_quiet_channel_keeps_no_longer_goes_by_itself_on_every_replica() {
+async fn retention_removes_an_idle_channels_entries_on_every_replica() {
     let cluster = TestCluster::start().await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let (_, hall, grant) = edge.town().await;

@@ -42,7 +42,7 @@ async fn heard(feed: &mut TestFeed, fenced: &mut u64) -> (Vec<u64>, FedSignal) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_signal_goes_from_a_member_to_followers_and_not_from_one_who_is_muted() {
+async fn a_members_signal_reaches_the_feeds_unless_the_member_is_muted() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
@@ -82,7 +82,7 @@ async fn a_signal_goes_from_a_member_to_followers_and_not_from_one_who_is_muted(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_signal_to_a_group_comes_once_on_a_lane_for_all_its_channels_of_the_shard() {
+async fn a_group_signal_is_sent_once_per_lane_with_its_followed_channels() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;

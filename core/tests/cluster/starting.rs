@@ -12,7 +12,7 @@ async fn error_of(cluster: &TestCluster, place: usize) -> CoreError {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_that_cannot_start_says_why() {
+async fn each_startup_failure_has_a_specific_error() {
     let mut cluster = TestCluster::prepare();
     cluster.start_node(0).await;
     let error = error_of(&cluster, 0).await;

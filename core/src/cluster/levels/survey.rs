@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_are_older_or_away_hold_the_level_back() {
+    fn older_and_unreachable_nodes_block_the_upgrade() {
         let (core, edge) = (|id| PeerId::Core(NodeId(id)), |id| PeerId::Edge(EdgeId(id)));
         let all_new = [
             versions(1, &[(1, NEWEST_VERSION, true)]),
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_is_that_of_the_cluster_when_a_node_is_asked_that_has_not_taken_it_over() {
+    fn a_lagging_node_reports_the_highest_level_of_its_peers() {
         let mut ahead = versions(2, &[]);
         if let SurveyAnswer::Versions(versions) = &mut ahead {
             versions.level = 2;
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_counts_where_it_is_connected_and_is_not_waited_for_when_that_is_said() {
+    fn an_open_connection_decides_and_only_an_absent_edge_can_be_excluded() {
         // Node 1 last saw the edge on the first release. It has since been upgraded, and has reconnected only to node 2.
         let back = || {
             [

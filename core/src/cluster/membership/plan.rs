@@ -530,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_come_and_go_where_nothing_is_in_the_way() {
+    fn unobstructed_changes_add_replace_and_remove_nodes() {
         let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
         let judged = |seen: &Survey, change| {
             let map = seen.plan(&change, &new(), false).unwrap()?;
@@ -579,7 +579,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_cannot_come_yet_is_refused_with_what_to_do_first() {
+    fn a_blocked_addition_is_refused_with_its_cause_and_remedy() {
         let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
         let add = |id| NodesChange::Add(at(id));
         let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[2]);
@@ -639,7 +639,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_goes_only_if_the_others_can_decide() {
+    fn a_node_is_removed_only_if_the_rest_keep_a_quorum() {
         let remove = |id| NodesChange::Remove(NodeId(id));
         let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
         refused(

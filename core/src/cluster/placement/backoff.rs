@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_is_left_alone_for_a_while_after_a_start_and_after_each_failure() {
+    fn a_shard_backs_off_after_startup_and_after_each_failure() {
         assert_eq!(Seen::led_by(2).pause(), 1);
         assert_eq!(Seen::led_by(2).then(9, 2).pause(), 0);
         assert_eq!(Seen::led_by(2).then(1, 1).pause(), 0, "it went where it belongs");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_keeps_failing_gets_its_shards_back_less_and_less_often() {
+    fn the_backoff_doubles_with_each_failure_and_resets_after_hours() {
         let mut seen = Seen::led_by(1);
         for pause in [1, 2, 4, 8, 16, 32, 32] {
             seen = seen.then(1, 2);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_come_back_is_steady_after_a_while() {
+    fn a_node_is_steady_after_an_uninterrupted_quiet_period() {
         let (began, node) = (Instant::now(), NodeId(2));
         let mut backoff = Backoff::new(began, QUIET);
         let heard = BTreeSet::from([node]);
