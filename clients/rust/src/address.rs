@@ -57,7 +57,7 @@ fn parse(text: &str) -> Result<Address, String> {
             }
             (host, port.strip_prefix(':'))
         }
-        // `::1:4433` is an address as well: which port is meant, or whether any is, nobody can tell.
+        // Ambiguous: `::1:4433` is itself an IPv6 address, so the last group may or may not be a port.
         None if text.parse::<Ipv6Addr>().is_ok() => {
             return Err(
                 "write an IPv6 address in brackets and the port after it, as in `[::1]:4433`".to_owned(),
@@ -76,7 +76,7 @@ fn parse(text: &str) -> Result<Address, String> {
     Ok(Address { host, port })
 }
 
-/// Whether it is an IPv6 address; one of a single link has its interface behind it.
+/// Whether `host` is an IPv6 address, optionally with a zone index (`%eth0`).
 fn is_ipv6(host: &str) -> bool {
     let address = host.split_once('%').map_or(host, |(address, _)| address);
     address.parse::<Ipv6Addr>().is_ok()
@@ -95,7 +95,7 @@ fn check_host(host: &str) -> Result<(), String> {
             "`{strange}` is not allowed in a host name; write HOST:PORT"
         ));
     }
-    // The root of all names may be written at the end.
+    // A fully qualified name may end with a dot.
     let labels = host.strip_suffix('.').unwrap_or(host).split('.');
     match labels.into_iter().all(|label| (1..=63).contains(&label.len())) {
         true => Ok(()),

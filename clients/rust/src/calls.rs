@@ -12,8 +12,8 @@ use tokio::sync::Notify;
 
 use crate::driver::Command;
 
-/// Calls kept though their callers are gone. A message outlives the future that sent it; but an application that gives up
-/// on a client without a session, again and again, must not fill its memory. As many as the default `requests_max`.
+/// The maximum number of queued calls without a waiting caller; equals the default `requests_max`. A send outlives its future, so
+/// without a limit an application that keeps timing out while offline would exhaust its memory.
 const LEFT_MAX: usize = 1_024;
 
 /// The queue between the handles of a client and its driver.
@@ -28,7 +28,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Calls {
-    /// By the order of the calls: as many as there are callers, and those that were left.
+    /// By call number: one entry per waiting caller, plus the detached calls.
     waiting: VecMap<u64, Call>,
     last: u64,
     left: usize,
@@ -38,11 +38,11 @@ struct Calls {
 #[derive(Debug)]
 struct Call {
     command: Command,
-    /// Its caller is gone.
+    /// No caller waits for the result.
     left: bool,
 }
 
-/// The place of a call whose caller waits for the answer.
+/// A waiting caller's guard for its queue entry. Dropping it detaches the call.
 #[derive(Debug)]
 pub(crate) struct CallSlot {
     queue: CallQueue,
@@ -52,7 +52,7 @@ pub(crate) struct CallSlot {
 impl Drop for CallSlot {
     fn drop(&mut self) {
         let mut calls = self.queue.0.calls.lock();
-        // Taken already, most of the time.
+        // Usually a no-op, because the driver has already taken the call.
         let given_up = calls.leave(self.number);
         drop(calls);
         drop(given_up);
@@ -67,7 +67,7 @@ impl Calls {
         self.last
     }
 
-    /// The caller is gone: the call stays if there is room for it.
+    /// Marks a call as detached, or removes and returns it if [`LEFT_MAX`] is reached.
     fn leave(&mut self, number: u64) -> Option<Call> {
         if self.left >= LEFT_MAX {
             return self.waiting.remove(&number);
@@ -80,7 +80,7 @@ impl Calls {
 }
 
 impl CallQueue {
-    /// Puts a call after those that began before; `None` if the driver has ended.
+    /// Enqueues a call; `None` if the driver has ended.
     pub(crate) fn call(&self, command: Command) -> Option<CallSlot> {
         let mut calls = self.0.calls.lock();
         if calls.closed {
@@ -93,7 +93,7 @@ impl CallQueue {
         Some(CallSlot { queue, number })
     }
 
-    /// Leaves a command that nobody waits for, if there is room for it.
+    /// Enqueues a fire-and-forget command. Drops it if the queue is closed or [`LEFT_MAX`] is reached.
     pub(crate) fn leave(&self, command: Command) {
         let mut calls = self.0.calls.lock();
         if !calls.closed && calls.left < LEFT_MAX {
@@ -103,7 +103,7 @@ impl CallQueue {
         }
     }
 
-    /// The call that began first. Cancel-safe; for one driver.
+    /// Waits for the oldest call. Cancel-safe; supports a single consumer.
     pub(crate) async fn next(&self) -> Command {
         loop {
             if let Some(command) = self.take() {
@@ -113,7 +113,7 @@ impl CallQueue {
         }
     }
 
-    /// The call that began first, if one waits.
+    /// Dequeues the oldest call without waiting.
     pub(crate) fn take(&self) -> Option<Command> {
         let mut calls = self.0.calls.lock();
         let (_, call) = calls.waiting.pop_first()?;
@@ -121,7 +121,7 @@ impl CallQueue {
         Some(call.command)
     }
 
-    /// Takes no more calls, and drops those that wait: their callers learn that the client is closed.
+    /// Rejects new calls and drops the queued ones, whose callers then get a "closed" error.
     pub(crate) fn close(&self) {
         let mut calls = self.0.calls.lock();
         calls.closed = true;

@@ -29,11 +29,11 @@ use screen::Screen;
 #[derive(Debug)]
 pub struct Chat {
     followed: Arc<Followed>,
-    /// The version that was shown last.
+    /// The version that the application has last seen.
     shown: AtomicU64,
 }
 
-/// A channel that is kept current, for all its screens.
+/// A channel's shared state and its update task, which is aborted when the channel's last [`Chat`] is dropped.
 #[derive(Debug)]
 pub(crate) struct Followed {
     screen: Arc<Screen>,
@@ -160,7 +160,7 @@ impl Chat {
     pub async fn changed_since(&self, shown: u64) -> Result<u64, RequestError> {
         let mut versions = self.followed.screen.versions.subscribe();
         let news = versions.wait_for(|(version, ended)| *version != shown || ended.is_some());
-        // The other end lives as long as this.
+        // Cannot fail: `self` keeps the sender alive.
         let (version, ended) = news.await.map_err(|_| RequestError::closed())?.clone();
         if version == shown
             && let Some(error) = ended

@@ -632,7 +632,7 @@ impl Client {
         command: Command,
         answer: oneshot::Receiver<Result<T, RequestError>>,
     ) -> Result<T, RequestError> {
-        // Held until the answer is there: who gives up waiting leaves the place.
+        // Held until the response arrives. If the future is dropped, the guard detaches the call.
         let Some(_place) = self.commands.call(command) else {
             return Err(RequestError::closed());
         };
@@ -640,7 +640,7 @@ impl Client {
     }
 }
 
-/// The machine gives no answer of another kind than the request's.
+/// Downcasts a response. The state machine has already checked that its type matches the request.
 fn answer_of<T: TryFrom<Message>>(answer: Answer) -> Result<T, RequestError> {
     let answer = answer.into_message().and_then(|answer| T::try_from(answer).ok());
     answer.ok_or_else(RequestError::closed)

@@ -58,24 +58,24 @@ use reports::Reports;
 use sinks::Sink;
 use token::Token;
 
-/// How long edges may take to answer the first attempt; doubles with each failure up to [`DIAL_MAX`]. Short, because QUIC repeats a first packet only after 1, 3 and 7 s, by when another edge,
-/// or the same one restarted, has answered a new attempt.
+/// The initial timeout of a handshake race; doubles with each failure up to [`DIAL_MAX`]. It is short because QUIC retransmits its
+/// first packet only after 1, 3 and 7 s, and a new attempt reaches another or a restarted edge sooner.
 const DIAL_MIN: Duration = Duration::from_secs(2);
-/// How long they may take at most: as long as the transport waits for a handshake.
+/// The maximum timeout of a handshake race, equal to the transport's handshake timeout.
 const DIAL_MAX: Duration = Duration::from_secs(10);
-/// First wait before connecting again; doubles to [`RECONNECT_MAX`], half of it jitter.
+/// The initial reconnect backoff; doubles up to [`RECONNECT_MAX`]. The upper half of each delay is jitter.
 const RECONNECT_MIN: Duration = Duration::from_millis(50);
-/// Longest wait before connecting again.
+/// The maximum reconnect backoff.
 const RECONNECT_MAX: Duration = Duration::from_secs(2);
-/// How long a close may take to leave.
+/// How long to wait for the endpoint to transmit a connection close.
 const LAST_WORDS: Duration = Duration::from_millis(500);
-/// Time between savings of positions that moved.
+/// The delay between the application's progress and saving the subscription positions.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) type Key = (GroupId, ChannelId);
 type Answered<T> = oneshot::Sender<Result<T, RequestError>>;
 
-/// What the handle asks for; waits while the machine has no room.
+/// A call from a client handle. It stays queued while the state machine is at its limit of operations.
 #[derive(Debug)]
 pub(crate) enum Command {
     Send {
@@ -91,7 +91,7 @@ pub(crate) enum Command {
         asked: Asked,
         reply: Answered<Answer>,
     },
-    /// Ends at a time from now on, by the cluster's clock.
+    /// A request that expires after `span`, by the cluster's clock.
     Expiring {
         request: Expiring,
         span: Duration,
@@ -119,11 +119,11 @@ pub(crate) enum Expiring {
     Level(SetNotifications),
 }
 
-/// What never waits behind commands.
+/// A lifecycle request. These have their own channel, so they never wait behind commands.
 #[derive(Debug)]
 pub(crate) enum Control {
     Rebind(Answered<()>),
-    /// Tell the edge, and send nothing until the application is back.
+    /// Disconnect gracefully, and send nothing until `Foreground`.
     Background(oneshot::Sender<()>),
     Foreground(Answered<()>),
     DropConnection(oneshot::Sender<Option<usize>>),
@@ -131,7 +131,7 @@ pub(crate) enum Control {
     Close(oneshot::Sender<()>),
 }
 
-/// What handle and driver share.
+/// The state that the client handles and the driver share.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) consumed: Mutex<VecMap<Key, Consumed>>,
@@ -145,7 +145,7 @@ pub(crate) struct Shared {
     pub(crate) profiles: ProfileCache,
     pub(crate) removals: Removals,
     pub(crate) progress: Arc<Progress>,
-    /// The channels that are on screens.
+    /// The channels with an open `Chat`.
     pub(crate) chats: Mutex<VecMap<Key, Weak<Followed>>>,
     /// Read positions that the driver has not taken over, by channel.
     pub(crate) read: Mutex<VecMap<Key, Noted>>,
@@ -158,12 +158,12 @@ impl Shared {
         self.places(|places| places.taken)
     }
 
-    /// Up to where the application has done with the entries of each subscription.
+    /// The position up to which the application has processed each subscription.
     fn handled(&self) -> Vec<Place> {
         self.places(|places| places.handled)
     }
 
-    /// The same if it ends on purpose.
+    /// The positions to save when the client closes.
     fn left_at(&self) -> Vec<Place> {
         self.places(Places::left_at)
     }
@@ -185,7 +185,7 @@ fn place(group: &GroupId, channel: &ChannelId, position: Position) -> Place {
     }
 }
 
-/// Who waits for an operation of the machine.
+/// The recipient of the result of a state machine operation.
 #[derive(Debug)]
 enum Reply {
     Send {
@@ -207,24 +207,24 @@ enum Reply {
 }
 
 impl Reply {
-    /// Whether the application does not wait for it: its failure is no trouble to show.
+    /// Whether the SDK itself made the request, so that its failure is not published as a `Trouble`.
     fn is_background(&self) -> bool {
         matches!(self, Self::Report { .. } | Self::Internal(_))
     }
 }
 
-/// Why a connection is left.
+/// The reason why the driver ends a connection or a connection attempt.
 #[derive(Debug)]
 enum Leave {
-    /// Connect again.
+    /// Reconnect with backoff, after this failure.
     Reconnect(String),
-    /// The next link is up.
+    /// Switch to the standby link, which is already up.
     Move,
-    /// Connect again, and do not wait: there is another network, or the application is back.
+    /// Reconnect without backoff: the network has changed, or the app has returned to the foreground.
     Anew,
-    /// The application has gone to the background.
+    /// Suspend, because the app has moved to the background.
     Rest(oneshot::Sender<()>),
-    /// Closed for good.
+    /// Close permanently.
     Close(CloseReason, Option<oneshot::Sender<()>>),
 }
 
@@ -241,7 +241,7 @@ pub(crate) struct Driver {
     replies: VecMap<OpId, Reply>,
     sinks: VecMap<Key, Sink>,
     last_sink: u64,
-    /// Subscriptions nobody listens to, not yet given up for want of room.
+    /// Dropped subscriptions whose `Unsubscribe` is waiting for room in the state machine.
     abandoned: Vec<Key>,
     room: Arc<Room>,
     stalled: bool,
@@ -253,7 +253,7 @@ pub(crate) struct Driver {
     edges: Edges,
     next: Next,
     returns: Returns,
-    /// Why the edge can carry out no request, as it says.
+    /// The reason that the edge gave for not serving requests.
     unserved: Option<String>,
     edge: Arc<str>,
     address: Arc<str>,
@@ -262,11 +262,11 @@ pub(crate) struct Driver {
     ever_welcomed: bool,
     /// Why there is no session, once an attempt has failed or a session has ended.
     failure: Option<String>,
-    /// Why the last request was given up, until one is answered, entries come, or an edge takes the client anew.
+    /// The last error of a request that timed out. Cleared by the next response, delivery or session.
     given_up: Option<String>,
     /// Failures since the last welcome.
     attempts: u32,
-    /// How long the last race took, if nobody has won it.
+    /// The duration of the last failed handshake race, which is subtracted from the next backoff.
     asked_for: Duration,
     absence: Absence,
     untrusted: usize,
@@ -335,7 +335,7 @@ impl Driver {
         Ok(driver)
     }
 
-    /// Connects, drives, connects again, until it is over.
+    /// The reconnect loop. Returns when the client is closed.
     pub(crate) async fn run(mut self) {
         let (reason, told) = loop {
             let leave = match self.connect().await {
@@ -375,7 +375,7 @@ impl Driver {
         }
     }
 
-    /// The close is in the socket's queue; gives it a moment to leave.
+    /// Waits briefly for the queued connection close to be transmitted, unless other clients share the endpoint.
     async fn last_words(&mut self) {
         if self.config.endpoint.is_none() {
             let _ = tokio::time::timeout(LAST_WORDS, self.endpoint.wait_idle()).await;
@@ -405,7 +405,7 @@ impl Driver {
         u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// When the machine, a saving or a look for another edge is due.
+    /// The earliest of the timers: the state machine's, the position save, the next read report and the next handshake race.
     fn wake_at(&self) -> Instant {
         let machine = self
             .machine
@@ -419,7 +419,7 @@ impl Driver {
             .unwrap_or(far)
     }
 
-    /// The application has done with entries.
+    /// Starts the timer for saving subscription positions, unless it is running.
     fn plan_save(&mut self) {
         self.save_at.get_or_insert_with(|| Instant::now() + SAVE_INTERVAL);
     }
@@ -434,7 +434,7 @@ impl Driver {
         self.send_reports();
     }
 
-    /// Carries out what the machine asks for.
+    /// Handles the state machine's events and the handles' reports, flushes subscriptions and publishes the client's status.
     fn turn(&mut self) {
         let activity = self.shared.activity.lock().take();
         if let Some(active) = activity {
@@ -452,7 +452,7 @@ impl Driver {
 
     fn handle_event(&mut self, event: ClientEvent) {
         match event {
-            // It was asked for when the link came up, or before.
+            // The fetch began when the link came up, or earlier.
             ClientEvent::TokenNeeded { .. } => {}
             ClientEvent::Welcomed(welcome) => self.handle_welcomed(welcome),
             ClientEvent::Attempted { op, first_attempt_ms } => self.save_attempt(op, first_attempt_ms),

@@ -237,7 +237,7 @@ fn unreachable(edges: &str, seconds: u64, last: &str) -> String {
     }
 }
 
-// No variant of its own: programs may name all there are.
+// The enum is frozen, because applications may match it exhaustively, so this error has no variant of its own.
 impl From<crate::address::AddressError> for ConnectError {
     fn from(error: crate::address::AddressError) -> Self {
         Self::Unreachable {

@@ -3,9 +3,8 @@
 use parking_lot::Mutex;
 use throng_protocol::timeline::Timeline;
 
-/// A timeline that is read and changed in steps. Nobody waits for the network while it is in use.
+/// Scoped access to a timeline, so that no lock is held across an await.
 pub(crate) trait Held: Send {
-    /// Does one step.
     fn with<T>(&mut self, step: impl FnOnce(&mut Timeline) -> T) -> T;
 }
 
@@ -15,7 +14,7 @@ impl Held for Timeline {
     }
 }
 
-/// One that is on a screen meanwhile.
+/// A timeline that `Chat`s read concurrently.
 impl Held for &Mutex<Timeline> {
     fn with<T>(&mut self, step: impl FnOnce(&mut Timeline) -> T) -> T {
         step(&mut self.lock())

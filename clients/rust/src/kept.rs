@@ -7,7 +7,7 @@ use throng_protocol::timeline::{Stale, Timeline};
 use crate::client::{Client, Page};
 use crate::store::StoreError;
 
-/// What is not kept is asked for again.
+/// Logs a failed write to the offline cache. It is not fatal: the data is fetched again.
 pub(crate) fn noted(saved: Result<(), StoreError>) {
     if let Err(error) = saved {
         tracing::warn!(%error, "cannot write to the local store");
@@ -51,7 +51,7 @@ impl Client {
         }
     }
 
-    /// Takes hidden messages out of the store, and then off the screen.
+    /// Removes hidden messages from the local store, and then from the open chat.
     pub(crate) fn keep_hidden(&self, group: &GroupId, channel: &ChannelId, epoch: Epoch, seqs: &[Seq]) {
         if seqs.is_empty() {
             return;
@@ -62,10 +62,10 @@ impl Client {
         self.hide_in_chat(group, channel, epoch, seqs);
     }
 
-    /// Takes hidden messages off the screen.
+    /// Removes hidden messages from the open chat.
     pub(crate) fn hide_in_chat(&self, group: &GroupId, channel: &ChannelId, epoch: Epoch, seqs: &[Seq]) {
         self.remove_from_chat(group, channel, |timeline| {
-            // The first page may still be on its way.
+            // The first page may not have arrived yet.
             if timeline.last().is_none() && timeline.epoch() < epoch {
                 *timeline = Timeline::new(epoch);
             }
@@ -73,7 +73,7 @@ impl Client {
         });
     }
 
-    /// Takes the entries before the oldest one that retention has left out of the store, and then off the screen.
+    /// Applies retention: removes the entries before `oldest` from the local store, and then from the open chat.
     pub(crate) fn keep_oldest(&self, group: &GroupId, channel: &ChannelId, oldest: Position) {
         if oldest.seq <= Seq(1) {
             return;

@@ -176,7 +176,7 @@ impl Client {
                 refresh.add_all();
             }
         }
-        // Only now: after an error or a cancellation the same updates are applied again, and call for the request again.
+        // Advance the cursor last, so that the next call repeats the updates and their request after an error or a cancellation.
         list.has_heard(cursor);
         self.keep_list(list);
         Ok(())

@@ -23,7 +23,7 @@ pub struct Member {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberPage {
-    /// The members.
+    /// The members on this page.
     pub members: Vec<Member>,
     /// The cursor of the next page, for the same group and channel; `None` after the last.
     pub next: Option<String>,

@@ -20,13 +20,13 @@ use throng_protocol::model::{Change, EntryKind, Hole};
 use crate::client::{Changed, Client};
 use crate::error::RequestError;
 
-/// Between a reaction and who reacted. An app has it in no other key.
+/// Separates the reaction from the member in a key. An app must not use it in other keys.
 const BY: char = '/';
-/// Before a digest, which stands for what is too long for a key.
+/// Prefixes a hash, which replaces text that is too long for a key.
 const DIGEST: char = '~';
-/// Characters of a digest, of 6 bits each, as far as they fit.
+/// The length of a hash if the key has room, at 6 bits per character.
 const DIGEST_CHARS: usize = 10;
-/// Fewest characters of a digest: of 300 members who react to one message, two share one in a million cases.
+/// The minimum length of a hash: among 300 members who react to one message, a collision has a chance of about one in a million.
 const DIGEST_CHARS_MIN: usize = 6;
 
 impl Client {
@@ -125,12 +125,12 @@ pub fn set(reaction: &str, member: &str) -> (String, String) {
     (key(reaction, member), value.to_owned())
 }
 
-/// Whether a reaction leaves no room in a key for a member, or would be read as another one.
+/// Whether a reaction is stored in the value, because it leaves no room for the member in the key or contains the separator.
 fn is_in_value(reaction: &str) -> bool {
     reaction.len() + 2 + DIGEST_CHARS_MIN > EXPANSION_KEY_BYTES_MAX || reaction.contains(BY)
 }
 
-/// So many characters that tell texts apart (FNV-1a, 64 bits). Nothing is kept safe by it: who may write a key may write all.
+/// A 64-bit FNV-1a hash as `chars` base64url characters. It need not be cryptographic: any member may write any key anyway.
 fn digest(texts: &[&str], chars: usize) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let bytes = texts.iter().flat_map(|text| text.bytes().chain([0]));
@@ -141,7 +141,7 @@ fn digest(texts: &[&str], chars: usize) -> String {
     digits.map(char::from).collect()
 }
 
-/// The reaction that a key stands for, and for whom the key says it is; `None` for other keys.
+/// Parses a pair into the reaction and the member that its key claims; `None` if it is no reaction.
 fn read<'a>(key: &'a str, value: &'a str) -> Option<(&'a str, &'a str)> {
     match key.split_once(BY)? {
         ("", member) if member.starts_with(DIGEST) && !value.is_empty() => Some((value, member)),
@@ -249,7 +249,7 @@ fn of(entry: &Entry, key: &str, value: &str) -> Option<Reaction> {
 /// reflected.
 #[derive(Debug, Clone, Default)]
 pub struct Reactions {
-    /// By message and key: the last entry that wrote it, and what it set, if anything.
+    /// By message and key: the seq of the last write, and the reaction that it set, if any.
     keys: BTreeMap<(Seq, String), (Seq, Option<Reaction>)>,
 }
 
@@ -265,7 +265,7 @@ impl Reactions {
         if entry.hole != 0 && entry.hole != Hole::NoPermission.number() {
             return self.forget(message);
         }
-        // What a changed message has may be of anybody.
+        // The keys of a changed message may have been written by any member, so they cannot be attributed to its sender.
         let writes = is(EntryKind::Expand) || (is(EntryKind::Message) && entry.version == Seq(0));
         if !writes {
             return;
@@ -279,7 +279,7 @@ impl Reactions {
     }
 
     fn write(&mut self, message: Seq, key: &str, at: Seq, reaction: Option<Reaction>) {
-        // Other keys of an app are none of these.
+        // Not a reaction key.
         if !key.contains(BY) {
             return;
         }
@@ -407,7 +407,7 @@ mod tests {
         reactions.follow(&entry(1, EntryKind::Message, ann, 0));
         reactions.follow(&expand(2, eve, &["👍/ann", "👍/bob", "👍/eve", "pinned"], &[]));
         assert_eq!(told(&reactions), ["👍 eve ann"], "once, and by eve");
-        // Bob writes his own key after her, whichever entry comes first here.
+        // Bob writes his own key after Eve did, and wins although his entry arrives first.
         reactions.follow(&expand(4, bob, &["👍/bob"], &[]));
         reactions.follow(&expand(3, eve, &["👍/bob"], &[]));
         assert_eq!(told(&reactions), ["👍 eve ann", "👍 bob bob"]);

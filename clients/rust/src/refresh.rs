@@ -98,7 +98,7 @@ impl Client {
                 .await?;
             timeline.with(|timeline| timeline.versions(wanted, &found));
             if found.through < wanted.from {
-                // An answer that says nothing leaves everything to be asked for.
+                // No progress. The remaining ranges stay stale and are fetched below.
                 break;
             }
             after = found.through;
@@ -151,7 +151,7 @@ impl Client {
     ) -> Result<(), RequestError> {
         let epoch = timeline.with(|timeline| timeline.epoch());
         let (mut seq, mut entries) = (span.from, Vec::new());
-        // A page ends early; the head of the first one is what is known when all were read.
+        // The range may take several pages, and is then current only as of the first page's head.
         let mut known = None;
         while seq <= span.to {
             let from = Position { epoch, seq };

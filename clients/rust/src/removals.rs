@@ -31,9 +31,9 @@ use crate::store::LocalStore;
 /// Rate limit for reads of the list, and for checks of channels that are stored but not open. A new message changes a row just as a hide
 /// does, so most checks find nothing, and in the long run they must cost the cluster no more than reports of read positions do.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Checks that may go out without a pause, as after a start.
+/// The burst size for checks, as needed after a start.
 const CHECK_BURST: u32 = 64;
-/// The same for reads of the list: a hide soon after the read that follows a connect is not delayed.
+/// The burst size for list reads, so that a hide shortly after the read at connect time is not delayed.
 const LIST_BURST: u32 = 3;
 
 /// The driver's notifications for the task.
@@ -60,7 +60,7 @@ struct Stored {
 
 #[derive(Debug, Default)]
 struct Pending {
-    /// The list is to be read.
+    /// The list must be read again.
     list: bool,
     /// The oldest entries that list updates have named, of at most `LIST_ROWS_MAX` channels.
     oldest: HashMap<Key, Position>,
@@ -117,7 +117,7 @@ impl Removals {
         });
     }
 
-    /// A list update has come.
+    /// Records the oldest retained entries that a list update names.
     pub(crate) fn note_news(&self, news: &ListNews) {
         if !self.is_followed.load(Ordering::SeqCst) {
             return;
@@ -175,7 +175,7 @@ impl Bucket {
         Self { burst, full_at }
     }
 
-    /// When it has a token.
+    /// When the next token is available.
     fn ready_at(&self) -> Instant {
         let now = Instant::now();
         let missing = self.full_at.saturating_duration_since(now);
@@ -191,7 +191,7 @@ impl Bucket {
     }
 }
 
-/// An error without a code is the client's own, as when it closes: the checkpoint must not pass what was not read.
+/// Local errors, as when the client closes, count as retryable: the checkpoint must not advance past an unchecked channel.
 fn is_retryable(error: &RequestError) -> bool {
     error.class == Class::Retryable || error.code.is_none()
 }
@@ -203,7 +203,7 @@ struct Reconciler {
     checkpoint: Bytes,
     /// The oldest entry that was applied last, by channel.
     oldest: HashMap<Key, Position>,
-    /// Channels whose hidden messages are to be read, first in, first out, and the same as a set.
+    /// The FIFO queue of channels whose hidden messages must be read; `queued` has the same channels as a set.
     queue: VecDeque<Key>,
     queued: BTreeSet<Key>,
     /// Hashes of the pages of hidden messages that the store has, by channel and `after`; of at most `LIST_ROWS_MAX` channels.
@@ -284,7 +284,7 @@ impl Reconciler {
                 live: true,
                 titles: false,
                 levels: false,
-                // It counts for the connection, which live lists share.
+                // This setting applies to the whole connection, which live lists share.
                 personal: true,
                 only: Vec::new(),
                 // The rows of a missing shard come when it is back.
@@ -376,7 +376,7 @@ impl Reconciler {
             let hash = self.hasher.hash_one((epoch, seqs));
             let pages = self.saved.entry(key.clone()).or_default();
             if pages.get(&after) != Some(&hash) {
-                // The later pages begin elsewhere now.
+                // The boundaries of the later pages have shifted.
                 pages.retain(|first, _| *first < after);
                 let written = self.client.store.save_hidden(&key.0, &key.1, *epoch, seqs);
                 pages.extend(written.is_ok().then_some((after, hash)));

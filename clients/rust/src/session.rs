@@ -15,7 +15,7 @@ use crate::driver::{Driver, Shared};
 use crate::error::{CloseReason, ConnectError};
 use crate::rate_limit::RateLimit;
 
-/// Controls on their way to the driver: few, and each is handled at once.
+/// The capacity of the control channel. Controls are rare, and the driver handles each immediately.
 const CONTROLS_MAX: usize = 16;
 
 /// The connection state of a client.
@@ -49,7 +49,7 @@ pub struct Trouble {
     pub why: Arc<str>,
 }
 
-/// The driver's ends of what an application may watch.
+/// The driver's senders of the status that an application can watch.
 #[derive(Debug)]
 pub(crate) struct Watched {
     pub(crate) state: watch::Sender<State>,
@@ -58,7 +58,7 @@ pub(crate) struct Watched {
     pub(crate) user: watch::Sender<Option<(UserId, UserNumber)>>,
 }
 
-/// The application's ends of the same.
+/// The handles' receivers for [`Watched`].
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
     state: watch::Receiver<State>,
@@ -88,7 +88,7 @@ fn watched() -> (Watched, Session) {
 }
 
 impl Watched {
-    /// Takes note of what keeps the client waiting now. A trouble lasts until nothing does.
+    /// Publishes the current reason for a stall. [`Trouble::since`] is kept until the stall ends, even if the reason changes.
     pub(crate) fn note(&self, why: Option<&str>) {
         self.trouble.send_if_modified(|trouble| {
             if trouble.as_ref().map(|trouble| &*trouble.why) == why {
@@ -117,7 +117,7 @@ impl Client {
             Ok(Err(reason)) => Err(ConnectError::Closed(reason)),
             Err(_) => Err(ConnectError::Unreachable {
                 edges,
-                // Nothing was tried where it is 0.
+                // 0 would mean that no attempt was made.
                 seconds: timeout.as_secs().max(1),
                 last: match &*client.session.trouble.borrow() {
                     Some(trouble) => trouble.why.to_string(),

@@ -14,7 +14,7 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use crate::client::Client;
 use crate::error::RequestError;
 
-/// Signals held for an application that does not take them: a second of a lively channel.
+/// The number of signals buffered for a lagging application: about a second of a busy channel.
 const SIGNALS_HELD: usize = 64;
 
 /// The minimum time between two typing indicators in one channel.
@@ -42,7 +42,7 @@ impl TypingThrottle {
     }
 }
 
-/// The driver's end: nothing is held while nobody listens.
+/// The driver's sender of signals. Its buffer is allocated when the first receiver subscribes.
 #[derive(Debug, Default)]
 pub(crate) struct Listeners(Mutex<State>);
 
@@ -57,7 +57,7 @@ enum State {
 impl Listeners {
     pub(crate) fn tell(&self, signal: Signalled) {
         if let State::Some(listeners) = &*self.0.lock() {
-            // Fails when all have stopped to listen.
+            // Fails if all receivers were dropped.
             let _ = listeners.send(Arc::new(signal));
         }
     }
@@ -75,7 +75,7 @@ impl Listeners {
                 *state = State::Some(listeners);
                 receiver
             }
-            // Its other end is gone: there is nothing to hear.
+            // A receiver without a sender, which reports `Closed` immediately.
             State::Closed => broadcast::channel(1).1,
         }
     }

@@ -187,7 +187,7 @@ pub enum Update {
     Skipped(Skip),
 }
 
-/// What travels from the driver to a subscription.
+/// An item in the queue from the driver to a subscription.
 #[derive(Debug)]
 pub(crate) enum Item {
     Delivery(Box<Delivery>),
@@ -197,37 +197,37 @@ pub(crate) enum Item {
     Ended(RequestError),
 }
 
-/// Tells the driver that a full subscription has room again.
+/// Wakes the driver when a full subscription has room again.
 #[derive(Debug, Default)]
 pub(crate) struct Room {
     pub(crate) stalled: AtomicBool,
     pub(crate) freed: Notify,
 }
 
-/// What a subscription is for.
+/// The kind of consumer of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reader {
-    /// Takes every entry.
+    /// Catches up on every entry.
     Stream,
-    /// Begins at the head when too much is missing.
+    /// Restarts at the head if too many entries are missing.
     Screen,
-    /// The same, of [`Client::chat`](crate::Client::chat): of each channel only the last one is alive.
+    /// Like `Screen`, for [`Client::chat`](crate::Client::chat). A newer one replaces an older one of the same channel.
     Chat,
 }
 
-/// How far the application is.
+/// The application's progress in a subscription.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Places {
-    /// The last thing that it has taken from the stream.
+    /// The position of the last event that it has received.
     pub(crate) taken: Position,
-    /// The last thing that it has done with: it has asked for the next one since, or confirmed it.
+    /// The position of the last event that it has processed: it has confirmed the event, or polled for the next.
     pub(crate) handled: Position,
-    /// Whether only what was confirmed counts.
+    /// Manual confirmation: only `confirm` advances `handled`.
     pub(crate) by_hand: bool,
 }
 
 impl Places {
-    /// Where the next run goes on if this one ends on purpose.
+    /// The position to save when the subscription is dropped or the client closes.
     pub(crate) fn left_at(self) -> Position {
         match self.by_hand {
             true => self.handled,
@@ -238,7 +238,7 @@ impl Places {
 
 pub(crate) type Consumed = Arc<Mutex<Places>>;
 
-/// Tells the driver that there are places to keep; once until it has kept them.
+/// Notifies the driver of unsaved positions, at most once between two saves.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     told: AtomicBool,
@@ -252,12 +252,12 @@ impl Progress {
         }
     }
 
-    /// Waits until there is something to keep. Cancel-safe.
+    /// Waits until there is a position to save. Cancel-safe.
     pub(crate) async fn made(&self) {
         self.made.notified().await;
     }
 
-    /// What is told from now on is kept next time. Call it before places are read.
+    /// Re-arms the notification. Call it before reading the positions, so that no later progress is missed.
     pub(crate) fn note_saved(&self) {
         self.told.store(false, Ordering::SeqCst);
     }
@@ -409,7 +409,7 @@ impl Subscription {
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Ready(Some(item)) => item,
             };
-            // The driver raises the flag before it looks for room a last time.
+            // The driver sets the flag before its final check for room, so no wake-up is lost.
             if self.room.stalled.load(Ordering::SeqCst) {
                 self.room.freed.notify_one();
             }
@@ -452,7 +452,7 @@ impl Stream for Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        // Without room for it the driver notices at the next delivery that nobody listens.
+        // If the queue drops this command, the driver notices the closed receiver at the next delivery.
         self.commands.leave(Command::Unsubscribe {
             key: (self.group.clone(), self.channel.clone()),
             id: self.id,

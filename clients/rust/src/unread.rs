@@ -116,7 +116,7 @@ impl Client {
     fn note(&self, group: &GroupId, channel: &ChannelId, call: impl FnOnce(&mut Noted)) {
         let key = (group.clone(), channel.clone());
         call(self.shared.read.lock().get_or_insert_with(key, Default::default));
-        // Only wakes the driver: when it is awake already, it looks by itself.
+        // Only a wake-up. A full queue may drop it, because the driver checks the read positions on every turn.
         self.commands.leave(Command::Report);
     }
 

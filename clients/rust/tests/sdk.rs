@@ -1,4 +1,4 @@
-//! The SDK over the real transport, against a server in memory.
+//! Tests of the SDK against an in-memory server, over QUIC or simulated links.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail their test")]
 
@@ -78,7 +78,7 @@ async fn until_open(client: &Client, wanted: u32) {
     waited.expect("open in time").expect("the client lives");
 }
 
-/// Checks that deliveries follow each other from a position on.
+/// Asserts that the deliveries are consecutive, starting after the seq `after`.
 fn assert_follows(after: u64, taken: &[Delivery]) {
     for (delivery, seq) in taken.iter().zip(after + 1..) {
         assert_eq!((delivery.prev, delivery.seq), (Seq(seq - 1), Seq(seq)));
@@ -131,7 +131,7 @@ async fn a_dropped_connection_resumes_on_another_edge_without_loss_or_repeat() {
     for connection in 1..=5 {
         until_open(&client, connection).await;
         world.append(&group, &channel, 50, 100);
-        // The connection is dropped among its deliveries.
+        // Drop the connection in the middle of its deliveries.
         while taken.last().is_none_or(|entry| entry.connection < connection) {
             taken.extend(take(&mut entries, 1).await);
         }
@@ -280,7 +280,7 @@ async fn an_edge_of_another_authority_is_not_believed() {
 #[tokio::test]
 async fn nobody_there_is_said_after_the_time_given() {
     let world = World::new();
-    // It takes what comes, and says nothing.
+    // A socket that never responds.
     let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut config = config(&world, vec![silent.local_addr().unwrap().to_string()]);
     config.connect_timeout = Duration::from_millis(300);
@@ -362,7 +362,7 @@ async fn clients_of_one_process_share_a_socket() {
     }
 }
 
-/// Why a stream has ended, once it has.
+/// Expects the stream to end next, and returns the reason.
 async fn end_of(subscription: &mut Subscription) -> RequestError {
     let next = tokio::time::timeout(Duration::from_secs(20), subscription.recv()).await;
     assert!(
@@ -399,7 +399,7 @@ async fn a_client_that_was_away_when_it_was_kicked_learns_it_when_it_resumes() {
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
     world.append(&group, &channel, 3, 10);
     take(&mut entries, 3).await;
-    // The connection is gone before the kick, and comes back after it.
+    // The connection drops before the kick, and is re-established after it.
     let frozen = client.pause_reading(Duration::from_millis(300));
     let kicked = async {
         assert!(client.drop_connection().await.is_some());
@@ -440,7 +440,7 @@ async fn a_kick_and_a_mute_tell_where_they_do_not_hold_yet() {
     client.mute_until(&group, &bob, 0).await.unwrap();
     let taken = world.taken.lock().unwrap().clone();
     assert_eq!((&taken[0], &taken[2]), (&(bob.clone(), None), &(bob, Some(0))));
-    // A minute from now by the server's clock, which said 1,000 s a moment ago.
+    // A minute from now by the server's clock, which read 1,000 s at the handshake.
     let until_ms = taken[1].1.unwrap();
     assert!((1_060_000..1_120_000).contains(&until_ms), "{until_ms}");
 }

@@ -27,11 +27,10 @@ use crate::error::RequestError;
 use crate::presence;
 use crate::subscription::{Event, Reader, SubscribeOptions, Subscription, Update};
 
-/// Events that are taken in together: a screen is drawn once for all of them.
+/// The maximum number of already queued updates that are applied with the awaited one, before a single redraw.
 const TOGETHER_MAX: usize = 300;
 
-/// Between two attempts at something that cannot be done for the moment. Each of them has waited for long already, unless too much else is
-/// asked for.
+/// The pause after a retryable error. Most attempts have already waited for the request deadline.
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// How long an open subscription waits for the hidden set. Its shard may be down while the channel's shard works.
@@ -53,7 +52,7 @@ pub(super) struct Screen {
     pub(super) group: GroupId,
     pub(super) channel: ChannelId,
     pub(super) timeline: Mutex<Timeline>,
-    /// Counts changes to what is shown, and says why there are none any more.
+    /// The view's version, and the final error once updates have ended.
     pub(super) versions: watch::Sender<(u64, Option<RequestError>)>,
     pub(super) audience: watch::Sender<Audience>,
     pub(super) skips: AtomicU64,
@@ -141,7 +140,7 @@ impl Screen {
         missing.newest.is_none() && missing.skipped_sends(&timeline).is_empty() && timeline.is_current()
     }
 
-    /// What is shown has changed.
+    /// Increments the version, which wakes the `Chat`s.
     pub(super) fn redraw(&self) {
         self.versions.send_modify(|(version, _)| *version += 1);
     }
@@ -150,7 +149,7 @@ impl Screen {
         self.skips.load(Ordering::SeqCst) > 0
     }
 
-    /// Keeps the channel current until nothing comes any more.
+    /// Keeps the view current until the subscription ends for good, and resubscribes when the options change.
     pub(super) async fn follow(self: Arc<Self>) {
         let error = loop {
             tokio::select! {
@@ -178,7 +177,7 @@ impl Screen {
         let mut hiding = pin!(
             async {
                 hidden.as_mut().await;
-                // Once more: the timeline and the store may have held another epoch when these answers came.
+                // Apply them again: the timeline and the store may have held another epoch when the responses arrived.
                 for (epoch, seqs) in hidden.as_mut().take_output().unwrap_or_default() {
                     self.client.keep_hidden(&self.group, &self.channel, epoch, &seqs);
                 }
@@ -277,7 +276,7 @@ impl Screen {
                 while self.is_to_repeat(self.load_messages(epoch, &seqs).await) {
                     sleep(AGAIN).await;
                 }
-                // Also those that the response has left out.
+                // Also forget messages that the response omitted, so that they are not requested again.
                 self.missing
                     .lock()
                     .sent

@@ -18,26 +18,26 @@ use super::{Answered, Driver, Leave, Shared};
 use crate::error::RequestError;
 use crate::session::State;
 
-/// How long an attempt to connect is left alone when the system tells of a network again: it does so several times for one change.
+/// Network notifications do not restart a connection attempt younger than this: the OS sends several for one change.
 const SETTLES: Duration = Duration::from_secs(1);
 
-/// What is known of a client that moves and rests.
+/// The driver's state for network changes and background suspension.
 #[derive(Debug, Default)]
 pub(super) struct Absence {
-    /// The application goes to the background, and waits until the edge has been told.
+    /// The reply to a pending `Client::background` call, sent once the edge has been notified.
     pub(super) told: Option<oneshot::Sender<()>>,
-    /// It is there.
+    /// The client is suspended in the background.
     pub(super) rests: bool,
-    /// The address has changed, and nothing was heard of the edge since.
+    /// The local address has changed, and nothing has been received from the edge since.
     pub(super) moved: bool,
-    /// The next attempt to connect begins at once.
+    /// The next connection attempt skips the backoff.
     pub(super) hurries: bool,
-    /// When the present attempt to open a session has begun.
+    /// The start of the current attempt to open a session.
     pub(super) asks_since: Option<Instant>,
 }
 
 impl Absence {
-    /// Whether to let the present attempt go on.
+    /// Whether the current attempt is too young to be restarted.
     fn settles(&self) -> bool {
         self.asks_since.is_some_and(|since| since.elapsed() < SETTLES)
     }
@@ -51,7 +51,7 @@ impl Driver {
         let _ = reply.send(moved.map_err(|error| RequestError::local(Class::Retryable, error.to_string())));
     }
 
-    /// The same without a connection: what is on its way to an edge has gone into the old network.
+    /// Rebinds while disconnected. Handshakes in flight used the old network, so they restart unless they have just begun.
     pub(super) fn rebind_offline(&mut self, reply: Answered<()>) -> Result<(), Leave> {
         self.rebind(reply);
         match self.absence.rests || self.absence.settles() {
@@ -60,19 +60,19 @@ impl Driver {
         }
     }
 
-    /// The same while an edge opens the session.
+    /// Like [`Self::rebind_offline`], while the link is up but the session is not yet open.
     pub(super) fn rebind_opening(&mut self, reply: Answered<()>) -> Option<Leave> {
         self.rebind(reply);
         (!self.absence.settles()).then_some(Leave::Anew)
     }
 
-    /// The application is back.
+    /// Resumes from the background.
     pub(super) fn wake(&mut self, reply: Answered<()>) -> Result<(), Leave> {
         self.absence.rests = false;
         self.rebind_offline(reply)
     }
 
-    /// Lets the next attempt to connect begin at once.
+    /// Resets the backoff, so that the next connection attempt starts immediately.
     pub(super) fn begin_anew(&mut self) {
         self.welcomed = false;
         self.absence.hurries = true;
@@ -80,7 +80,7 @@ impl Driver {
         self.asked_for = Duration::ZERO;
     }
 
-    /// Sends nothing until the application is back, or closes the client. What it asks for meanwhile waits.
+    /// Saves positions, and sends nothing until the app returns to the foreground or closes the client. Requests are queued meanwhile.
     pub(super) async fn rest(&mut self, told: oneshot::Sender<()>) -> Result<Infallible, Leave> {
         self.absence.rests = true;
         self.absence.asks_since = None;

@@ -21,7 +21,7 @@ use crate::unsent::UnsentMessage;
 use throng_protocol::code::{Class, Code};
 
 impl Driver {
-    /// Takes up what an earlier run left.
+    /// Loads the previous run's subscription positions and resubmits its unacknowledged messages.
     pub(super) fn restore(&mut self) -> Result<(), ConnectError> {
         let stored = self.config.store.load()?;
         for place in stored.positions {
@@ -50,7 +50,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Handles the calls that wait, as far as the machine has room.
+    /// Handles queued calls while the state machine has room.
     pub(super) fn take_commands(&mut self) {
         while self.machine.has_room()
             && let Some(command) = self.commands.take()
@@ -76,7 +76,7 @@ impl Driver {
                 reply,
             } => self.handle_subscribe(key, from, reader, options, reply),
             Command::Unsubscribe { key, id } => self.drop_sink(&key, id),
-            // Taken over with whatever else there is.
+            // Only a wake-up: the next turn reads the shared state.
             Command::Report => {}
         }
     }
@@ -135,7 +135,7 @@ impl Driver {
         if reply.is_closed() {
             return;
         }
-        // The task of a chat ends a moment later than the last screen that it was for.
+        // A chat's task is aborted asynchronously, so its subscription may briefly outlive the last `Chat`.
         let chats = self.shared.chats.lock();
         let is_shown = chats.get(&key).is_some_and(|chat| chat.strong_count() > 0);
         drop(chats);
@@ -158,7 +158,7 @@ impl Driver {
         };
         let mut taken = self.subscribe(&key, from, reader, options);
         if matches!(taken, Err(CommandError::AlreadySubscribed)) {
-            // Nobody waits for that one any more.
+            // Replace a pending subscription whose caller is gone.
             let is_given_up = |waiting: &Reply| {
                 matches!(waiting, Reply::Subscribe { key: other, reader, reply }
                     if *other == key && (reply.is_closed() || is_past(*reader)))
@@ -217,7 +217,7 @@ impl Driver {
     }
 
     fn fail(&mut self, reply: Reply, error: RequestError) {
-        // A caller that is gone does not wait for its answer.
+        // Sending fails if the caller has dropped its future.
         match reply {
             Reply::Send { reply, .. } => {
                 if let Err(Err(error)) = reply.send(Err(error))
@@ -237,7 +237,7 @@ impl Driver {
             return;
         };
         if let Reply::Send { message, .. } = &reply {
-            // A send that is only given up by this process is tried again by the next.
+            // A send that fails only because the client is closing stays in the store, for the next run to retry.
             if !matches!(outcome, Err(MachineError::Closed(_))) {
                 self.forget_send(message);
             }
@@ -284,7 +284,7 @@ impl Driver {
     ) {
         let subscription = self.add_sink(key, reader, at);
         if let Err(Ok(unclaimed)) = reply.send(Ok(subscription)) {
-            // The caller is gone; dropping the subscription gives it up.
+            // The caller is gone; dropping the subscription unsubscribes.
             drop(unclaimed);
         }
     }
@@ -305,7 +305,7 @@ impl Driver {
         }
     }
 
-    /// Keeps up to where the application has done with entries: a process that is killed gets the others again.
+    /// Saves the positions that the application has processed. After a crash, later entries are delivered again.
     pub(super) fn save_handled(&mut self) {
         self.shared.progress.note_saved();
         for place in self.done_with(Shared::handled) {
@@ -313,7 +313,7 @@ impl Driver {
         }
     }
 
-    /// Places that the application has done with.
+    /// Returns `places(&self.shared)`; the injected bug substitutes the positions that were merely received.
     pub(super) fn done_with(&self, places: fn(&Shared) -> Vec<message::Place>) -> Vec<message::Place> {
         match planted!("position_saved_ahead") {
             true => self.machine.positions(),

@@ -19,18 +19,18 @@ use crate::address::{Address, AddressError};
 use crate::error::CloseReason;
 use crate::session::State;
 
-/// Addresses tried of those that one name stands for.
+/// The maximum number of resolved addresses that are tried per host name.
 const ADDRESSES_MAX: usize = 8;
-/// How long the first address may be silent until the next is tried as well (RFC 8305, section 5). Each further one waits twice as
-/// long as the one before it: edges that are slow since many come back at once must not get more of them.
+/// The delay before the second address is tried (RFC 8305, section 5). It doubles for each further one, so that edges that are slow
+/// because of a reconnect storm do not get even more handshakes.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
-/// How often silent edges are asked once more at first: with what a session and its messages take, somebody on another continent is
-/// served a second and two round trips after a cut. Four kilobytes a second.
+/// The initial interval for redialling silent edges, which costs about 4 KB/s. A client on another continent is then served within a
+/// second and two round trips after an outage ends.
 const AGAIN_MIN: Duration = Duration::from_millis(300);
-/// How rarely at most: a person who looks at the screen waits no longer.
+/// The maximum redial interval: the longest that a user should wait once the network is back.
 const AGAIN_MAX: Duration = Duration::from_secs(5);
-/// Failures in a row after which the time between two questions doubles: a minute and a half of silence, and then as long again.
+/// The number of consecutive failed races per doubling of the redial interval: about 90 s of silence.
 const ASKED_OFTEN: u32 = 10;
 
 pub(super) enum Failure {
@@ -39,7 +39,7 @@ pub(super) enum Failure {
 }
 
 impl Driver {
-    /// Goes to the next link if one is up; otherwise waits its turn, then asks the edges.
+    /// Takes the standby link if one is up; otherwise waits for the backoff and races the edges.
     pub(super) async fn connect(&mut self) -> Result<Arc<dyn Link>, Leave> {
         self.absence.asks_since = None;
         if let Some(told) = self.absence.told.take() {
@@ -83,7 +83,7 @@ impl Driver {
         }
         self.asked_for = began.elapsed();
         self.rate_limits.connection = None;
-        // Later attempts ask for it once an edge is there: there may be no network for hours.
+        // Later attempts fetch a token only once a link is up: the network may be down for hours.
         self.token = Token::None;
         self.untrusted = match finish.untrusted == finish.asked {
             true => self.untrusted + finish.asked,
@@ -101,8 +101,8 @@ impl Driver {
         won.link
     }
 
-    /// The wait doubles with each failure; its upper half is random, so that clients that lost one
-    /// edge together do not come back together. Time that went by while edges were silent counts as waited.
+    /// Exponential backoff, with jitter in the upper half so that the clients of a failed edge do not reconnect together. The duration
+    /// of the last failed race is subtracted, and the server's `retry_after` is a lower bound.
     fn reconnect_wait(&mut self) -> Duration {
         let full = RECONNECT_MIN
             .saturating_mul(1 << self.attempts.min(10))
@@ -117,7 +117,7 @@ impl Driver {
         wait.max(std::mem::take(&mut self.retry_after))
     }
 
-    /// Waits for something without a connection, while commands and time go on.
+    /// Awaits a future while disconnected, and handles controls, commands and timers meanwhile.
     pub(super) async fn offline<T>(&mut self, waited: impl Future<Output = T>) -> Result<T, Leave> {
         let mut waited = pin!(waited);
         loop {
@@ -154,7 +154,7 @@ impl Driver {
         }
     }
 
-    /// Does nothing at all for a while, but still closes when told to.
+    /// Fault injection: stops IO, commands and timers for `duration`. Controls are still handled.
     pub(super) async fn freeze(
         &mut self,
         duration: Duration,
@@ -182,21 +182,21 @@ impl Driver {
     }
 }
 
-/// How often a client without a link asks edges that are silent once more: often after the first race that nobody has won, since a
-/// network that is back is to be noticed at once, and more rarely after a minute or two.
+/// The interval for redialling silent edges within a race; `None` in the first race. It starts short, to detect quickly that the
+/// network is back, and doubles every [`ASKED_OFTEN`] failures.
 fn ask_again(failures: u32) -> Option<Duration> {
     let doubled = 1 << (failures / ASKED_OFTEN).min(10);
     (failures > 0).then(|| AGAIN_MIN.saturating_mul(doubled).min(AGAIN_MAX))
 }
 
-/// Tries the addresses that a name stands for. The next one has its turn while the one before it is silent: a name often
-/// stands for an IPv6 address as well, which the network at hand may not reach. Tells how long the handshake took.
+/// Dials a host's addresses with staggered starts (Happy Eyeballs), because the network may not reach some, such as its IPv6 one.
+/// Returns the first link and the duration of its handshake.
 pub(super) async fn dial(
     endpoint: Arc<ClientEndpoint>,
     address: String,
     name: String,
 ) -> Result<(Arc<dyn Link>, Duration), Failure> {
-    // One that a drain notice named may be none.
+    // Addresses from an edge's notice have not been validated yet.
     let Address { host, port } = address
         .parse()
         .map_err(|error: AddressError| Failure::Other(error.to_string()))?;
@@ -225,11 +225,10 @@ pub(super) async fn dial(
     Err(last)
 }
 
-/// The addresses of a host.
 async fn look_up(host: &str, port: u16) -> std::io::Result<Vec<SocketAddr>> {
     let found = tokio::net::lookup_host((host, port)).await;
     match host.strip_suffix('.') {
-        // A name that this machine alone has, such as `localhost`, is known to it without the root.
+        // A name from the hosts file, such as `localhost`, resolves only without the trailing dot.
         Some(name) if found.is_err() => Ok(tokio::net::lookup_host((name, port)).await?.collect()),
         _ => Ok(found?.collect()),
     }

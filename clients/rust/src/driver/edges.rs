@@ -10,30 +10,30 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use throng_protocol::sort::sort_by;
 
-/// Edges asked at the same time: each handshake is work for its edge.
+/// The maximum number of edges in a race: each handshake is load for its edge.
 const TOGETHER_MAX: usize = 8;
-/// Edges that a client which had one asks first, see [`few_first`].
+/// The number of edges that a reconnecting client dials without staggering, see [`few_first`].
 const FIRST: usize = 3;
-/// How much later than the one before it each further one begins: within this time another continent has answered.
+/// The stagger between the further edges: long enough for an edge on another continent to respond.
 const NEXT_AFTER: Duration = Duration::from_millis(250);
-/// The longest head start by chance. Edges of one region answer within a few milliseconds of each other, so chance
-/// decides among them and their clients spread; another continent is further away than this.
+/// The maximum random delay of a handshake. It exceeds the latency differences within a region, so clients spread over a region's
+/// edges, but not those between continents.
 pub(super) const HEAD_START: Duration = Duration::from_millis(20);
-/// What each further place in the list adds: a hint, and little enough for the last of eight to have its clients.
+/// The extra delay per position in the list: a slight preference, which still leaves clients for the last of eight edges.
 const PLACE: Duration = Duration::from_micros(250);
-/// The longest that an edge known to be far waits for a nearer one, which may be gone.
+/// The maximum delay of a distant edge in favour of a nearer one, which may be down.
 const FAR_MAX: Duration = Duration::from_millis(250);
-/// A handshake that took as long had a packet sent again, as QUIC does after a second, and tells no distance.
+/// A handshake this slow probably included a retransmission (QUIC's first is after 1 s), so it is no latency sample.
 const REPEATED: Duration = Duration::from_millis(900);
-/// The longest that an edge which lost its client or sent it away waits for others.
+/// The maximum delay of the client's previous edge in favour of the others.
 const LEFT_MAX: Duration = Duration::from_secs(2);
-/// When a silent edge is asked for a new link: it may have been started anew. One that is only busy has answered on the old link
-/// by then, and gets no more work.
+/// The delay before a silent edge is redialled, in case it has restarted. An edge that is merely busy has responded on the old link
+/// by then, and is spared the handshake.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// Edges taken from one notice.
+/// The maximum number of edge addresses taken from one notice.
 const NAMED_MAX: usize = 16;
 
-/// An edge in a race, and how long after the first it begins.
+/// An edge in a race, with the delay before it is dialled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Candidate {
     pub(super) address: String,
@@ -43,13 +43,13 @@ pub(super) struct Candidate {
 #[derive(Debug, Default)]
 pub(super) struct Edges {
     configured: Vec<String>,
-    /// Those that an edge has named last.
+    /// The alternatives from the last `Drain` or `Service` notice.
     named: Vec<String>,
     /// The last [`NAMED_MAX`] named edges that refused the app. Later notices cannot name them again.
     excluded: Vec<String>,
-    /// The one that the client is at, or was at last.
+    /// The current or most recent edge; empty before the first connection.
     at: String,
-    /// How long the last handshake with each took.
+    /// The duration of the last handshake with each edge.
     took: HashMap<String, Duration>,
 }
 
@@ -61,7 +61,7 @@ impl Edges {
         }
     }
 
-    /// An edge names others.
+    /// Replaces the alternatives with those of a notice.
     pub(super) fn name(&mut self, edges: Vec<String>) {
         self.named = edges
             .into_iter()
@@ -81,23 +81,21 @@ impl Edges {
         true
     }
 
-    /// The edge that the client is at.
     pub(super) fn here(&self) -> String {
         self.at.clone()
     }
 
-    /// The client goes to an edge.
     pub(super) fn go_to(&mut self, edge: &str) {
         edge.clone_into(&mut self.at);
     }
 
-    /// The client has to leave its edge. That one was the best there was, however long its handshake took: it may have been busy
-    /// with many clients that came at once. So it counts as never reached, and is looked for again.
+    /// Discards the latency of the edge that the client must leave. It won its race, but its sample may be inflated by a reconnect storm.
+    /// As an unmeasured edge, it is probed again later.
     pub(super) fn has_to_go(&mut self) {
         self.took.remove(&self.at);
     }
 
-    /// Takes note of handshakes.
+    /// Records handshake durations, and forgets those of edges that are no longer known.
     pub(super) fn learn(&mut self, took: Vec<(String, Duration)>) {
         self.took.extend(took);
         let (named, configured, at) = (&self.named, &self.configured, &self.at);
@@ -105,7 +103,7 @@ impl Edges {
             .retain(|edge, _| edge == at || named.contains(edge) || configured.contains(edge));
     }
 
-    /// How far an edge is, where a handshake has told.
+    /// An edge's latency, if there is a valid sample.
     fn distance(&self, edge: &str) -> Option<Duration> {
         self.took.get(edge).copied().filter(|took| *took < REPEATED)
     }
@@ -120,8 +118,8 @@ impl Edges {
         all
     }
 
-    /// All edges, for a client without a link. The one that has lost it or sent it away, after so many failures in a row,
-    /// begins later: so a client gets away from an edge that takes it and does not keep it.
+    /// The candidates for a client without a link. The delay of its previous edge grows with the consecutive `failures`, so that the
+    /// client escapes an edge that accepts connections and then drops them.
     pub(super) fn any(&self, failures: u32, random: &mut StdRng) -> Vec<Candidate> {
         let late = HEAD_START
             .saturating_mul(1 << (2 * failures.min(5)))
@@ -138,7 +136,7 @@ impl Edges {
         }
     }
 
-    /// All edges but the one that the client is at. `again` adds that one at the end: it may have been started anew.
+    /// The candidates other than the current edge. `again` adds that one with a delay, in case it has restarted.
     pub(super) fn others(&self, again: bool, random: &mut StdRng) -> Vec<Candidate> {
         let mut others = self.all();
         others.retain(|edge| *edge != self.at);
@@ -152,13 +150,13 @@ impl Edges {
         candidates
     }
 
-    /// Edges that may be clearly quicker than the one that the client is at: nearer, or never reached.
+    /// The candidates that may be clearly faster than the current edge: measured as nearer, or unmeasured.
     pub(super) fn nearer(&self, random: &mut StdRng) -> Vec<Candidate> {
         let nearer = self.all().into_iter().filter(|edge| self.may_be_nearer(edge));
         from_now(self.line_up(nearer.collect(), random))
     }
 
-    /// Whether there are any.
+    /// Whether [`Self::nearer`] has any candidate.
     pub(super) fn has_nearer(&self) -> bool {
         self.all().into_iter().any(|edge| self.may_be_nearer(edge))
     }
@@ -168,13 +166,13 @@ impl Edges {
         edge != self.at && self.distance(edge).unwrap_or_default() < worth
     }
 
-    /// An edge whose handshake takes less is clearly quicker than the one that the client is at. None is if that one is near.
+    /// The latency below which an edge is clearly faster than the current one; zero if that one is within [`HEAD_START`].
     fn worth_a_move(&self) -> Duration {
         let here = self.took.get(&self.at).copied().unwrap_or(REPEATED);
         here.saturating_sub(HEAD_START)
     }
 
-    /// Says when each begins, and leaves out those that are too many.
+    /// Picks at most [`TOGETHER_MAX`] edges, and delays each by jitter, list position and known latency.
     fn line_up(&self, mut edges: Vec<&str>, random: &mut StdRng) -> Vec<Candidate> {
         if edges.len() > TOGETHER_MAX {
             edges = self.some_of(edges, random);
@@ -191,7 +189,7 @@ impl Edges {
         candidates.collect()
     }
 
-    /// The nearest that are known, and as many others by chance: in time all of them are known.
+    /// Samples the nearest measured edges for half of the slots, and random unmeasured ones for the rest, so that all are tried in time.
     fn some_of<'a>(&self, mut edges: Vec<&'a str>, random: &mut StdRng) -> Vec<&'a str> {
         edges.shuffle(random);
         let is_known = |edge: &&str| self.distance(edge).is_some();
@@ -205,8 +203,8 @@ impl Edges {
     }
 }
 
-/// Lets a few begin at once, and the others one after the other. All clients of an edge have to go at the same moment when it
-/// dies or loses the core, and each handshake is work for the edge that gets it: the others must not get one of every client.
+/// Staggers all but the first [`FIRST`] candidates. All clients of an edge reconnect at once when it crashes or loses the core, and
+/// the other edges must not each get a handshake from every one of them.
 fn few_first(mut candidates: Vec<Candidate>) -> Vec<Candidate> {
     sort_by(&mut candidates, |one, other| one.after.cmp(&other.after));
     for (candidate, turn) in candidates.iter_mut().skip(FIRST).zip(1..) {
@@ -215,7 +213,7 @@ fn few_first(mut candidates: Vec<Candidate>) -> Vec<Candidate> {
     from_now(candidates)
 }
 
-/// Lets the first begin at once.
+/// Shifts the delays so that the earliest is zero.
 fn from_now(mut candidates: Vec<Candidate>) -> Vec<Candidate> {
     let first = candidates.iter().map(|candidate| candidate.after).min();
     for candidate in &mut candidates {
@@ -240,7 +238,7 @@ mod tests {
         (edge.to_owned(), MS * ms)
     }
 
-    /// How often each edge has the earliest answer, of so many clients.
+    /// Counts the races that each edge wins, over `clients` seeds.
     fn winners(edges: &Edges, distances: &[(&str, u32)], clients: u64) -> Vec<usize> {
         let mut won = vec![0; distances.len()];
         for seed in 0..clients {
@@ -312,12 +310,12 @@ mod tests {
         assert!(edges.has_nearer(), "`near` was never reached");
         edges.learn(vec![took("near", 70)]);
         assert!(!edges.has_nearer(), "not worth a move");
-        // A packet was lost: that says nothing of the distance.
+        // A handshake with a retransmission is no latency sample.
         edges.learn(vec![took("near", 1_050)]);
         assert!(edges.has_nearer());
         edges.learn(vec![took("near", 3)]);
         assert_eq!(edges.nearer(&mut StdRng::seed_from_u64(1))[0].address, "near");
-        // At the nearest nothing could be clearly quicker, whatever else there is.
+        // No edge can be clearly faster than one at 3 ms, not even an unmeasured one.
         edges.go_to("near");
         edges.name(vec!["new".to_owned()]);
         assert!(!edges.has_nearer());

@@ -16,41 +16,41 @@ use super::race::{Finish, Won, compare, race};
 use super::token::Token;
 use super::{DIAL_MAX, DIAL_MIN, Driver, Leave};
 
-/// When a quicker edge is looked for again, by chance between the two: soon enough for a person who was moved away, and rare
-/// for a phone's radio, which session pings wake more often.
+/// The range of the random interval between probes for a faster edge: soon enough for a user who was moved to a distant one, and
+/// rarer than the session's pings, which wake a phone's radio anyway.
 const RETURN_AFTER: std::ops::Range<Duration> = Duration::from_secs(60)..Duration::from_secs(120);
-/// How often that range doubles at most while the quicker edge takes the client and opens no session: each try is a gap.
+/// The maximum doublings of that interval while the faster edge accepts links but opens no session: each try interrupts service.
 const DOUBLED_MAX: u32 = 5;
-/// First wait after a race that nobody has won; doubles to [`PAUSE_MAX`], half of it jitter.
+/// The initial backoff after a failed race; doubles up to [`PAUSE_MAX`]. The upper half of each delay is jitter.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Longest wait between two races while the edge does not serve and there is nowhere to go.
+/// The maximum backoff between races while the client must move and no other edge accepts it.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// How it went when the client left an edge for a quicker one.
+/// Tracks voluntary moves to a faster edge.
 #[derive(Debug, Default)]
 pub(super) struct Returns {
-    /// Where it is going.
+    /// The target of the move in progress.
     to: Option<String>,
-    /// How often in a row no session was opened there.
+    /// Consecutive moves that did not end in a session at their target.
     in_vain: u32,
 }
 
-/// What is on its way beside the link that the client has.
+/// The search for the next link, while the current one is still up.
 #[derive(Default)]
 pub(super) struct Next {
     racing: Option<BoxFuture<'static, Finish>>,
-    /// The client has to go, so any edge will do. Otherwise it may as well stay, and only a clearly quicker one is of use.
+    /// The client must move, so any edge will do. Otherwise only a clearly faster one is accepted.
     has_to_go: bool,
-    /// The link that has won, while the last answers come on the old one.
+    /// The standby link: it has won the race, and waits while the last responses arrive on the current one.
     up: Option<Won>,
-    /// When to begin a race, unless there is a reason to begin at once.
+    /// The time of the next race, if one is scheduled.
     pub(super) at: Option<Instant>,
-    /// Races in a row that nobody has won.
+    /// Consecutive failed races.
     failed: u32,
 }
 
 impl Next {
-    /// Waits for the end of a race; for ever without one. Cancel-safe.
+    /// Waits for the running race to end; never returns if there is none. Cancel-safe.
     pub(super) async fn finish(&mut self) -> Finish {
         let Some(racing) = &mut self.racing else {
             return pending().await;
@@ -64,12 +64,12 @@ impl Next {
         self.up.is_some()
     }
 
-    /// The link to go to, if it still lives.
+    /// Takes the standby link, if it is still open.
     pub(super) fn take_up(&mut self) -> Option<Won> {
         self.up.take().filter(|won| won.link.ended().is_none())
     }
 
-    /// The race of a client that had to go, and has no link any more.
+    /// Resets the state after the link is lost, and returns the running race if it accepts any edge.
     pub(super) fn take_race(&mut self) -> Option<BoxFuture<'static, Finish>> {
         let next = std::mem::take(self);
         next.racing.filter(|_| next.has_to_go)
@@ -77,7 +77,7 @@ impl Next {
 }
 
 impl Driver {
-    /// Asks edges after so many failures in a row, and those that are silent `again` in this interval.
+    /// Starts a race whose timeout grows with the consecutive `failures`. `again` is the interval for redialling silent edges.
     pub(super) fn race(
         &self,
         candidates: Vec<Candidate>,
@@ -89,14 +89,14 @@ impl Driver {
         Box::pin(race(endpoint, name, candidates, limit, again))
     }
 
-    /// The edge says whether it can carry out requests.
+    /// Handles the edge's notice that it has stopped or resumed serving requests.
     pub(super) fn handle_service(&mut self, serves: bool, reason: String, edges: Vec<String>) {
         tracing::debug!(serves, %reason, "the edge's service status has changed");
         self.unserved = (!serves).then_some(reason);
         if serves {
             self.shared.removals.note_changed();
         } else {
-            // Others may have been named: they are asked at once.
+            // The notice may name new edges, so race them without backoff.
             self.edges.name(edges);
             self.next.failed = 0;
         }
@@ -106,7 +106,7 @@ impl Driver {
         self.machine.is_silent() || self.machine.is_leaving() || self.unserved.is_some()
     }
 
-    /// Begins a race if there is a reason for one, and ends one whose reason is gone.
+    /// Starts a race if one is needed or due, and cancels one whose trigger has changed.
     pub(super) fn look_ahead(&mut self) {
         if self.next.is_up() {
             return;
@@ -134,16 +134,16 @@ impl Driver {
         self.next.at = None;
         let silent = self.machine.is_silent();
         let candidates = match has_to_go {
-            // Silence says nothing of the edge then.
+            // After a network change, the silence is no evidence against the current edge.
             true if silent && self.absence.moved => self.edges.any(0, &mut self.random),
             true => self.edges.others(silent, &mut self.random),
             false => self.edges.nearer(&mut self.random),
         };
         if candidates.is_empty() {
-            // Until an edge names another one.
+            // No further race until a notice names another edge.
             self.next.failed = 1;
             if self.machine.is_leaving() {
-                // The edge waits for its clients to leave, and may be back soon after that.
+                // A draining edge waits for its clients to leave, and may restart soon afterwards.
                 let now_ms = self.now_ms();
                 self.machine.leave_edge(now_ms);
                 self.turn();
@@ -162,10 +162,10 @@ impl Driver {
         });
     }
 
-    /// A race beside the client's link is over.
+    /// Handles the result of a race that ran beside the current link.
     pub(super) fn raced(&mut self, finish: Finish) -> Option<Leave> {
         if self.next.has_to_go && !self.has_to_go() {
-            // The edge was heard at the last moment.
+            // The current edge has recovered just in time.
             self.edges.learn(finish.took);
             return None;
         }
@@ -176,7 +176,7 @@ impl Driver {
         if let Some(won) = finish.won {
             self.next.up = Some(won);
             if self.machine.is_silent() || self.unserved.is_some() {
-                // No answer is waited for that would not come.
+                // Outstanding responses will not arrive, so do not wait for them.
                 return Some(Leave::Move);
             }
             if !self.next.has_to_go {
@@ -198,7 +198,7 @@ impl Driver {
         None
     }
 
-    /// An edge has opened a session.
+    /// Resets the failover state when a session opens.
     pub(super) fn arrived(&mut self) {
         self.absence.moved = false;
         self.absence.asks_since = None;
@@ -212,7 +212,7 @@ impl Driver {
         self.plan_return();
     }
 
-    /// Looks for a quicker edge later if there may be one. Where the client is at the quickest, no timer runs.
+    /// Schedules a probe if a faster edge may exist. Otherwise no timer runs.
     pub(super) fn plan_return(&mut self) {
         let wait = self.random.random_range(RETURN_AFTER) * (1 << self.returns.in_vain.min(DOUBLED_MAX));
         self.next.at = self.edges.has_nearer().then(|| Instant::now() + wait);

@@ -22,24 +22,23 @@ use crate::error::CloseReason;
 /// A longer token would not fit into its frame.
 const TOKEN_SENT_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
 
-/// Frames taken from one stream before others have their turn.
+/// The maximum number of frames read from one stream per turn, for fairness.
 const FRAMES_PER_TURN: usize = 64;
-/// Bytes taken from one stream before others have their turn: what a slow subscription may have to
-/// hold beyond its queue.
+/// A stream's turn also ends after this many bytes, which bounds the overflow of a slow subscription.
 const BYTES_PER_TURN: usize = 128 * 1024;
-/// Frames handed to the transport at once.
+/// The maximum number of frames per write to the control stream.
 const FRAMES_PER_WRITE: usize = 64;
-/// Delivery streams an edge may open: live lanes, bulk, the volatile lane, and room.
+/// The maximum number of delivery streams read concurrently: the live lanes, bulk, the volatile lane and some spare.
 const STREAMS_MAX: usize = 8;
-/// How long a leaving client waits for its last frames to be taken.
+/// How long a disconnecting client waits for its last frames to be acknowledged, or for the edge's close code.
 const FAREWELL: Duration = Duration::from_millis(500);
 
-/// A delivery stream with the frames that were there; none at its end.
+/// A delivery stream and the frames read in one turn; no frames means that the stream has ended.
 type StreamTurn = (FrameReader, Result<Vec<Frame>, FrameReadError>);
 
 struct Online {
     link: Arc<dyn Link>,
-    /// Bytes that had come over the link when it was looked at last.
+    /// The link's count of received bytes at the last check.
     received: u64,
     writer: FrameWriter,
     control: FrameReader,
@@ -56,7 +55,7 @@ enum Input {
     Datagram(Result<Bytes, LinkClosed>),
     Written(bool),
     Token,
-    /// The application has done with entries.
+    /// The application has processed entries.
     Progress,
     Raced(Finish),
     Wake,
@@ -64,7 +63,7 @@ enum Input {
 }
 
 impl Driver {
-    /// Drives the machine over a link until one of them ends it.
+    /// Runs the state machine over a link until the connection ends, and returns the reason.
     pub(super) async fn online(&mut self, link: Arc<dyn Link>) -> Leave {
         self.welcomed = false;
         self.unserved = None;
@@ -194,7 +193,7 @@ impl Driver {
         None
     }
 
-    /// Tells the machine if anything has come over the link since the last look. Pings go out right after a look.
+    /// Notifies the state machine if the link has received bytes since the last check. Called just before the timers that send pings.
     fn look_at_link(&mut self, online: &mut Online) {
         let received = online.link.stats().bytes_received;
         if std::mem::replace(&mut online.received, received) != received {
@@ -204,7 +203,7 @@ impl Driver {
         }
     }
 
-    /// Hands the token over once it is here; with the hello, if it came before the link.
+    /// Passes the token to the state machine once it is fetched. If it was ready before the link, it is sent with the `Hello`.
     fn authenticate(&mut self) -> Option<Leave> {
         if !self.machine.wants_token() {
             return None;
@@ -247,7 +246,7 @@ impl Driver {
                     return self.rebind_opening(reply);
                 }
                 self.rebind(reply);
-                // What came before says nothing of the new network.
+                // Bytes received earlier do not prove that the new path works.
                 online.received = online.link.stats().bytes_received;
                 let now_ms = self.now_ms();
                 self.machine.handle_moved(now_ms);
@@ -261,7 +260,7 @@ impl Driver {
         }
     }
 
-    /// The machine has done with this connection.
+    /// Closes the link at the state machine's request, and decides whether to move, reconnect or give up.
     async fn disconnected(&mut self, online: &mut Online, reason: DisconnectReason) -> Leave {
         if reason == DisconnectReason::Drained && self.next.is_up() {
             return Leave::Move;
@@ -302,8 +301,8 @@ impl Driver {
         self.link_ended(online).await
     }
 
-    /// The link ended under its streams, or a stream under the link. A refusal may come as a close
-    /// code alone: the frame that says the same can be overtaken by it.
+    /// Classifies the end of the link or of its control stream. A refusal may arrive only as a close code, because the connection close
+    /// can overtake the `Error` frame.
     async fn link_ended(&mut self, online: &mut Online) -> Leave {
         let Ok(closed) = tokio::time::timeout(FAREWELL, online.link.closed()).await else {
             return Leave::Reconnect("the edge closed the control stream".to_owned());
@@ -332,7 +331,7 @@ impl Driver {
         }
     }
 
-    /// Writes what is left, for a moment.
+    /// Flushes read positions, delivery acks and queued frames before a disconnect, for at most [`FAREWELL`].
     async fn farewell(&mut self, online: &mut Online) {
         self.take_reports();
         self.send_all_reports();
@@ -351,8 +350,8 @@ impl Driver {
     }
 }
 
-/// Reads a stream's first byte, its kind, and then frames. A kind of a later version is stopped: an
-/// edge writes nothing there that this client must have.
+/// Reads a stream's kind byte and its first frames. A stream of an unknown kind is stopped: a newer edge sends nothing on it that
+/// this client needs.
 fn begin_stream(mut half: Box<dyn RecvHalf>) -> BoxFuture<'static, StreamTurn> {
     async move {
         match half.read_chunk(1).await {
@@ -371,7 +370,7 @@ fn begin_stream(mut half: Box<dyn RecvHalf>) -> BoxFuture<'static, StreamTurn> {
     .boxed()
 }
 
-/// Waits for a stream's next frame and takes what came with it.
+/// Waits for a stream's next frame, and also takes those that are already buffered, up to the limits of a turn.
 fn read_stream(mut reader: FrameReader) -> BoxFuture<'static, StreamTurn> {
     async move {
         let mut frames = Vec::new();

@@ -13,31 +13,31 @@ use tokio::time::{Instant, sleep_until};
 use super::connect::{Failure, dial};
 use super::edges::{Candidate, HEAD_START};
 
-/// How long an edge that is asked once more has for its answer: QUIC repeats a first packet after a second, and by then the next
-/// question is on its way. Whoever needs longer answers the first one.
+/// The timeout of a redial. It ends before QUIC's first retransmission at 1 s, whose job the later redials do. An edge that needs
+/// longer can still answer the original attempt.
 const ONCE_MORE: Duration = Duration::from_millis(900);
 
-/// A link that has won.
+/// The link that won a race.
 #[derive(Debug)]
 pub(super) struct Won {
     pub(super) link: Arc<dyn Link>,
     pub(super) address: String,
 }
 
-/// What came of a race.
+/// The result of a race.
 #[derive(Debug)]
 pub(super) struct Finish {
     pub(super) won: Option<Won>,
-    /// How long the handshakes took that came to their end.
+    /// The durations of the completed handshakes, by edge.
     pub(super) took: Vec<(String, Duration)>,
-    /// Edges that took part, and those of them whose certificates are not believed.
+    /// The number of candidates; `untrusted` counts their failures of certificate or protocol checks.
     pub(super) asked: usize,
     pub(super) untrusted: usize,
-    /// What happened last, if nobody has won.
+    /// The last error, or the timeout message. Meaningful only without a winner.
     pub(super) failure: String,
 }
 
-/// What came of asking an edge: a link and how long its handshake took, or `None` if it was silent.
+/// The result of dialling an edge: the link and its handshake duration, or `None` on timeout.
 type Answer = Option<Result<(Arc<dyn Link>, Duration), Failure>>;
 
 async fn ask(
@@ -52,8 +52,8 @@ async fn ask(
     (address, dialled.ok())
 }
 
-/// Asks each candidate in its turn, until one answers or the time is up. The others are closed. With `again`, one of those that
-/// are silent is asked anew each time so much has gone by.
+/// Dials each candidate after its delay, until one connects, all have failed or `limit` has passed; the other attempts are dropped.
+/// With `again`, one silent candidate is redialled per interval, round-robin.
 pub(super) fn race(
     endpoint: Arc<ClientEndpoint>,
     name: String,
@@ -115,8 +115,8 @@ pub(super) fn race(
     }
 }
 
-/// Asks candidates for a client that may as well stay where it is. Whichever answers first has to win once more, against the
-/// client's own edge: how long a single handshake takes says as much of a radio that had to wake, or of a busy moment.
+/// Probes for an edge that is faster than the current one. The winner must then beat the current edge in a second race, because a
+/// single handshake's duration may reflect a waking radio or a load spike.
 pub(super) async fn compare(
     endpoint: Arc<ClientEndpoint>,
     name: String,

@@ -13,15 +13,15 @@ use tokio::time::Instant;
 
 use super::{Driver, Key, Reply};
 
-/// Time between reports of a reader who goes on reading a channel.
+/// The minimum interval between reports while the user keeps reading a channel.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// How old a call without a known generation may be and still win over a mark as unread that its answer reveals: time to connect, and a
-/// round trip. An older call, as after a time offline, may well have come before the mark.
+/// The maximum age at which a call without a generation still overrides a mark as unread that its response reveals: time to connect
+/// plus a round trip. An older call, as after time offline, may well have preceded the mark.
 const RECENT: Duration = Duration::from_secs(3);
-/// Reports on their way at once: a quarter of the requests that an edge takes, so that messages never wait for them.
+/// The maximum number of reports in flight: a quarter of an edge's limit on requests, so that sends never wait for them.
 const REPORTS_MAX: usize = 16;
 
-/// Of two places the one that counts: in a later generation, or after the other.
+/// The later of two read positions, by generation and then by position.
 fn later(one: ReadUpTo, other: ReadUpTo) -> ReadUpTo {
     match (other.generation, other.position) > (one.generation, one.position) {
         true => other,
@@ -29,10 +29,10 @@ fn later(one: ReadUpTo, other: ReadUpTo) -> ReadUpTo {
     }
 }
 
-/// The calls for one channel since the driver has looked last.
+/// The application's calls for one channel that the driver has not yet taken over.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Noted {
-    /// The generation that a mark as unread of this client begins. It came before `read`.
+    /// The generation that this client's mark as unread starts. The mark precedes `read`.
     marked: Option<u32>,
     read: Option<ReadUpTo>,
     /// The position of the last call.
@@ -44,7 +44,7 @@ pub(crate) struct Noted {
 }
 
 impl Noted {
-    /// The user has read up to a position.
+    /// Records a read position, keeping the highest.
     pub(crate) fn read(&mut self, read: ReadUpTo) {
         self.read = Some(self.read.map_or(read, |noted| later(noted, read)));
         self.latest = Some(read);
@@ -60,40 +60,40 @@ impl Noted {
     }
 }
 
-/// What is known of one channel.
+/// The reporting state of one channel.
 #[derive(Debug, Default)]
 struct Place {
-    /// What the cluster has not answered.
+    /// The position to report, until the cluster has acknowledged it.
     waiting: Option<ReadUpTo>,
-    /// When it is reported, unless a report is on its way.
+    /// When `waiting` is to be sent; `None` while a report is in flight.
     due: Option<Instant>,
-    /// On its way.
+    /// The report in flight.
     sent: Option<ReadUpTo>,
-    /// The user has left the channel since: what waits goes as soon as the report before it is answered.
+    /// Skip the interval, as when the user has left the channel: `waiting` is sent as soon as the report in flight is answered.
     left: bool,
-    /// When the last report went.
+    /// When the last report was sent.
     last: Option<Instant>,
-    /// What the cluster has answered last.
+    /// The effective position, according to the last response or this client's later mark as unread.
     holds: ReadUpTo,
-    /// The furthest place that was answered, whether it counts or not.
+    /// The highest reported position that got a response, whether or not it took effect.
     answered: Position,
     /// The time and position of the last call without a known generation, unless the rate limit has delayed it: a mark as unread may
     /// have come during that delay.
     called: Option<(Instant, Position)>,
     /// The last value of `holds` for which a repeated position has bypassed the rate limit.
     rechecked: ReadUpTo,
-    /// Such a call has repeated the position that is in flight, whose answer may be older than the call.
+    /// A call without a generation has repeated the position in flight, whose response may predate that call.
     repeats_sent: bool,
     /// The position of the last call. It is reported if a higher one, which has superseded it, is refused.
     latest: Option<ReadUpTo>,
 }
 
 impl Place {
-    /// Takes over what the application says.
+    /// Queues a position for reporting, unless it is outdated.
     fn read(&mut self, mut read: ReadUpTo) {
         if read.generation < self.holds.generation {
             if read.position <= self.answered {
-                // Said before, and marked as unread on another device since.
+                // Already reported, and since marked as unread on another device.
                 return;
             }
             read.generation = self.holds.generation;
@@ -103,8 +103,8 @@ impl Place {
         }
     }
 
-    /// The same for a caller that does not track generations. A position that was reported before is reported again: another device may
-    /// have moved it back, and only the answer shows that. The first repetition goes at once, so that the answer shows which came first.
+    /// Like [`Self::read`], for a caller that does not track generations. A position is reported even if it was before: only the response
+    /// shows whether another device has moved it back. The first repetition skips the interval, so that call and mark can be ordered.
     fn read_in_any_generation(&mut self, mut read: ReadUpTo) {
         read.generation = read.generation.max(self.holds.generation);
         let is_repeated = self.waiting.is_none() && later(self.holds, read) == self.holds;
@@ -117,7 +117,7 @@ impl Place {
         self.called = is_prompt.then(|| (Instant::now(), read.position));
     }
 
-    /// This client marks messages as unread. Positions that come after that call belong to the generation that it begins.
+    /// Applies this client's mark as unread. Later positions belong to the generation that it starts.
     fn mark_unread(&mut self, generation: u32) {
         self.holds = ReadUpTo {
             position: Position::default(),
@@ -127,15 +127,15 @@ impl Place {
         self.latest = None;
     }
 
-    /// A report is answered, with what holds.
+    /// Applies the response to the report of `read`; `holds` is the effective position in it.
     fn answer(&mut self, read: ReadUpTo, holds: ReadUpTo) {
         let called = self.called.take().filter(|(at, _)| at.elapsed() <= RECENT);
         if read.generation < self.holds.generation {
-            // A mark as unread of this client has come since.
+            // This client has marked messages as unread since sending the report.
             self.holds = later(self.holds, holds);
             return;
         }
-        // The generation may also fall: a channel that is created again begins with 0.
+        // The generation may also decrease: a recreated channel starts at 0.
         if holds != ReadUpTo::default() {
             self.holds = holds;
         }
@@ -150,30 +150,30 @@ impl Place {
         }
     }
 
-    /// When readers may be reported again.
+    /// The earliest time at which the interval allows the next report.
     fn next(&self) -> Instant {
         let now = Instant::now();
         self.last.map_or(now, |last| now.max(last + REPORT_INTERVAL))
     }
 }
 
-/// Places that users have read up to, by channel.
+/// The read position reports of all channels.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     places: VecMap<Key, Place>,
-    /// The channels of which something waits and nothing is on its way, by when it goes.
+    /// The channels with a position to report and no report in flight, ordered by due time.
     queue: VecSet<(Instant, Key)>,
     on_way: usize,
 }
 
 impl Reports {
-    /// When the next one goes.
+    /// When the next report is due; `None` if there is none, or [`REPORTS_MAX`] are in flight.
     pub(super) fn at(&self) -> Option<Instant> {
         let first = self.queue.first().filter(|_| self.on_way < REPORTS_MAX);
         first.map(|(due, _)| *due)
     }
 
-    /// Lets what waits of a channel go at a time, or earlier if that was said before.
+    /// Schedules a channel's pending position for `due`, unless it is due earlier already or a report is in flight.
     fn schedule(&mut self, key: &Key, due: Instant) {
         let Some(place) = self.places.get_mut(key) else {
             return;
@@ -188,7 +188,7 @@ impl Reports {
         self.queue.extend(place.due.map(|due| (due, key.clone())));
     }
 
-    /// Takes over what the application has said of a channel.
+    /// Merges the application's calls for a channel, and schedules the report.
     fn take(&mut self, key: Key, noted: Noted) {
         let place = self.places.get_or_insert_with(key.clone(), Default::default);
         if let Some(generation) = noted.marked {
@@ -211,7 +211,7 @@ impl Reports {
         self.schedule(&key, due);
     }
 
-    /// The next one that is due, while there is room.
+    /// Dequeues the next due report, unless [`REPORTS_MAX`] are in flight.
     fn next(&mut self) -> Option<(Key, ReadUpTo)> {
         self.at().filter(|at| *at <= Instant::now())?;
         let (_, key) = self.queue.pop_first()?;
@@ -220,7 +220,7 @@ impl Reports {
         Some((key, place.waiting?))
     }
 
-    /// Those that are not on their way as they are now.
+    /// Clears the schedule, and returns all pending positions that are not already in flight.
     fn untold(&mut self) -> Vec<(Key, ReadUpTo)> {
         self.queue.clear();
         let places = self.places.iter_mut();
@@ -242,7 +242,7 @@ impl Reports {
         }
     }
 
-    /// What has come of a report; `None` if it is to be repeated.
+    /// Completes the report of `read`. `holds` is the effective position: the default after a final refusal, or `None` to retry.
     fn answered(&mut self, key: &Key, read: ReadUpTo, holds: Option<ReadUpTo>) {
         self.on_way = self.on_way.saturating_sub(1);
         let Some(place) = self.places.get_mut(key) else {
@@ -274,7 +274,7 @@ impl Reports {
 }
 
 impl Driver {
-    /// Takes over what the application has reported.
+    /// Takes over the read positions that the handles have recorded.
     pub(super) fn take_reports(&mut self) {
         let taken = std::mem::take(&mut *self.shared.read.lock());
         for (key, noted) in taken {
@@ -282,7 +282,7 @@ impl Driver {
         }
     }
 
-    /// Reports what is due.
+    /// Sends the reports that are due.
     pub(super) fn send_reports(&mut self) {
         while let Some((key, read)) = self.reports.next() {
             if !self.report(&key, read) {
@@ -292,14 +292,14 @@ impl Driver {
         }
     }
 
-    /// Reports whatever waits, since the client is about to close.
+    /// Sends all pending positions regardless of the limits, before a disconnect.
     pub(super) fn send_all_reports(&mut self) {
         for (key, read) in self.reports.untold() {
             self.report(&key, read);
         }
     }
 
-    /// `false` if the machine has no room.
+    /// Submits a channel's pending position; `false` if the state machine has no room.
     fn report(&mut self, key: &Key, mut read: ReadUpTo) -> bool {
         // Positions bypass the call queue. One must neither overtake an earlier mark as unread that waits there, nor follow a later one.
         // A mark is noted before it is queued, so a position that is still current after both steps is later than every mark taken.
@@ -328,7 +328,7 @@ impl Driver {
         true
     }
 
-    /// What has come of a report.
+    /// Handles the outcome of a report.
     pub(super) fn reported(&mut self, key: &Key, read: ReadUpTo, outcome: Result<Answer, MachineError>) {
         let holds = match outcome {
             Ok(answer) => match answer.into_message() {
@@ -337,7 +337,7 @@ impl Driver {
             },
             Err(MachineError::Refused(refused) | MachineError::RefusedLater(refused)) => {
                 tracing::debug!(%refused.message, "a read position was refused");
-                // It is over, and tells nothing of what holds.
+                // A fatal refusal ends the report without revealing the effective position.
                 (refused.class == Class::Fatal).then(ReadUpTo::default)
             }
             Err(_) => None,
@@ -405,7 +405,7 @@ mod tests {
         place.read(read(0, 10));
         assert_eq!(place.waiting.take(), Some(read(0, 10)));
         place.answer(read(0, 10), read(1, 4));
-        // The application has not heard of it yet, and says again what it has said.
+        // The application does not know of the mark yet, and repeats its last position.
         place.read(read(0, 10));
         assert_eq!(place.waiting, None);
         place.read(read(0, 11));
@@ -497,17 +497,17 @@ mod tests {
         reports.take(channel(1), noted(read(0, 5), false));
         assert_eq!(reports.next(), Some((channel(1), read(0, 5))));
         reports.sent(&channel(1), read(0, 5));
-        // More is read while it is on its way, and then the channel is left.
+        // The user reads on and leaves the channel while the report is in flight.
         reports.take(channel(1), noted(read(0, 6), true));
         assert_eq!((reports.next(), reports.at()), (None, None));
         reports.answered(&channel(1), read(0, 5), Some(read(0, 5)));
         assert_eq!(reports.next(), Some((channel(1), read(0, 6))));
         reports.sent(&channel(1), read(0, 6));
         reports.answered(&channel(1), read(0, 6), Some(read(0, 6)));
-        // The same again is no news.
+        // An unchanged position is not reported again.
         reports.take(channel(1), noted(read(0, 6), true));
         assert_eq!(reports.at(), None);
-        // Who goes on reading is reported every five seconds.
+        // A user who keeps reading is reported every five seconds.
         reports.take(channel(1), noted(read(0, 7), false));
         assert_eq!(reports.next(), None);
         tokio::time::advance(REPORT_INTERVAL).await;
@@ -528,7 +528,7 @@ mod tests {
         assert_eq!(sent.len(), REPORTS_MAX);
         reports.answered(&sent[0], read(0, 5), Some(read(0, 5)));
         assert!(reports.next().is_some());
-        // What has moved since its report is told as well.
+        // A position that has advanced since its report was sent is included too.
         reports.take(sent[1].clone(), noted(read(0, 9), false));
         let rest = reports.untold();
         assert_eq!(rest.len(), 100 - REPORTS_MAX + 1);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use throng_transport::{ClientEndpoint, ConnectError, Link};
 
-/// The default of [`crate::ClientConfig::server_name`]: nobody has said a name.
+/// The default of [`crate::ClientConfig::server_name`], which counts as unset.
 pub(crate) const DEFAULT: &str = "localhost";
 
-/// Connects to an address of a host. With the default, its certificate is for that host or for `localhost`, as development
-/// certificates are wherever the edge is; with any other name, for that name alone.
+/// Connects to one address of `host`. With the default name, the certificate may be for `host` or, like a development certificate, for
+/// `localhost`. Any other name must match the certificate.
 pub(super) async fn connect(
     endpoint: &ClientEndpoint,
     addr: SocketAddr,

@@ -30,12 +30,12 @@ pub(super) struct Sink {
     audience: watch::Sender<Audience>,
     consumed: Consumed,
     overflow: VecDeque<Item>,
-    /// The machine has ended the subscription; the sink goes once it is empty.
+    /// The state machine has ended the subscription, so dropping the sink sends no `Unsubscribe`.
     ended: bool,
 }
 
 impl Sink {
-    /// Moves what fits from the overflow to the queue. `false`: nobody listens.
+    /// Moves items from the overflow to the queue while it has room; `false` if the receiver was dropped.
     fn flush(&mut self) -> bool {
         while let Some(item) = self.overflow.pop_front() {
             match self.items.try_send(item) {
@@ -102,7 +102,7 @@ impl Driver {
         }
     }
 
-    /// Nobody listens to a subscription any more. A later one of the same channel has another id.
+    /// Removes a dropped subscription's sink, saves its position and unsubscribes. `id` protects a newer subscription to the channel.
     pub(super) fn drop_sink(&mut self, key: &Key, id: u64) {
         if self.sinks.get(key).is_none_or(|sink| sink.id != id) {
             return;
@@ -232,12 +232,12 @@ impl Driver {
         }
     }
 
-    /// Moves on what waits, and tells whether delivery streams may be read.
+    /// Retries the overflows. Reading of delivery streams resumes once all of them are empty.
     pub(super) fn flush_sinks(&mut self) {
         if !self.stalled {
             return;
         }
-        // Raised before the last look: a consumer that frees room after it tells.
+        // Set the flag before the final check, so that no wake-up from a consumer is lost.
         self.room.stalled.store(true, Ordering::SeqCst);
         self.stalled = false;
         let waiting = self.sinks.iter().filter(|(_, sink)| !sink.overflow.is_empty());

@@ -15,14 +15,14 @@ pub(super) enum Token {
 }
 
 impl Token {
-    /// Asks for one, unless there is one or it is on its way. A failure is no answer: the network may have been away.
+    /// Starts a fetch, unless a token is ready or being fetched. An earlier failure is retried: the network may have been down.
     pub(super) fn ask(&mut self, tokens: &dyn TokenSource) {
         if matches!(self, Self::None | Self::Here(Err(_))) {
             *self = Self::Coming(tokens.token());
         }
     }
 
-    /// Waits until what was asked for is here; for ever if nothing was. Cancel-safe.
+    /// Waits for the running fetch; never returns if there is none. Cancel-safe.
     pub(super) async fn come(&mut self) {
         match self {
             Self::Coming(coming) => *self = Self::Here(coming.await),
@@ -30,7 +30,7 @@ impl Token {
         }
     }
 
-    /// Takes what is here; each session has a token of its own.
+    /// Takes the result of a finished fetch, so that each session uses a new token.
     pub(super) fn take(&mut self) -> Option<Result<String, TokenError>> {
         match std::mem::take(self) {
             Self::Here(token) => Some(token),

@@ -33,7 +33,7 @@ const BATCH_WINDOW: Duration = Duration::from_millis(2);
 const BATCH_MAX: usize = PROFILES_MAX;
 const _: () = assert!(BATCH_MAX <= CHANNEL_PROFILES_MAX);
 
-/// Notifications held for an application that does not take them. Beyond that it gets `all`.
+/// The number of notifications buffered for a lagging application. Beyond that it gets one with `all` set.
 const CHANGES_HELD: usize = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

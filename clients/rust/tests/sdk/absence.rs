@@ -1,4 +1,4 @@
-//! Coming back to a channel that has gone on for long.
+//! Resuming a channel after missing many entries.
 
 use throng_client::{Event, NotLoaded, Row, Timeline};
 
@@ -7,10 +7,10 @@ use super::net::{Door, Net};
 use super::server::PAGE;
 use super::*;
 
-/// More entries than are delivered one after the other.
+/// One more than the number of missed entries that `resume` still delivers.
 const MANY: usize = 301;
 
-/// Takes deliveries into a timeline up to an entry, as an application does; tells how many came.
+/// Applies deliveries to a timeline up to the seq `upto`, and returns their number.
 async fn follow(timeline: &mut Timeline, entries: &mut Subscription, upto: u64) -> usize {
     let mut count = 0;
     while timeline.last().is_none_or(|last| last.seq.0 < upto) {

@@ -1,4 +1,4 @@
-//! A phone: another network, the background, and a process that is killed. Over links in memory, with the clock paused.
+//! The mobile lifecycle: network changes, the background and a killed process. Links are simulated, and the clock is paused.
 
 use tokio::time::{Instant, sleep, timeout};
 
@@ -43,10 +43,10 @@ async fn a_client_without_an_edge_asks_at_once_when_there_is_another_network() {
     let (edge, place) = net.edge("edge", 80);
     let (client, _entries) = opened(&net, &[&edge], 1).await;
     place.kill();
-    // After so long without a network, edges are asked every few seconds.
+    // After such a long outage, the client redials only every few seconds.
     sleep(Duration::from_secs(600)).await;
     place.set(Door::Open);
-    // The system says it several times, and the first time is early.
+    // The OS reports one network change several times.
     let began = Instant::now();
     for _ in 0..5 {
         client.rebind().await.unwrap();
@@ -69,7 +69,7 @@ async fn a_client_that_opens_a_session_is_not_held_up_by_news_of_its_network() {
     });
     let began = Instant::now();
     let client = Client::start(config).unwrap();
-    // As Android says it when an application begins to listen.
+    // Android sends such notifications when an app registers its network callback.
     for _ in 0..10 {
         client.rebind().await.unwrap();
         sleep(Duration::from_millis(15)).await;
@@ -114,7 +114,7 @@ async fn nothing_is_sent_in_the_background_and_everything_goes_on_after_it() {
     let waits = client.send(&group, &channel, "waits");
     let waits = timeout(Duration::from_secs(60), waits).await;
     assert!(waits.is_err(), "{waits:?}");
-    // Neither time nor another network wakes it, and it may be told twice.
+    // Neither timers nor a network change wake it, and `background` is idempotent.
     sleep(Duration::from_secs(3_600)).await;
     client.rebind().await.unwrap();
     client.background().await;
@@ -124,7 +124,7 @@ async fn nothing_is_sent_in_the_background_and_everything_goes_on_after_it() {
     let began = Instant::now();
     client.foreground().await.unwrap();
     assert_follows(3, &take(&mut entries, 5).await);
-    // A handshake, the session, and all channels in one question.
+    // Three round trips: the handshake, the session, and one `Resume` for all channels.
     assert!(
         began.elapsed() < Duration::from_millis(350),
         "{:?}",
@@ -165,7 +165,7 @@ async fn a_client_that_never_reached_an_edge_rests_and_closes_all_the_same() {
     assert_eq!(*client.state().borrow(), State::Closed(CloseReason::Local));
 }
 
-/// A process that is killed gets again what it has not done with: with the next entry it says that it has.
+/// An entry counts as processed once the application polls for the next one; until then, a crash would redeliver it.
 #[tokio::test(start_paused = true)]
 async fn what_an_application_has_taken_and_not_done_with_comes_again_after_a_crash() {
     let (world, (group, channel)) = (World::new(), names());
@@ -188,7 +188,7 @@ async fn what_an_application_has_taken_and_not_done_with_comes_again_after_a_cra
     take(&mut entries, 3).await;
     sleep(Duration::from_secs(2)).await;
     assert_eq!(kept(), Some(Seq(2)), "it may still be at work on the third");
-    // However slow it is, what it has done with is kept.
+    // Progress is saved however slow the application is.
     sleep(Duration::from_secs(600)).await;
     take(&mut entries, 1).await;
     sleep(Duration::from_secs(2)).await;

@@ -1,4 +1,4 @@
-//! Calls from many tasks, and what an application can show of a client that waits.
+//! The order of concurrent calls, address validation, and the `Trouble` of a stalled client.
 
 use futures_util::future::{BoxFuture, FutureExt};
 use throng_client::{Ack, SendError, Trouble};
@@ -8,7 +8,7 @@ use super::moves::client_of;
 use super::net::{Door, Net};
 use super::*;
 
-/// The next trouble that is one, and its text.
+/// Waits until the client reports a trouble.
 async fn trouble_of(trouble: &mut watch::Receiver<Option<Trouble>>) -> Trouble {
     let told = tokio::time::timeout(Duration::from_secs(20), trouble.wait_for(Option::is_some)).await;
     told.expect("told in time")
@@ -39,7 +39,7 @@ async fn sends_of_many_tasks_are_stored_in_the_order_in_which_they_began() {
         };
         let mut call: BoxFuture<'static, Result<Ack, SendError>> = call.boxed();
         assert!((&mut call).now_or_never().is_none(), "it has begun");
-        // Each goes on in a task of its own, as these happen to run.
+        // Each call continues in its own task, in whatever order the tasks are scheduled.
         calls.push(tokio::spawn(call));
     }
     for call in calls {
@@ -113,7 +113,7 @@ async fn a_client_that_was_started_tells_what_it_waits_for_and_when_that_is_over
     client.opened().await.unwrap();
     assert_eq!(client.user(), Some((UserId::new("me").unwrap(), UserNumber(1))));
 
-    // The session stays open, and the cluster behind the edge has nobody to answer.
+    // The session stays open, but the shard behind the edge has no leader.
     world.refuse_sends.store(4, Ordering::SeqCst);
     let sent = client.send(&group, &channel, "when there is a leader");
     let (told, sent) = tokio::join!(trouble_of(&mut trouble), sent);

@@ -1,4 +1,4 @@
-//! Which edge a client goes to, and how it moves to another: over links in memory, with the clock paused.
+//! Edge selection and failover. Links are simulated, and the clock is paused.
 
 use throng_client::Trust;
 use throng_protocol::message::Service;
@@ -31,7 +31,7 @@ fn edge_of(client: &Client) -> String {
     }
 }
 
-/// Waits for a session at an edge, and tells how long that took.
+/// Waits for a session at the edge `wanted`, and returns the elapsed time.
 async fn until_at(client: &Client, wanted: &str) -> Duration {
     let began = Instant::now();
     let mut state = client.state();
@@ -41,7 +41,7 @@ async fn until_at(client: &Client, wanted: &str) -> Duration {
     began.elapsed()
 }
 
-/// Where clients of so many seeds go.
+/// Connects one client per seed, and counts the clients by edge.
 async fn spread(net: &Net, edges: &[&String], clients: u64) -> std::collections::BTreeMap<String, usize> {
     let mut spread = std::collections::BTreeMap::new();
     for seed in 0..clients {
@@ -65,7 +65,7 @@ async fn the_nearest_edge_has_the_clients_and_edges_as_near_share_them() {
     assert!(shared["here"] > 70 && shared["also-here"] > 70, "{shared:?}");
 }
 
-/// A client that sends and listens all the time, and checks that nothing is lost, doubled or out of order.
+/// A client that receives its own messages, and checks that none is lost, duplicated or reordered.
 struct Busy {
     client: Client,
     entries: Subscription,
@@ -85,7 +85,7 @@ impl Busy {
         }
     }
 
-    /// Sends a message, and tells how long it took to come back.
+    /// Sends a message, and returns the latency until its delivery.
     async fn send(&mut self) -> Duration {
         let ((group, channel), began) = (names(), Instant::now());
         self.sent += 1;
@@ -106,7 +106,7 @@ impl Busy {
     }
 }
 
-/// Clients of two edges, one near and one far.
+/// A network with two edges, at round trips of 20 ms (`near`) and 250 ms (`far`).
 fn two_edges(world: &Arc<World>) -> (Net, [String; 2], [Arc<TestEdge>; 2]) {
     let net = Net::new(world);
     let ((near, near_place), (far, far_place)) = (net.edge("near", 20), net.edge("far", 250));
@@ -131,7 +131,7 @@ async fn a_killed_edge_is_left_within_three_seconds_and_nothing_is_lost() {
 async fn a_client_without_an_edge_is_served_a_second_and_two_round_trips_after_the_network_is_back() {
     for seed in 0..20 {
         let (net, [near, far], places) = two_edges(&World::new());
-        // As one that has lost the core.
+        // Like an edge that has lost the core.
         places[0].set(Door::Refuses);
         let mut busy = Busy::new(client_of(&net, &[&near, &far], seed)).await;
         busy.send_for(Duration::from_secs(1)).await;
@@ -217,7 +217,7 @@ async fn a_client_comes_back_to_the_nearest_edge_within_two_minutes_and_rests_th
     places[0].kill();
     busy.send().await;
     assert_eq!(edge_of(&busy.client), "far");
-    // It is gone for a while, and asked now and then.
+    // While the near edge is down, the client probes it periodically.
     let knocks = places[0].knocks();
     busy.send_for(Duration::from_secs(600)).await;
     let tries = places[0].knocks() - knocks;
@@ -230,7 +230,7 @@ async fn a_client_comes_back_to_the_nearest_edge_within_two_minutes_and_rests_th
     let took = came_back.elapsed();
     assert!(took < Duration::from_secs(122), "{took:?}");
     busy.send().await;
-    // Both are known now, so none is asked any more.
+    // The client is at the fastest edge, so it probes no more.
     let knocks = places.each_ref().map(|place| place.knocks());
     sleep(Duration::from_secs(3_600)).await;
     assert_eq!(places.each_ref().map(|place| place.knocks()), knocks);
@@ -257,7 +257,7 @@ async fn a_client_comes_back_to_an_edge_that_was_busy_when_it_first_came() {
 #[tokio::test(start_paused = true)]
 async fn a_client_whose_first_handshake_took_long_stays_at_the_nearest_edge() {
     let (net, [near, far], places) = two_edges(&World::new());
-    // As long as a radio takes to wake.
+    // The time that a phone's radio takes to wake up.
     places
         .iter()
         .for_each(|place| place.hold(Duration::from_millis(600)));
@@ -329,7 +329,7 @@ async fn a_client_with_nowhere_to_go_stays_and_says_why_until_its_edge_serves_ag
     let mut trouble = busy.client.trouble();
     let told = trouble.wait_for(Option::is_some).await.unwrap().clone();
     assert_eq!(&*told.unwrap().why, "the core is away");
-    // An answer that the edge has itself does not mean that it serves.
+    // A successful request does not clear the trouble: only a `Service` notice does.
     busy.send().await;
     sleep(Duration::from_secs(300)).await;
     let tries = places[1].knocks() - knocks;
@@ -383,7 +383,7 @@ async fn a_drained_client_has_its_next_link_before_it_leaves() {
     drop(state.borrow_and_update());
     places[0].set(Door::Refuses);
     world.drain("near", Vec::new());
-    // The first change is the next session: it was never without one.
+    // The first state change is the new session, with no `Connecting` in between.
     state.changed().await.unwrap();
     assert!(matches!(&*state.borrow(), State::Open { edge, connection: 2, .. } if &**edge == "far"));
     busy.send().await;

@@ -1,4 +1,4 @@
-//! Edges at distances, reached over links in memory. With tokio's clock paused nothing but the distances takes time.
+//! A simulated network of in-memory links with latency. With tokio's clock paused, only the simulated delays take time.
 
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
@@ -20,32 +20,32 @@ use tokio::time::{Instant, sleep_until};
 
 use super::server::World;
 
-/// Chunks and streams on their way; a writer waits for room as in QUIC.
+/// The capacity of a link's queues, in chunks or streams. A writer waits for room, as under QUIC flow control.
 const ON_THE_WAY: usize = 4_096;
 
-/// What an edge does with whoever comes.
+/// How an edge treats new connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Door {
     Open,
-    /// Refuses handshakes; sessions go on.
+    /// Refuses handshakes; existing sessions continue.
     Refuses,
-    /// Takes whoever comes, and ends the link at once.
+    /// Completes the handshake, and closes the link immediately.
     Ends,
-    /// Nobody answers.
+    /// Never responds.
     Silent,
 }
 
-/// An edge and the way to it.
+/// A simulated edge and the network path to it.
 #[derive(Debug)]
 pub struct TestEdge {
     name: String,
     round_trip: Duration,
     door: Mutex<Door>,
-    /// Counts processes: links of one that was killed are silent for good.
+    /// The process incarnation. Links of an earlier one stay silent forever.
     life: watch::Sender<u64>,
-    /// Until when nothing gets through, as on a network that stands still for a while.
+    /// The end of a network stall, until which packets are delayed.
     held: Mutex<Option<Instant>>,
-    /// From when and until when a large frame is on its way, and all frames after it.
+    /// The start and end of a slow upload, which delays all frames behind it.
     carries: Mutex<Option<(Instant, Instant)>>,
     knocks: AtomicUsize,
 }
@@ -55,7 +55,7 @@ impl TestEdge {
         *self.door.lock().unwrap() = door;
     }
 
-    /// Nothing comes from the edge any more, and nobody is told.
+    /// Simulates a crash: the edge's links fall silent without being closed.
     pub fn kill(&self) {
         self.set(Door::Silent);
         self.life.send_modify(|life| *life += 1);
@@ -65,14 +65,13 @@ impl TestEdge {
         *self.held.lock().unwrap() = Some(Instant::now() + span);
     }
 
-    /// What is written from now on arrives after this time, as after a large frame on a slow network. Handshakes and
-    /// acknowledgements pass it.
+    /// Delays all frames until `span` from now, as behind a large frame on a slow network. Handshakes and transport acks are not delayed.
     pub fn carry(&self, span: Duration) {
         let now = Instant::now();
         *self.carries.lock().unwrap() = Some((now, now + span));
     }
 
-    /// Bytes of acknowledgements: one for each millisecond that a large frame takes.
+    /// Simulated bytes of transport acks: one per elapsed millisecond of the slow upload.
     fn acknowledged(&self) -> u64 {
         let carried = self
             .carries
@@ -82,13 +81,13 @@ impl TestEdge {
         u64::try_from(carried.unwrap_or_default().as_millis()).unwrap()
     }
 
-    /// Handshakes that began.
+    /// The number of handshakes that clients have started.
     pub fn knocks(&self) -> usize {
         self.knocks.load(Ordering::SeqCst)
     }
 }
 
-/// The way of one link.
+/// The network path of one link, to one incarnation of an edge.
 #[derive(Debug, Clone)]
 struct Way {
     place: Arc<TestEdge>,
@@ -96,13 +95,13 @@ struct Way {
 }
 
 impl Way {
-    /// When arrives what leaves now.
+    /// The arrival time of a packet that is sent now.
     fn arrival(&self) -> Instant {
         let (now, held) = (Instant::now(), *self.place.held.lock().unwrap());
         held.map_or(now, |held| held.max(now)) + self.place.round_trip / 2
     }
 
-    /// The same for a frame.
+    /// Like [`Self::arrival`], for a frame, which also waits behind a slow upload.
     fn frame_arrival(&self) -> Instant {
         let carries = *self.place.carries.lock().unwrap();
         carries.map_or(self.arrival(), |(_, until)| until.max(self.arrival()))
@@ -123,7 +122,7 @@ impl Way {
 pub struct Net {
     world: Arc<World>,
     places: Arc<Mutex<BTreeMap<SocketAddr, Arc<TestEdge>>>>,
-    /// Links end in silence when the client takes another address: something on the way knows them by the old one.
+    /// Links fall silent when the client rebinds, as behind a middlebox that routes by the old address.
     forgets: Arc<AtomicBool>,
 }
 
@@ -142,12 +141,12 @@ impl Net {
         }
     }
 
-    /// From now on links do not outlive a new address of the client.
+    /// From now on, links do not survive a change of the client's address.
     pub fn forget_addresses(&self) {
         self.forgets.store(true, Ordering::SeqCst);
     }
 
-    /// Adds an edge; gives its address as well.
+    /// Adds an edge, and returns its address and its fault controls.
     pub fn edge(&self, name: &str, round_trip_ms: u64) -> (String, Arc<TestEdge>) {
         let mut places = self.places.lock().unwrap();
         let last = u8::try_from(places.len() + 1).unwrap();
@@ -244,7 +243,7 @@ struct End {
     addr: SocketAddr,
     ended: Ended,
     peer_ended: Ended,
-    /// Streams that this end opens, and those that the other one has opened.
+    /// The sender of streams that this end opens, and the receiver of those that the peer opens.
     two_way: Streams<BiStream>,
     one_way: Streams<Box<dyn RecvHalf>>,
 }
@@ -270,7 +269,7 @@ fn links(way: &Way, addr: SocketAddr) -> (End, End) {
     )
 }
 
-/// Ends one side of a link, once.
+/// Ends one side of a link; `false` if it had already ended.
 fn end(ended: &Ended, closed: LinkClosed) -> bool {
     ended.send_if_modified(|ended| {
         let is_first = ended.is_none();
@@ -286,7 +285,7 @@ async fn end_of(ended: &Ended) -> LinkClosed {
 }
 
 impl End {
-    /// A stream from this end to the other, whose reader is there.
+    /// Creates a one-way stream, written on the side `from` and read on the side `to`.
     fn pipe(&self, from: &Ended, to: &Ended) -> (Box<dyn SendHalf>, Box<dyn RecvHalf>) {
         let (chunks, arriving) = mpsc::channel(ON_THE_WAY);
         let writer = Writer {
@@ -369,7 +368,7 @@ impl Link for End {
                 end(&peer, LinkClosed::Peer { code, reason });
             }
         };
-        // The last links end with the runtime.
+        // The last links are dropped while the runtime shuts down.
         if end(&self.ended, LinkClosed::Local)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
@@ -453,7 +452,7 @@ struct Reader {
     way: Way,
     ended: Ended,
     arriving: mpsc::Receiver<(Instant, Bytes)>,
-    /// What is on its way, also while nobody waits for it.
+    /// The chunk in transit, kept here so that reads are cancel-safe.
     next: Option<(Instant, Bytes)>,
 }
 

@@ -1,4 +1,4 @@
-//! The first program of the README: it is the example `first` to the letter, which cargo has built beside this test.
+//! The README's first program must equal the example `first`, and run. Cargo builds the example along with this test.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use super::*;
 const README: &str = include_str!("../../README.md");
 const EXAMPLE: &str = include_str!("../../examples/first.rs");
 
-/// The first block of a language.
+/// The README's first code block in a language.
 fn block(language: &str) -> &'static str {
     let (_, rest) = README.split_once(&format!("```{language}\n")).expect("a block");
     rest.split_once("```").expect("its end").0

@@ -52,7 +52,7 @@ fn read(generation: u32, seq: u64) -> ReadUpTo {
     ReadUpTo { position, generation }
 }
 
-/// Lets seconds pass, with a step at the start of each.
+/// Lets `seconds` pass, and calls `step` at the start of each second.
 async fn for_seconds(seconds: u32, step: impl Fn()) {
     let mut ticks = interval(Duration::from_secs(1));
     ticks.tick().await;

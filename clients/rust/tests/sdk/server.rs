@@ -1,5 +1,4 @@
-//! A server in memory: one log per channel, any number of edges in front of it, and faults on
-//! demand. Speaks the protocol over the real transport.
+//! A fake server with in-memory logs, any number of edges and fault injection. It speaks the client protocol over any `Link`.
 
 #[path = "server/inbox.rs"]
 mod inbox;
@@ -24,7 +23,7 @@ use tokio::sync::watch;
 
 pub const TOKEN: &str = "good";
 const EPOCH: Epoch = Epoch(1);
-/// Entries of a page.
+/// The number of entries in a page of history.
 pub const PAGE: usize = 10;
 
 #[derive(Default)]
@@ -37,19 +36,19 @@ struct Logs {
 pub struct World {
     logs: Mutex<Logs>,
     changed: watch::Sender<u64>,
-    /// The next so many sends are stored, and their connection ends before the ack.
+    /// The number of upcoming sends that are stored, but whose connection closes before the ack.
     pub lose_acks: AtomicU32,
-    /// The next so many sends are refused as unavailable, not stored.
+    /// The number of upcoming sends that are refused as unavailable.
     pub refuse_sends: AtomicU32,
     /// Entries handed to the transport.
     pub written: AtomicU64,
-    /// Every send that came, with its first attempt.
+    /// The idempotency key and `first_attempt_ms` of every received send.
     pub attempts: Mutex<Vec<(ClientMessageId, u64)>>,
-    /// Whether the user is out of all groups: what lies after the entries there were is not for them.
+    /// Set while the user is kicked from all groups: each channel's head at the kick, after which nothing is delivered.
     kicked: watch::Sender<Option<BTreeMap<ChannelNumber, Seq>>>,
-    /// Rights taken away by the client: whose, and until when for a mute.
+    /// The client's kicks and mutes: the user, and the expiry of a mute.
     pub taken: Mutex<Vec<(UserId, Option<u64>)>>,
-    /// Channels named as pending.
+    /// The channels that responses to kicks and mutes list as pending.
     pub pending: Mutex<Vec<ChannelId>>,
     /// The user's read position, the same in all channels.
     pub read: Mutex<throng_client::ReadUpTo>,
@@ -57,7 +56,7 @@ pub struct World {
     pub hidden: Mutex<Vec<Seq>>,
     /// Reads of the list. Each names the row of `names()` as changed.
     pub list_reads: watch::Sender<u32>,
-    /// The same reads.
+    /// The requests of those reads.
     pub list_requests: Mutex<Vec<ReadList>>,
     /// Unless it is 0, reads of the list are refused as above the budget, with this wait.
     pub lists_limited_ms: AtomicU32,
@@ -65,7 +64,7 @@ pub struct World {
     pub pages_lists: AtomicBool,
     /// While it is set, reads of the list are refused as unavailable.
     pub refuses_lists: AtomicBool,
-    /// The same for reads of hidden messages.
+    /// While it is set, reads of hidden messages are refused as unavailable.
     pub refuses_hidden: AtomicBool,
     /// The error for reads of the inbox.
     pub refuses_inbox: Mutex<Option<Code>>,
@@ -87,7 +86,7 @@ pub struct World {
     skip_reason: Mutex<Option<SkipReason>>,
     /// The number of `Skipped` frames, each counted once the entries after it are written.
     pub skips: watch::Sender<u32>,
-    /// What an edge tells all its clients.
+    /// The last broadcast: an edge's name, and the frame that it sends to all its clients.
     notice: watch::Sender<Option<(String, Message)>>,
     folder: tempfile::TempDir,
 }
@@ -135,7 +134,7 @@ impl World {
         Trust::ca_file(&self.ca_file()).unwrap()
     }
 
-    /// Starts an edge; gives its address.
+    /// Starts an edge on a QUIC socket, and returns its address.
     pub fn edge(self: &Arc<Self>, name: &str) -> String {
         let names = ["localhost".to_owned()];
         let files = DevCa::open(self.folder.path())
@@ -160,12 +159,12 @@ impl World {
         format!("127.0.0.1:{port}")
     }
 
-    /// Serves a client as an edge does, until it leaves.
+    /// Serves one connection until it ends.
     pub async fn serve(self: &Arc<Self>, edge: String, link: Arc<dyn Link>) {
         Connection::run(self.clone(), edge, link).await;
     }
 
-    /// Connections of clients that have not said that they go.
+    /// The number of open connections.
     pub fn sessions(&self) -> usize {
         self.notice.receiver_count()
     }
@@ -194,12 +193,12 @@ impl World {
             .map(|places| places.get(&number).copied().unwrap_or_default())
     }
 
-    /// The last entry with this time stamp or an earlier one: stamps are seqs here.
+    /// The last entry at or before a timestamp. In this server, an entry's timestamp equals its seq.
     fn by_ts(&self, number: ChannelNumber, ts: Ts) -> Seq {
         Seq(ts.0.min(self.head(number).0))
     }
 
-    /// Tells the clients of an edge to leave.
+    /// Sends a `Drain` to the clients of an edge.
     pub fn drain(&self, edge: &str, edges: Vec<String>) {
         let (deadline_ms, reason) = (5_000, "deploy".to_owned());
         let drain = Drain {
@@ -210,7 +209,7 @@ impl World {
         self.tell(edge, drain);
     }
 
-    /// Tells the clients of an edge something.
+    /// Sends a frame to all clients of an edge.
     pub fn tell(&self, edge: &str, message: impl Into<Message>) {
         self.notice.send_replace(Some((edge.to_owned(), message.into())));
     }
@@ -271,7 +270,7 @@ impl World {
         })
     }
 
-    /// Appends entries of somebody else.
+    /// Appends `count` messages of `bytes` bytes from another user.
     pub fn append(&self, group: &GroupId, channel: &ChannelId, count: usize, bytes: usize) {
         let number = self.number(group, channel);
         for _ in 0..count {
@@ -340,7 +339,7 @@ impl World {
     }
 }
 
-/// Takes one of a counter of faults.
+/// Consumes one injected fault; `false` if none is left.
 fn take(counter: &AtomicU32) -> bool {
     counter
         .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
@@ -651,7 +650,7 @@ impl Connection {
         .await;
     }
 
-    /// The entry before a page: one towards the first entry ends where it is asked to, as all have ten if there are.
+    /// The seq that precedes the requested page. Near the start of the log, a `Before` page is still full and extends past its anchor.
     fn prev(&self, history: &History) -> Seq {
         let head = self
             .world
@@ -683,7 +682,7 @@ impl Connection {
     }
 }
 
-/// One stream per subscription; ends with its link.
+/// Delivers one subscription on its own stream.
 async fn deliver(
     world: Arc<World>,
     link: Arc<dyn Link>,
@@ -692,7 +691,7 @@ async fn deliver(
     mut cursor: Seq,
     allow_skip: bool,
 ) {
-    // A stream of a later version comes first; clients go on without it.
+    // First open a stream of an unknown kind, which clients must ignore.
     let Ok(half) = link.open_uni().await else { return };
     let mut later = FrameWriter::new(half);
     if later
@@ -731,7 +730,7 @@ async fn deliver(
                     message: "the membership has ended".to_owned(),
                 };
                 let _ = lane.write_one(Message::from(ended).encode()).await;
-                // The stream stays as long as its link.
+                // Keep the stream open until the link closes.
                 let _ = link.closed().await;
                 return;
             }
