@@ -16,10 +16,10 @@ pub const ENTRIES_MAX: u32 = 10_000;
 /// The maximum number of loaded ranges per channel. Every write reads them all, and a hot channel adds two a second.
 const STRETCHES_MAX: usize = 256;
 
-/// Entries that are put into a timeline at a time, as many as a page has.
+/// The number of entries that one `fill` loads: the size of a page of history.
 const PAGE: u32 = 300;
 
-/// Entries of a channel between two looks at how many there are.
+/// [`ENTRIES_MAX`] is enforced whenever an entry whose seq is a multiple of this is stored.
 const LOOKED_AT: u64 = 512;
 
 /// The highest seq that SQLite's signed integers hold.
@@ -36,7 +36,7 @@ fn seq(row: &Row<'_>, column: usize) -> rusqlite::Result<Seq> {
     row.get::<_, i64>(column).map(|seq| Seq(seq.cast_unsigned()))
 }
 
-/// Numbers of entries are far below where the sign begins.
+/// Converts a seq to SQLite's signed integer. Real seqs are far below 2^63.
 fn number(seq: Seq) -> i64 {
     seq.0.cast_signed()
 }
@@ -63,7 +63,7 @@ fn find(
     found.optional().map_err(failed)
 }
 
-/// A channel whose log has an epoch; what is kept of another epoch is void.
+/// Finds or creates a channel's row, and clears its cached data if that is of another epoch.
 fn enter(
     connection: &Connection,
     group: &GroupId,
@@ -129,7 +129,7 @@ pub fn epoch(
     Ok(any.exists([found.id]).map_err(failed)?.then_some(found.epoch))
 }
 
-/// Up to where the application has read.
+/// Loads the saved subscription positions.
 pub fn positions(connection: &Connection) -> Result<Vec<Place>, StoreError> {
     let sql =
         "SELECT in_group, name, read_epoch, read_seq FROM channels WHERE read_seq > 0 OR read_epoch > 0";
@@ -154,7 +154,7 @@ pub fn positions(connection: &Connection) -> Result<Vec<Place>, StoreError> {
     rows.map_err(failed)?.map(place).collect()
 }
 
-/// Carries out what has waited.
+/// Executes one job.
 pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
     match job {
         Job::Position(place) => {
@@ -185,7 +185,7 @@ pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
         } => {
             let known = find(connection, group, channel)?.map_or(Epoch(0), |known| known.epoch);
             if seqs.is_empty() || (known != Epoch(0) && known != *epoch) {
-                // Places of another log say nothing of the one that is kept.
+                // Seqs of another epoch do not refer to the cached entries.
                 return Ok(());
             }
             let channel = enter(connection, group, channel, *epoch)?;
@@ -293,7 +293,7 @@ fn save_page(
         let sql = "UPDATE channels SET oldest = ?2 WHERE id = ?1";
         run(connection, sql, [channel.id, number(page.oldest)])?;
     }
-    // Now and then, by the entries' own numbers.
+    // Counting the entries is expensive, so their seqs determine when it is done.
     let is_time = |entry: &Entry| entry.seq.0.is_multiple_of(LOOKED_AT);
     let excess = after.iter().count().saturating_sub(STRETCHES_MAX);
     let mut kept = after
@@ -312,7 +312,7 @@ fn save_page(
     save_stretches(connection, channel.id, &before, &after)
 }
 
-/// Keeps an entry as it came last: one that was read earlier may come later.
+/// Upserts an entry. Pages may arrive out of order, so an older version never replaces a newer one, nor content a tombstone.
 fn save_entry(connection: &Connection, channel: i64, entry: &Entry) -> Result<(), StoreError> {
     let sql = "INSERT INTO entries VALUES (?1, ?2, ?3, ?4, ?5)
                ON CONFLICT (channel, seq) DO UPDATE SET version = excluded.version, gone = excluded.gone, frame = excluded.frame
@@ -322,7 +322,7 @@ fn save_entry(connection: &Connection, channel: i64, entry: &Entry) -> Result<()
     run(connection, sql, params![channel, seq, version, gone, &frame[..]]).map(drop)
 }
 
-/// The oldest entry that is kept if there are too many.
+/// The oldest of the newest [`ENTRIES_MAX`] entries; `None` if there are fewer.
 fn kept_from(connection: &Connection, channel: i64) -> Result<Option<Seq>, StoreError> {
     let sql = "SELECT seq FROM entries WHERE channel = ?1 ORDER BY seq DESC LIMIT 1 OFFSET ?2";
     let mut find = connection.prepare_cached(sql).map_err(failed)?;
@@ -356,7 +356,7 @@ fn stretches(connection: &Connection, channel: i64) -> Result<Stretches, StoreEr
     rows.map_err(failed)?.map(|held| held.map_err(failed)).collect()
 }
 
-/// Writes those that are not as they were.
+/// Writes the difference between two sets of cached ranges.
 fn save_stretches(
     connection: &Connection,
     channel: i64,
@@ -376,7 +376,7 @@ fn save_stretches(
     Ok(())
 }
 
-/// Puts the last entries before one into a timeline; 0 is after the last.
+/// Loads up to [`PAGE`] entries before `before` into a timeline, or the newest ones for 0.
 pub fn fill(
     connection: &Connection,
     group: &GroupId,
@@ -388,7 +388,7 @@ pub fn fill(
         return Ok(());
     };
     if timeline.epoch() != channel.epoch && timeline.last().is_some() {
-        // It has a newer log, of which nothing is kept yet.
+        // The timeline holds another epoch than the cache.
         return Ok(());
     }
     let entries = last_entries(connection, channel.id, before)?;
@@ -403,7 +403,7 @@ pub fn fill(
             true => held.from.max(first),
             false => held.from,
         };
-        // Changes in what comes later in the stretch are not in these messages.
+        // Changes later in the range are not loaded, so these messages may lack them.
         let since = match part.last() {
             Some(last) if last.seq < held.to && before != Seq(0) => last.seq,
             _ => held.since,
@@ -415,7 +415,7 @@ pub fn fill(
     Ok(())
 }
 
-/// Ascending.
+/// The last [`PAGE`] entries before `before`, in ascending order.
 fn last_entries(connection: &Connection, channel: i64, before: Seq) -> Result<Vec<Entry>, StoreError> {
     let before = match before {
         Seq(0) => i64::MAX,

@@ -7,7 +7,7 @@ use throng_protocol::message::{Message, Page};
 
 use crate::failed;
 
-/// Frames of requests and answers have a number; here it says nothing.
+/// The request id of a stored frame. A `Page` needs one, but its value is irrelevant here.
 const REQUEST: u64 = 1;
 
 fn frame(bytes: &[u8]) -> Result<Frame, StoreError> {

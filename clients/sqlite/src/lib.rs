@@ -50,7 +50,6 @@ impl fmt::Debug for SqliteStore {
     }
 }
 
-/// An error of SQLite for people.
 fn failed(error: impl fmt::Display) -> StoreError {
     StoreError(format!("local store: {error}"))
 }

@@ -12,23 +12,23 @@ use throng_client::{ChannelId, ChannelList, Epoch, GroupId, Page, Place, Seq, St
 
 use crate::{channels, failed, schema};
 
-/// How long changes wait for others: a channel that is busy is written ten times a second.
+/// How long the writer collects jobs into a batch, so that a busy channel is written ten times a second.
 const GATHER: Duration = Duration::from_millis(100);
 
-/// Changes that wait at most. On a device that writes so slowly, further entries are left out, and asked for when they are to be shown.
+/// The capacity of the queue. If the disk is too slow, further jobs are dropped, and their entries are fetched again when needed.
 const JOBS_MAX: usize = 4_096;
 
-/// Changes of one transaction: whoever sends a message waits for its end.
+/// The maximum number of jobs per transaction, which bounds how long a send waits for the connection.
 const TOGETHER_MAX: usize = 64;
 
-/// How long a thread that could not write waits before it tries again: another process may have the file, or the disk is full.
+/// The pause after a failed write, as when another process has locked the file or the disk is full.
 const TRIED_AGAIN: Duration = Duration::from_secs(5);
 
-/// Something to be written.
+/// A deferred write.
 #[derive(Debug)]
 pub enum Job {
     Position(Place),
-    /// Entries, or with `stale` the changed ones of a stretch.
+    /// A page of entries, or with `stale` the changed messages of that range.
     Page {
         group: GroupId,
         channel: ChannelId,
@@ -46,7 +46,7 @@ pub enum Job {
 #[derive(Default)]
 struct Waiting {
     jobs: VecDeque<Job>,
-    /// Only the last one counts.
+    /// The newest channel list, which replaces any unwritten one.
     list: Option<ChannelList>,
     is_closed: bool,
 }
@@ -57,7 +57,7 @@ impl Waiting {
     }
 }
 
-/// The file, and what waits to be written to it. Whoever has the connection takes from the queue, so that all is written in its order.
+/// The connection and its pending writes. Only the holder of the connection dequeues jobs, so they are written in order.
 pub struct Queue {
     connection: Mutex<Connection>,
     /// Held while waiting for the connection, so that the writer cannot take it back ahead of a sender.
@@ -84,7 +84,7 @@ impl Queue {
         }
     }
 
-    /// Writes a job before returning, after those that wait. If that fails, the thread tries again.
+    /// Writes the pending jobs and then `job` before returning. If that fails, the writer thread retries.
     pub fn write_through(&self, job: Job) -> Result<(), StoreError> {
         // Makes room first: a full queue drops jobs.
         let flushed = self.with(|_| Ok(()));
@@ -102,13 +102,13 @@ impl Queue {
         self.changed.notify_one();
     }
 
-    /// What waits is still written; then the thread ends.
+    /// Makes the writer thread flush the queue and exit.
     pub fn close(&self) {
         lock(&self.waiting).is_closed = true;
         self.changed.notify_one();
     }
 
-    /// Writes what comes, until the store is closed.
+    /// The writer thread's loop.
     pub fn run(&self) {
         let mut failed = false;
         loop {
@@ -124,7 +124,7 @@ impl Queue {
                 waiting.is_closed
             };
             let written = loop {
-                // Others have their turn in between.
+                // Releases the connection after each transaction, so that other threads get a turn.
                 let written = self.write_some(&mut self.connection());
                 if !matches!(written, Ok(true)) {
                     break written;
@@ -140,7 +140,7 @@ impl Queue {
         }
     }
 
-    /// Writes some of what waits; says whether there was anything.
+    /// Writes one batch in a transaction, and requeues it on failure. Returns `false` if nothing was pending.
     fn write_some(&self, connection: &mut Connection) -> Result<bool, StoreError> {
         let (jobs, list) = {
             let mut waiting = lock(&self.waiting);
@@ -162,14 +162,14 @@ impl Queue {
         written.map(|()| true)
     }
 
-    /// Works with the file after everything that waits was written.
+    /// Flushes the queue, and then runs `work` on the connection.
     pub fn with<T>(&self, work: impl FnOnce(&Connection) -> Result<T, StoreError>) -> Result<T, StoreError> {
         let mut connection = self.connection();
         while self.write_some(&mut connection)? {}
         work(&connection)
     }
 
-    /// Works with the file at once.
+    /// Runs `work` on the connection, ahead of the pending jobs.
     pub fn at_once<T>(
         &self,
         work: impl FnOnce(&Connection) -> Result<T, StoreError>,
@@ -178,14 +178,14 @@ impl Queue {
     }
 }
 
-/// A panic leaves nothing half done: SQLite rolls its transaction back.
+/// Ignores poisoning: a panic rolls back the open transaction, so the database stays consistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Carries out changes together.
+/// Writes jobs and the channel list in one transaction.
 fn write(connection: &mut Connection, jobs: &[Job], list: Option<&ChannelList>) -> Result<(), StoreError> {
-    // One that begins with reading would not wait for another process.
+    // A deferred transaction that starts with a read would fail with `SQLITE_BUSY` instead of waiting for another process.
     let together = connection.transaction_with_behavior(TransactionBehavior::Immediate);
     let together = together.map_err(failed)?;
     for job in jobs {

@@ -19,10 +19,10 @@ use throng_client::{ChannelList, StoreError, UserId};
 
 use crate::failed;
 
-/// The format of the file, as SQLite keeps it in `user_version`.
+/// The format version, stored in SQLite's `user_version`.
 const FORMAT: i64 = 1;
 
-/// How long another process may write: a push that comes wakes one of its own.
+/// How long to wait for another process's write lock. A push notification may be handled in a separate process.
 const BUSY: Duration = Duration::from_secs(1);
 
 const TABLES: &str = "
@@ -48,13 +48,13 @@ const TABLES: &str = "
     CREATE TABLE hidden (channel INTEGER NOT NULL, seq INTEGER NOT NULL, PRIMARY KEY (channel, seq)) WITHOUT ROWID;
 ";
 
-/// Opens the file of a user.
+/// Opens a user's database, creates the schema if it is new, and checks its format version and owner.
 pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
     let at = |error: rusqlite::Error| StoreError(format!("{}: {error}", path.display()));
     let mut connection = Connection::open(path).map_err(at)?;
     connection.busy_timeout(BUSY).map_err(at)?;
-    // A process that is killed loses nothing. Without power, the last moments may be gone, and with them a message that had no answer
-    // yet: a sync for each would hold the client up.
+    // Commits survive a process crash. A power cut may lose the last ones, including an unacknowledged message; an fsync per commit
+    // would stall the client.
     connection
         .pragma_update(None, "journal_mode", "WAL")
         .map_err(at)?;
@@ -103,13 +103,13 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
     Ok(connection)
 }
 
-/// Stores a value about the whole file.
+/// Stores a metadata value.
 pub fn save_about(connection: &Connection, name: &str, value: &[u8]) -> Result<(), StoreError> {
     let saved = connection.execute("INSERT OR REPLACE INTO about VALUES (?1, ?2)", (name, value));
     saved.map(drop).map_err(failed)
 }
 
-/// Reads such a value.
+/// Reads a metadata value.
 pub fn about(connection: &Connection, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
     let found = connection.query_row("SELECT value FROM about WHERE name = ?1", [name], |row| {
         row.get(0)
@@ -117,16 +117,15 @@ pub fn about(connection: &Connection, name: &str) -> Result<Option<Vec<u8>>, Sto
     found.optional().map_err(failed)
 }
 
-/// Keeps the list of channels.
 pub fn save_list(connection: &Connection, list: &ChannelList) -> Result<(), StoreError> {
     save_about(connection, "list", &postcard::to_allocvec(list).map_err(failed)?)
 }
 
-/// The list that was kept.
+/// Loads the cached channel list; empty if there is none.
 pub fn list(connection: &Connection) -> Result<ChannelList, StoreError> {
     let Some(list) = about(connection, "list")? else {
         return Ok(ChannelList::default());
     };
-    // One of another build may have another form: the cluster is asked for all of it then.
+    // Another release may have used another encoding. With an empty list, the client fetches it in full.
     Ok(postcard::from_bytes(&list).unwrap_or_default())
 }

@@ -5,12 +5,12 @@ use throng_client::{ChannelId, ClientMessageId, GroupId, StoreError, UnsentMessa
 
 use crate::failed;
 
-/// SQLite's numbers have a sign: the bits are the same.
+/// Reinterprets an idempotency key as SQLite's signed integer.
 fn number(id: ClientMessageId) -> i64 {
     id.0.cast_signed()
 }
 
-/// Keeps a message, or its first attempt: its place among the others stays.
+/// Inserts a message, or updates it with the time of its first attempt. An update keeps its position in the send order.
 pub fn save(connection: &Connection, send: &UnsentMessage) -> Result<(), StoreError> {
     let frame = send.encode()?;
     let sql = match send.first_attempt_ms() {
@@ -18,7 +18,7 @@ pub fn save(connection: &Connection, send: &UnsentMessage) -> Result<(), StoreEr
             "INSERT INTO sends (in_group, channel, message, frame) VALUES (?1, ?2, ?3, ?4)
              ON CONFLICT (in_group, channel, message) DO UPDATE SET frame = excluded.frame"
         }
-        // Another process may have had the answer meanwhile: then it is not to be sent again.
+        // No insert: another process may have received the ack and deleted the row, and the message must not be sent again.
         Some(_) => "UPDATE sends SET frame = ?4 WHERE in_group = ?1 AND channel = ?2 AND message = ?3",
     };
     let mut save = connection.prepare_cached(sql).map_err(failed)?;

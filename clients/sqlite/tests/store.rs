@@ -1,4 +1,4 @@
-//! What is kept is what was there, over restarts of the process.
+//! The SQLite store across restarts, including a randomized comparison with an in-memory timeline.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,7 +23,7 @@ fn open(path: &Path) -> SqliteStore {
     SqliteStore::open(path, &UserId::new("ann").expect("a name")).expect("opened")
 }
 
-/// What was written at a place of a log.
+/// An entry of the model log. Changes carry the seq of their target.
 #[derive(Clone, Copy)]
 enum Write {
     Message,
@@ -31,7 +31,7 @@ enum Write {
     Recall(u64),
 }
 
-/// A log, and its entries as the cluster gives them at any moment.
+/// A model of a channel's log, which yields entries as the cluster would have served them at any head.
 #[derive(Default)]
 struct Log(Vec<Write>);
 
@@ -51,7 +51,7 @@ impl Log {
         });
     }
 
-    /// A message when the log ended at `head`.
+    /// The state of a message as of `head`; `None` if the entry is no message.
     fn message(&self, seq: u64, head: u64) -> Option<Entry> {
         let Write::Message = self.0.get(seq as usize - 1)? else {
             return None;
@@ -132,7 +132,7 @@ fn blank(seq: u64, kind: EntryKind) -> Entry {
     }
 }
 
-/// Everything that a store has of the channel, a page after the other.
+/// Loads all cached entries of the channel, page by page.
 fn all(store: &SqliteStore) -> Timeline {
     let ((group, channel), mut timeline) = (place(), Timeline::default());
     let mut before = Seq(0);
@@ -146,26 +146,26 @@ fn all(store: &SqliteStore) -> Timeline {
     }
 }
 
-/// A timeline from the store has what the other one has, and nothing that was never so.
+/// Asserts that the stored timeline has the messages and gaps of the shown one, and only states that the messages really had.
 fn compare(kept: &Timeline, shown: &Timeline, log: &Log, at: &str) {
     let head = log.head().0;
     let places = |timeline: &Timeline| timeline.messages().map(|held| held.seq).collect::<Vec<_>>();
     assert_eq!(places(kept), places(shown), "{at}");
     let (from, to) = (Seq(1), Seq(head + 1));
     assert_eq!(kept.gaps(from, to), shown.gaps(from, to), "{at}");
-    // Neighbours may be together in one of them.
+    // Compare per seq, because only one of the timelines may have merged adjacent ranges.
     let known = |timeline: &Timeline| -> Vec<(u64, Seq)> {
         let stale = timeline.stale(Seq(head)).into_iter();
         let each = |stale: Stale| (stale.from.0..=stale.to.0).map(move |seq| (seq, stale.since));
         stale.flat_map(each).collect()
     };
-    // It may know of fewer changes than it has, and never of more.
+    // The store may consider a message staler than the shown timeline does, but never fresher.
     let less: BTreeMap<u64, Seq> = known(kept).into_iter().collect();
     for (seq, since) in known(shown) {
         let kept = less.get(&seq).copied();
         assert!(kept.is_some_and(|kept| kept <= since), "{at}: {seq}, {kept:?}");
     }
-    // Each message is as it was at a moment after the last change that is said to be in it.
+    // Each message must match its state at some head from its `since` onwards.
     let stale: BTreeMap<u64, Seq> = known(kept).into_iter().collect();
     for held in kept.messages() {
         let since = stale.get(&held.seq.0).map_or(head, |since| since.0);
@@ -191,7 +191,7 @@ fn a_timeline_from_the_store_is_the_one_that_was_shown() {
             (0..random.random_range(0..12)).for_each(|_| log.write(&mut random));
             let head = log.head().0;
             match random.random_range(0..8) {
-                // What was missed in between is a gap.
+                // Missed deliveries leave a gap.
                 0 => delivered = head,
                 1..4 if delivered < head => {
                     let page = Page {
@@ -308,7 +308,7 @@ fn where_a_subscription_begins_is_kept_at_once() {
     let store = open(&path);
     store.save_position(&at(Seq(3))).expect("kept");
     store.save_position_at_once(&at(Seq(5))).expect("kept");
-    // As the next process sees it if this one is killed now.
+    // A second connection sees the file as the next process would after a crash.
     assert_eq!(open(&path).load().expect("read").positions, [at(Seq(5))]);
 }
 
@@ -326,7 +326,7 @@ fn a_channel_keeps_its_newest_entries_and_nothing_of_an_old_log() {
     }
     let kept = all(&store).messages().count() as u32;
     assert!((ENTRIES_MAX..ENTRIES_MAX + 512).contains(&kept), "{kept}");
-    // What the user hid in another log, or nothing at all, takes nothing away.
+    // A hidden set of another epoch, or an empty one, removes nothing.
     for (epoch, seqs) in [(Epoch(1), vec![Seq(5)]), (Epoch(0), Vec::new())] {
         store.save_hidden(&group, &channel, epoch, &seqs).expect("kept");
     }
