@@ -146,7 +146,7 @@ impl ChannelList {
             if !changed.capped && is_stale(&changed.group) {
                 changed.level = details.level;
             }
-            // Not from a row request: the version says how the client holds a group.
+            // Not from a row request: the version determines how the client holds a group.
             (details.capped, details.peer) = (changed.capped, changed.peer.take());
             self.apply_group(changed, details);
         }

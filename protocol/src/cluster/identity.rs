@@ -38,7 +38,7 @@ pub struct ClusterIdentity {
     proof: [u8; 16],
 }
 
-/// What one side of a handshake states about its cluster.
+/// The cluster identity that one side presents in a handshake.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Claim {

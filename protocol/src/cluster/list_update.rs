@@ -102,7 +102,7 @@ pub struct UpdateEntry {
     pub sender: UserNumber,
     /// When it was stored, in Unix milliseconds.
     pub at_ms: u64,
-    /// Whether it counts for nobody.
+    /// Whether it is excluded from unread counts.
     pub uncounted: bool,
     /// Its mentions, if it has any that count.
     pub mentioned: Option<Box<Mentioned>>,
@@ -122,7 +122,7 @@ pub struct Mentioned {
 }
 
 impl Mentioned {
-    /// Whether nobody is mentioned.
+    /// Whether there are no mentions.
     pub fn is_empty(&self) -> bool {
         !self.everybody && self.audiences.is_empty() && self.users.is_empty()
     }

@@ -136,13 +136,13 @@ impl Cursor {
         let (mut pages, mut missing) = (BTreeMap::new(), 0);
         for (shard, answer) in answers {
             match answer {
-                Some(page) => drop(pages.insert(shard, Reading::from(page))),
+                Some(page) => drop(pages.insert(shard, ShardPage::from(page))),
                 None => missing += 1,
             }
         }
         let mut mentions = Vec::new();
         // Stop when a truncated page runs out, because that shard may hold the next newest mention.
-        while mentions.len() < limit as usize && !pages.values().any(Reading::is_short) {
+        while mentions.len() < limit as usize && !pages.values().any(ShardPage::is_short) {
             let newest = pages.values_mut().max_by_key(|page| page.next_ts());
             match newest.and_then(|page| page.mentions.pop_front()) {
                 Some((_, mention)) => mentions.push(mention),
@@ -180,14 +180,14 @@ impl Cursor {
 }
 
 /// A shard's response, consumed during the merge.
-struct Reading {
+struct ShardPage {
     mentions: VecDeque<(u64, Mention)>,
     newest: u64,
     looked: u64,
     more: bool,
 }
 
-impl From<MentionsPage> for Reading {
+impl From<MentionsPage> for ShardPage {
     fn from(page: MentionsPage) -> Self {
         Self {
             mentions: page.mentions.into(),
@@ -198,7 +198,7 @@ impl From<MentionsPage> for Reading {
     }
 }
 
-impl Reading {
+impl ShardPage {
     fn is_short(&self) -> bool {
         self.more && self.mentions.is_empty()
     }

@@ -83,11 +83,11 @@ pub struct DeviceReads(BTreeMap<(UserNumber, GroupId, ChannelId), ReadUpTo>);
 
 impl DeviceReads {
     /// Queues a position, replacing an earlier one of the same user and channel. Returns false if it was dropped for lack of room.
-    pub fn push(&mut self, told: DeviceRead) -> bool {
-        let key = (told.user, told.group, told.channel);
+    pub fn push(&mut self, device_read: DeviceRead) -> bool {
+        let key = (device_read.user, device_read.group, device_read.channel);
         let has_room = self.0.len() < DEVICE_READS_MAX || self.0.contains_key(&key);
         if has_room {
-            self.0.insert(key, told.read);
+            self.0.insert(key, device_read.read);
         }
         has_room
     }
@@ -99,13 +99,13 @@ impl DeviceReads {
     /// Drains the queue.
     pub fn take(&mut self) -> Vec<DeviceRead> {
         let all = std::mem::take(&mut self.0).into_iter();
-        let told = |((user, group, channel), read)| DeviceRead {
+        let device_read = |((user, group, channel), read)| DeviceRead {
             user,
             group,
             channel,
             read,
         };
-        all.map(told).collect()
+        all.map(device_read).collect()
     }
 }
 

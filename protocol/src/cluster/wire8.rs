@@ -14,7 +14,7 @@ use crate::model::ids::{ChannelNumber, NodeId};
 pub(super) use requests::{decode_request, encode_request};
 
 /// The numbers of that release's error codes, in the order of its enum.
-const PLACES: [u16; 36] = [
+const CODE_NUMBERS: [u16; 36] = [
     100, 101, 102, 103, 104, 105, 106, 107, 108, 200, 201, 202, 300, 301, 302, 303, 304, 305, 306, 307, 308,
     309, 310, 400, 401, 402, 403, 404, 405, 406, 407, 500, 501, 502, 503, 504,
 ];
@@ -25,7 +25,7 @@ const REFUSED: u8 = 1;
 /// The variant index of [`FeedEvent::Refused`].
 const FEED_REFUSED: u8 = 3;
 
-/// A refusal in that release's encoding, with the code as an index into [`PLACES`].
+/// A refusal in that release's encoding, with the code as an index into [`CODE_NUMBERS`].
 #[derive(Serialize, Deserialize)]
 enum Refusal {
     NotLeader { leader: Option<NodeId> },
@@ -43,7 +43,7 @@ fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, ClusterDecodeErr
 }
 
 fn place(code: Code) -> u8 {
-    let of = |code: Code| PLACES.iter().position(|number| *number == code.number());
+    let of = |code: Code| CODE_NUMBERS.iter().position(|number| *number == code.number());
     let found = of(code).or_else(|| of(codes::nearest(code.number(), code.class())));
     found
         .and_then(|place| u8::try_from(place).ok())
@@ -75,7 +75,7 @@ impl TryFrom<Refusal> for reply::Refusal {
         Ok(match refusal {
             Refusal::NotLeader { leader } => Self::NotLeader { leader },
             Refusal::Code { place, text } => {
-                let number = PLACES.get(usize::from(place)).copied();
+                let number = CODE_NUMBERS.get(usize::from(place)).copied();
                 let code = number.and_then(Code::from_number);
                 let code = code.ok_or_else(|| ClusterDecodeError(format!("there is no code {place}")))?;
                 Self::Code { code, text }
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn every_code_of_the_first_release_keeps_its_index() {
-        for (place_of, number) in (0_u8..).zip(PLACES) {
+        for (place_of, number) in (0_u8..).zip(CODE_NUMBERS) {
             let code = Code::from_number(number).expect("codes are never removed");
             assert_eq!(place(code), place_of);
         }
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn an_unknown_code_decodes_to_the_nearest_known_one() {
         // Unassigned numbers, with each class.
-        for (bytes, heard) in [
+        for (bytes, expected) in [
             (&[1, 1, 0xdb, 4, 0, 0], Code::Unavailable),
             (&[1, 1, 0xdb, 4, 1, 0], Code::Draining),
             (&[1, 1, 0xdb, 4, 2, 0], Code::InvalidField),
@@ -216,7 +216,7 @@ mod tests {
             let Ok(Err(Refusal::Code { code, .. })) = decode_answer(bytes, NEWEST_VERSION) else {
                 panic!("{bytes:?} is a refusal");
             };
-            assert_eq!(code, heard);
+            assert_eq!(code, expected);
         }
     }
 }

@@ -46,7 +46,7 @@ pub struct OverLimit {
 }
 
 /// The protocol's maximums, in the order of the fields of [`GroupLimits`].
-const MOST: [u32; 6] = [
+const MAXIMUMS: [u32; 6] = [
     BODY_BYTES_MAX as u32,
     EXPANSION_KEYS_MAX as u32,
     EXPANSION_VALUE_BYTES_MAX as u32,
@@ -96,7 +96,7 @@ impl GroupLimits {
             "mentions",
             "channels",
         ];
-        for ((value, most), name) in self.fields().into_iter().zip(MOST).zip(names) {
+        for ((value, most), name) in self.fields().into_iter().zip(MAXIMUMS).zip(names) {
             if let Some(value) = value.filter(|value| *value > most) {
                 return Err(LimitTooHigh { name, value, most });
             }
@@ -114,7 +114,7 @@ impl GroupLimits {
     /// These limits, with the unset ones replaced by the protocol's maximums.
     #[must_use]
     pub fn whole(&self) -> Self {
-        self.or(&Self::of(MOST.map(Some)))
+        self.or(&Self::of(MAXIMUMS.map(Some)))
     }
 
     /// Whether changing to `after` may lower an effective limit. Unsetting one counts, since the cluster's default may be lower.
@@ -128,7 +128,7 @@ impl GroupLimits {
         self.fields()
             .into_iter()
             .zip(after.fields())
-            .zip(MOST)
+            .zip(MAXIMUMS)
             .any(shrinks)
     }
 
@@ -149,40 +149,40 @@ impl GroupLimits {
         qualities: Option<&Qualities>,
         expansion: &[(String, String)],
     ) -> Result<(), OverLimit> {
-        self.judge_body(body)?;
+        self.check_body(body)?;
         if let Some(qualities) = qualities {
             let targets = within(self.targets, TARGETS_MAX);
             below("targets", qualities.targets.len(), targets)?;
-            self.judge_mentions(&qualities.mentions)?;
+            self.check_mentions(&qualities.mentions)?;
         }
         below("keys of an expansion", expansion.len(), self.expansion_keys())?;
-        self.judge_values(expansion)
+        self.check_values(expansion)
     }
 
     /// Checks a change against these limits, except for the resulting number of extension keys, which depends on the target.
     pub fn judge_change(&self, change: &Change) -> Result<(), OverLimit> {
         match change {
             Change::Modify { body, mentions } => {
-                self.judge_body(body.len())?;
+                self.check_body(body.len())?;
                 mentions
                     .as_ref()
-                    .map_or(Ok(()), |mentions| self.judge_mentions(mentions))
+                    .map_or(Ok(()), |mentions| self.check_mentions(mentions))
             }
-            Change::Expand { set, .. } => self.judge_values(set),
+            Change::Expand { set, .. } => self.check_values(set),
             Change::Recall | Change::Delete => Ok(()),
         }
     }
 
-    fn judge_body(&self, bytes: usize) -> Result<(), OverLimit> {
+    fn check_body(&self, bytes: usize) -> Result<(), OverLimit> {
         below("bytes of a body", bytes, within(self.body_bytes, BODY_BYTES_MAX))
     }
 
-    fn judge_mentions(&self, mentions: &Mentions) -> Result<(), OverLimit> {
+    fn check_mentions(&self, mentions: &Mentions) -> Result<(), OverLimit> {
         let most = within(self.mentions, MENTIONS_MAX);
         below("mentions", mentions.count(), most)
     }
 
-    fn judge_values(&self, pairs: &[(String, String)]) -> Result<(), OverLimit> {
+    fn check_values(&self, pairs: &[(String, String)]) -> Result<(), OverLimit> {
         let longest = pairs.iter().map(|(_, value)| value.len()).max().unwrap_or(0);
         let most = within(self.expansion_value_bytes, EXPANSION_VALUE_BYTES_MAX);
         below("bytes of a value", longest, most)

@@ -16,17 +16,17 @@ pub const BELIEVED_AFTER_MS: u64 = 5 * 60 * 1_000;
 #[derive(Debug, Clone, Copy)]
 pub struct Steady {
     /// The accepted offset of wall time from the monotonic clock.
-    began: i64,
+    offset_ms: i64,
     /// A differing offset that is not accepted yet, and the monotonic time at which it first appeared.
-    doubted: Option<(i64, u64)>,
+    candidate: Option<(i64, u64)>,
 }
 
 impl Steady {
     /// Starts the clock, trusting the current system time.
     pub fn start(unix_ms: u64, passed_ms: u64) -> Self {
         Self {
-            began: beginning(unix_ms, passed_ms),
-            doubted: None,
+            offset_ms: offset_of(unix_ms, passed_ms),
+            candidate: None,
         }
     }
 
@@ -35,18 +35,18 @@ impl Steady {
         if planted!("clock_leaps") {
             return unix_ms;
         }
-        let began = beginning(unix_ms, passed_ms);
-        let is_near = |other: i64| began.abs_diff(other) <= FOLLOWED_MS;
-        self.doubted = match self.doubted {
-            _ if is_near(self.began) => None,
+        let offset_ms = offset_of(unix_ms, passed_ms);
+        let is_near = |other: i64| offset_ms.abs_diff(other) <= FOLLOWED_MS;
+        self.candidate = match self.candidate {
+            _ if is_near(self.offset_ms) => None,
             Some((other, since)) if is_near(other) => Some((other, since)),
-            _ => Some((began, passed_ms)),
+            _ => Some((offset_ms, passed_ms)),
         };
-        let is_believed = |(_, since)| passed_ms.saturating_sub(since) >= BELIEVED_AFTER_MS;
-        if self.doubted.is_none_or(is_believed) {
-            (self.began, self.doubted) = (began, None);
+        let has_persisted = |(_, since)| passed_ms.saturating_sub(since) >= BELIEVED_AFTER_MS;
+        if self.candidate.is_none_or(has_persisted) {
+            (self.offset_ms, self.candidate) = (offset_ms, None);
         }
-        self.began
+        self.offset_ms
             .saturating_add_unsigned(passed_ms)
             .max(0)
             .unsigned_abs()
@@ -62,7 +62,7 @@ pub fn ahead_by(ours_ms: u64, round_trip_ms: u64, theirs_ms: u64) -> i64 {
         .saturating_sub(theirs_ms.cast_signed())
 }
 
-fn beginning(unix_ms: u64, passed_ms: u64) -> i64 {
+fn offset_of(unix_ms: u64, passed_ms: u64) -> i64 {
     i64::try_from(unix_ms)
         .unwrap_or(i64::MAX)
         .saturating_sub_unsigned(passed_ms)
@@ -93,8 +93,8 @@ mod tests {
     #[test]
     fn a_small_correction_is_followed_at_once() {
         let mut steady = Steady::start(NOW, 0);
-        for (passed, told) in [(1_000, NOW + 1_900), (2_000, NOW + 1_950), (3_000, NOW + 3_800)] {
-            assert_eq!(steady.now(told, passed), told);
+        for (passed, system_ms) in [(1_000, NOW + 1_900), (2_000, NOW + 1_950), (3_000, NOW + 3_800)] {
+            assert_eq!(steady.now(system_ms, passed), system_ms);
         }
     }
 

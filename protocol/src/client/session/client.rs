@@ -28,12 +28,12 @@ mod end;
 mod event;
 mod jitter;
 mod keepalive;
-mod line;
-mod moving;
+mod ordering;
+mod migration;
 mod opens;
 mod operations;
 mod orphans;
-mod pace;
+mod rtt;
 mod rate_limits;
 mod resume;
 mod retention;
@@ -178,7 +178,7 @@ enum Purpose {
 enum Timer {
     Deadline(OpId),
     Retry(OpId),
-    Ask(Key),
+    Resubscribe(Key),
     Gap(Key),
     ResumeStall(RequestId),
 }
@@ -312,7 +312,7 @@ impl ClientMachine {
         if matches!(self.phase, Phase::Disconnected | Phase::Dead) {
             return;
         }
-        self.keepalive.frame_came(now_ms);
+        self.keepalive.on_frame(now_ms);
         match Message::decode_of_edge(frame) {
             Ok(Some(message)) => self.handle_message(now_ms, message),
             Ok(None) if Request::is_kind(frame.kind) => self.out_of_order(frame.kind),
@@ -320,7 +320,7 @@ impl ClientMachine {
             Err(error) => {
                 let code = error.code();
                 self.transmit(message::Error::new(0, code, error.to_string()));
-                self.die(DisconnectReason::Protocol {
+                self.request_disconnect(DisconnectReason::Protocol {
                     code,
                     text: error.to_string(),
                 });
@@ -346,7 +346,7 @@ impl ClientMachine {
                 let nonce = ping.nonce;
                 self.transmit(Pong { nonce, time_ms });
             }
-            (_, Message::Pong(pong)) => self.keepalive.ponged(now_ms, pong.nonce),
+            (_, Message::Pong(pong)) => self.keepalive.on_pong(now_ms, pong.nonce),
             (Phase::Open | Phase::Leaving { .. }, message) => self.handle_session(now_ms, message),
             // A signal travels on its own stream, so it can overtake `Welcome`.
             (Phase::Authenticating, Message::Signalled(_)) => {}
@@ -355,7 +355,7 @@ impl ClientMachine {
     }
 
     fn handle_session(&mut self, now_ms: u64, message: Message) {
-        self.note_pace(now_ms, &message);
+        self.record_latency(now_ms, &message);
         match message {
             Message::Subscribed(subscribed) => self.handle_subscribed(now_ms, subscribed),
             Message::Deliver(deliver) => self.handle_live(now_ms, Live::Deliver(deliver)),
@@ -448,9 +448,9 @@ impl ClientMachine {
         // After a sign-out, an edge accepts the old token again before it closes the session: reconnecting would never end.
         let is_revoked = error.known_code() == Some(Code::TokenInvalid);
         if is_revoked || opening && error.class == Class::Fatal {
-            self.die(DisconnectReason::Refused(error));
+            self.request_disconnect(DisconnectReason::Refused(error));
         } else if opening || closes {
-            self.die(DisconnectReason::Server(error));
+            self.request_disconnect(DisconnectReason::Server(error));
         }
     }
 
@@ -465,7 +465,7 @@ impl ClientMachine {
             match timer {
                 Timer::Deadline(op) => self.operation_deadline(now_ms, op),
                 Timer::Retry(op) => self.operations.retry_due(op),
-                Timer::Ask(key) => self.subscriptions.ask_again(&key),
+                Timer::Resubscribe(key) => self.subscriptions.resubscribe(&key),
                 Timer::Gap(key) => self.gap_due(now_ms, &key),
                 Timer::ResumeStall(request) => self.resume_stalled(now_ms, request),
             }
@@ -483,7 +483,7 @@ impl ClientMachine {
         let timer = self.timers.first().map(|(at_ms, timer)| {
             let reason = match timer {
                 Timer::Deadline(_) => Reason::Deadline,
-                Timer::Retry(_) | Timer::Ask(_) => Reason::Retry,
+                Timer::Retry(_) | Timer::Resubscribe(_) => Reason::Retry,
                 Timer::Gap(_) => Reason::Gap,
                 Timer::ResumeStall(_) => Reason::Resume,
             };
@@ -550,7 +550,7 @@ impl ClientMachine {
     }
 
     /// Emits [`ClientEvent::Disconnect`], at most once per connection.
-    fn die(&mut self, reason: DisconnectReason) {
+    fn request_disconnect(&mut self, reason: DisconnectReason) {
         if !matches!(self.phase, Phase::Dead | Phase::Disconnected) {
             self.phase = Phase::Dead;
             self.events.push_back(ClientEvent::Disconnect(reason));
@@ -566,7 +566,7 @@ impl ClientMachine {
         let code = Code::OutOfOrder;
         self.transmit(message::Error::new(0, code, text));
         let text = text.to_owned();
-        self.die(DisconnectReason::Protocol { code, text });
+        self.request_disconnect(DisconnectReason::Protocol { code, text });
     }
 
     fn transmit(&mut self, message: impl Into<Message>) {
@@ -589,7 +589,7 @@ impl ClientMachine {
         self.in_flight.len() < usize::try_from(max).unwrap_or(usize::MAX)
     }
 
-    /// Sends what may be sent: resumes, then subscriptions and gaps, then commands, then the activity report.
+    /// Fills the free request slots: resumes, then subscriptions and gaps, then commands, then the activity report.
     fn pump(&mut self, now_ms: u64) {
         while self.phase == Phase::Open && self.has_slot() {
             if !self.start_subscription(now_ms)
@@ -603,7 +603,7 @@ impl ClientMachine {
             && (until_ms <= now_ms || self.in_flight.is_empty() && !self.awaits_next)
         {
             self.flush_acks();
-            self.die(DisconnectReason::Drained);
+            self.request_disconnect(DisconnectReason::Drained);
         }
     }
 }

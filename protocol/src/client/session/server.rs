@@ -70,7 +70,7 @@ enum Role {
     Authenticate,
     Request,
     /// `Ping`, `Pong` and `Error`, which are allowed at any time after `Hello`.
-    Attention,
+    Control,
     ServerOnly,
     Unknown,
 }
@@ -81,7 +81,7 @@ fn role(kind: u8) -> Role {
         3 => Role::Authenticate,
         // `ClientAck` needs an open session like a request, but has no response.
         16 => Role::Request,
-        20 | 21 | 23 => Role::Attention,
+        20 | 21 | 23 => Role::Control,
         kind if ServerRequest::is_kind(kind) => Role::Request,
         kind if Message::kind_name(kind).is_some() => Role::ServerOnly,
         _ => Role::Unknown,
@@ -94,7 +94,7 @@ pub struct ServerSession {
     edge: String,
     phase: Phase,
     authenticate_by_ms: u64,
-    heard_ms: u64,
+    last_activity_ms: u64,
     /// The deadline for completing a partly received frame; `u64::MAX` if there is none.
     frame_by_ms: u64,
     token_expires_ms: u64,
@@ -114,7 +114,7 @@ impl ServerSession {
             edge: edge.into(),
             phase: Phase::Hello,
             authenticate_by_ms: now_ms.saturating_add(AUTHENTICATE_TIMEOUT_MS),
-            heard_ms: now_ms,
+            last_activity_ms: now_ms,
             frame_by_ms: u64::MAX,
             token_expires_ms: u64::MAX,
             in_flight: BTreeMap::new(),
@@ -135,7 +135,7 @@ impl ServerSession {
         if self.phase == Phase::Closed {
             return;
         }
-        self.heard_ms = self.heard_ms.max(now_ms);
+        self.last_activity_ms = self.last_activity_ms.max(now_ms);
         self.frame_by_ms = u64::MAX;
         if let Err(text) = self.allowed(role(frame.kind)) {
             let name = Message::kind_name(frame.kind).unwrap_or("unknown");
@@ -209,7 +209,7 @@ impl ServerSession {
     /// When [`Self::handle_timeout`] must be called next, and why.
     pub fn poll_timeout(&self) -> Option<(u64, Reason)> {
         let idle = (
-            self.heard_ms.saturating_add(u64::from(IDLE_TIMEOUT_MS)),
+            self.last_activity_ms.saturating_add(u64::from(IDLE_TIMEOUT_MS)),
             Reason::Idle,
         );
         let idle = idle.min((self.frame_by_ms, Reason::Frame));
@@ -230,7 +230,7 @@ impl ServerSession {
             return;
         }
         self.phase = Phase::Open;
-        self.heard_ms = self.heard_ms.max(now_ms);
+        self.last_activity_ms = self.last_activity_ms.max(now_ms);
         self.token_expires_ms = welcome.token_expires_ms;
         if self.sends_capabilities {
             self.transmit(&Capabilities::all().into());
@@ -394,7 +394,7 @@ impl ServerSession {
             (Role::Hello, Phase::Hello) => Ok(()),
             (_, Phase::Hello) => Err("the first frame must be Hello"),
             (Role::Hello, _) => Err("duplicate Hello"),
-            (Role::Authenticate, Phase::Token) | (Role::Attention, _) => Ok(()),
+            (Role::Authenticate, Phase::Token) | (Role::Control, _) => Ok(()),
             (Role::Authenticate, _) => Err("duplicate Authenticate"),
             (Role::Request, Phase::Open | Phase::Draining { .. }) => Ok(()),
             (Role::Request, _) => Err("the session is not open yet; wait for Welcome"),

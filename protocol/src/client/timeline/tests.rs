@@ -301,8 +301,8 @@ impl World {
         let missing = (1..=head).filter(|seq| *seq >= oldest && !self.held.contains(seq));
         let missing: Vec<u64> = missing.collect();
         let gaps = self.timeline.gaps(Seq(1), Seq(head));
-        let told: Vec<u64> = gaps.iter().flat_map(|(from, to)| from.0..=to.0).collect();
-        assert_eq!(told, missing);
+        let reported: Vec<u64> = gaps.iter().flat_map(|(from, to)| from.0..=to.0).collect();
+        assert_eq!(reported, missing);
         self.check_rows(&missing);
         // Every message outside the stale ranges must be current.
         let stale = self.timeline.stale(Seq(head));
@@ -319,7 +319,7 @@ impl World {
     /// Checks that the rows list, in log order, each message once and each gap before the last loaded entry.
     fn check_rows(&self, missing: &[u64]) {
         let last = self.timeline.last().map_or(0, |last| last.seq.0);
-        let (mut told, mut shown, mut upto) = (Vec::new(), Vec::new(), 0);
+        let (mut reported, mut shown, mut upto) = (Vec::new(), Vec::new(), 0);
         for row in self.timeline.rows() {
             let (from, to) = match row {
                 Row::Message(entry) => {
@@ -327,14 +327,14 @@ impl World {
                     (entry.seq.0, entry.seq.0)
                 }
                 Row::NotLoaded(gap) => {
-                    told.extend(gap.after.0 + 1..gap.before.0);
+                    reported.extend(gap.after.0 + 1..gap.before.0);
                     (gap.after.0 + 1, gap.before.0 - 1)
                 }
             };
             assert!(from > upto && to >= from, "rows ascend");
             upto = to;
         }
-        assert!(told.iter().eq(missing.iter().filter(|seq| **seq < last)));
+        assert!(reported.iter().eq(missing.iter().filter(|seq| **seq < last)));
         assert!(
             shown
                 .into_iter()
@@ -419,17 +419,17 @@ fn a_change_whose_predecessor_is_missing_waits_for_it() {
 
 #[test]
 fn an_edit_replaces_the_mentions_and_keeps_the_other_options() {
-    let said = Entry {
-        qualities: mentioning(1).map(|said| {
+    let original = Entry {
+        qualities: mentioning(1).map(|original| {
             Box::new(Qualities {
                 content_type: "text/markdown".to_owned(),
-                ..*said
+                ..*original
             })
         }),
         ..blank(1, EntryKind::Message)
     };
     let mut timeline = Timeline::new(EPOCH);
-    timeline.deliver(EPOCH, Seq(0), &[said]);
+    timeline.deliver(EPOCH, Seq(0), &[original]);
     timeline.deliver(EPOCH, Seq(1), &[changed(2, 1, 0, "better")]);
     let Shown::Message(held) = timeline.get(Seq(1)) else {
         panic!("the message is cached")

@@ -205,8 +205,8 @@ impl ListVersion {
     }
 
     /// Adds the entry of one group: its membership if the client has received it whole, or `None` if it must be sent again.
-    pub fn note(&mut self, group: &GroupId, told: Option<&Membership>) {
-        self.insert(Name::of(group), told.map(|found| hash_of_state(found, &[])));
+    pub fn note(&mut self, group: &GroupId, received: Option<&Membership>) {
+        self.insert(Name::of(group), received.map(|found| hash_of_state(found, &[])));
     }
 
     fn has(&self, digest: &GroupDigest) -> bool {

@@ -87,7 +87,7 @@ fn mention(made: u64) -> Mention {
     }
 }
 
-fn told(digest: &Digest) -> Vec<u64> {
+fn seqs(digest: &Digest) -> Vec<u64> {
     digest.mentions.iter().map(|m| m.position.seq.0).collect()
 }
 
@@ -107,7 +107,7 @@ proptest! {
             if step % 2 == 0 {
                 let digest = shards.read(&text, false, &SHARDS[away.min(3)..], limit);
                 prop_assert!(digest.mentions.len() <= limit as usize);
-                for made in told(&digest) {
+                for made in seqs(&digest) {
                     prop_assert!(seen.insert(made), "{} was returned twice", made);
                 }
                 text = digest.next;
@@ -117,7 +117,7 @@ proptest! {
         // Drain the remaining pages, and then once more for the mentions added since.
         while quiet < 2 {
             let digest = shards.read(&text, false, &[], 5);
-            for made in told(&digest) {
+            for made in seqs(&digest) {
                 prop_assert!(seen.insert(made), "{} was returned twice", made);
             }
             quiet += usize::from(!digest.more);
@@ -147,10 +147,10 @@ fn newer_returns_new_mentions_and_skips_the_remaining_old_ones() {
     assert_eq!(first.mentions.len(), 2);
     assert!(first.more);
     let nothing = shards.read(&first.next, true, &[], 2);
-    assert_eq!((told(&nothing), nothing.more), (Vec::new(), false));
+    assert_eq!((seqs(&nothing), nothing.more), (Vec::new(), false));
     shards.add(SHARDS[2], 1, true);
-    assert_eq!(told(&shards.read(&nothing.next, true, &[], 2)), [7]);
-    assert_eq!(told(&shards.read(&first.next, true, &[], 2)), [7]);
+    assert_eq!(seqs(&shards.read(&nothing.next, true, &[], 2)), [7]);
+    assert_eq!(seqs(&shards.read(&first.next, true, &[], 2)), [7]);
     // Without `newer`, the cursor continues with the older mentions.
     assert_eq!(shards.read(&first.next, false, &[], 4).mentions.len(), 4);
 }
@@ -161,10 +161,10 @@ fn the_mentions_of_an_unavailable_shard_are_returned_when_it_recovers() {
     shards.add(SHARDS[0], 1, true);
     shards.add(SHARDS[1], 1, true);
     let first = shards.read("", false, &SHARDS[1..2], 9);
-    assert_eq!((told(&first), first.missing, first.more), (vec![1], 1, true));
+    assert_eq!((seqs(&first), first.missing, first.more), (vec![1], 1, true));
     for newer in [false, true] {
         let second = shards.read(&first.next, newer, &[], 9);
-        assert_eq!((told(&second), second.missing, second.more), (vec![2], 0, false));
+        assert_eq!((seqs(&second), second.missing, second.more), (vec![2], 0, false));
     }
 }
 

@@ -41,7 +41,7 @@ pub struct ChannelMessages {
     pub next: Option<Seq>,
 }
 
-/// The reason why a message notifies nobody.
+/// The reason why a message causes no notification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Exclusion {
     /// It was recalled, deleted or erased.
@@ -98,7 +98,7 @@ pub struct Candidate {
     pub as_of: u64,
     /// The only users who may read it; empty for everybody.
     pub targets: Vec<UserNumber>,
-    /// Set if it notifies nobody.
+    /// Set if it causes no notification.
     pub excluded: Option<Exclusion>,
 }
 

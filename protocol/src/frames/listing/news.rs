@@ -72,7 +72,7 @@ pub struct NewsItem {
     pub seq: Seq,
     /// The seq of the removed message; 0 for a new message.
     pub removes: Seq,
-    /// Who sent the message; 0 in a personal update.
+    /// The message's sender; 0 in a personal update.
     pub sender: UserNumber,
     /// Whether the message mentions everybody; never set for a removal. In a personal update: whether it mentions the user in any way,
     /// also for a removal.
@@ -196,22 +196,22 @@ impl Reader<'_> {
 
     fn item(&mut self, after: Seq, personal: bool) -> Result<NewsItem, RowsError> {
         let seq = self.later(after)?;
-        let said = self.number()?;
-        let removes = match said & REMOVES != 0 {
+        let bits = self.number()?;
+        let removes = match bits & REMOVES != 0 {
             true => {
                 let behind = self.number()?;
                 self.before(seq, behind)?
             }
             false => Seq(0),
         };
-        let above = said >> SENDER_SHIFT;
+        let above = bits >> SENDER_SHIFT;
         let (sender, run) = if personal { (0, above) } else { (above, 0) };
         Ok(NewsItem {
             seq,
             removes,
             sender: UserNumber(sender),
-            mentions_all: said & MENTIONS_ALL != 0,
-            uncounted: said & UNCOUNTED != 0,
+            mentions_all: bits & MENTIONS_ALL != 0,
+            uncounted: bits & UNCOUNTED != 0,
             named: run & 1 != 0,
             more: run >> 1,
         })

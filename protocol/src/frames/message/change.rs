@@ -160,11 +160,11 @@ impl Table for Change {
         match &self.change {
             model::Change::Modify { body, mentions } => {
                 args.body = Some(b.create_vector(body));
-                let said = mentions.as_deref().map(|mentions| Qualities {
+                let options = mentions.as_deref().map(|mentions| Qualities {
                     mentions: mentions.clone(),
                     ..Qualities::default()
                 });
-                args.qualities = quality::build(b, said.as_ref());
+                args.qualities = quality::build(b, options.as_ref());
             }
             model::Change::Expand { set, remove } => {
                 (args.keys, args.values) = pairs(b, set);
@@ -182,13 +182,13 @@ fn mentions(fields: &Fields<'_>, table: Option<v1::Qualities<'_>>) -> Result<Opt
     if table.is_none() {
         return Ok(None);
     }
-    let said = fields.qualities(table)?.map(|said| *said).unwrap_or_default();
-    let alone = Qualities {
-        mentions: said.mentions.clone(),
+    let options = fields.qualities(table)?.map(|options| *options).unwrap_or_default();
+    let mentions_only = Qualities {
+        mentions: options.mentions.clone(),
         ..Qualities::default()
     };
-    match said == alone {
-        true => Ok(Some(said.mentions)),
+    match options == mentions_only {
+        true => Ok(Some(options.mentions)),
         false => Err(fields.error("qualities", "a modification can change only the mentions")),
     }
 }

@@ -72,7 +72,7 @@ impl Fields<'_> {
     }
 
     /// Returns the timestamp, unless the frame also has a position: the two are mutually exclusive.
-    pub fn one_place(&self, by_position: bool, ts: u64) -> Result<Ts, DecodeError> {
+    pub fn ts_without_position(&self, by_position: bool, ts: u64) -> Result<Ts, DecodeError> {
         if by_position && ts != 0 {
             return Err(self.error("ts", "cannot be combined with a position"));
         }

@@ -234,8 +234,8 @@ impl Table for List {
         let removed = list(LIST_GROUPS_MAX).read(&fields, "removed", t.removed())?;
         let mut groups = Vec::with_capacity(t.groups().map_or(0, |groups| groups.len()));
         let mut rows_in_all = 0;
-        for told in t.groups().iter().flatten() {
-            let packed = fields.slice(told.rows());
+        for list_group in t.groups().iter().flatten() {
+            let packed = fields.slice(list_group.rows());
             let (rows, channel_titles, channel_levels) =
                 unpack(&packed, t.now_s()).map_err(|error| fields.error("rows", error.to_string()))?;
             rows_in_all += rows.len();
@@ -243,15 +243,15 @@ impl Table for List {
                 return Err(fields.error("rows", format!("more than {LIST_ROWS_MAX} rows")));
             }
             groups.push(ListGroup {
-                group: fields.name("group", told.group())?,
-                whole: told.whole(),
+                group: fields.name("group", list_group.group())?,
+                whole: list_group.whole(),
                 rows,
-                title: fields.profile_field(Field::Title, told.title())?,
+                title: fields.profile_field(Field::Title, list_group.title())?,
                 channel_titles,
-                level: fields.effective_level(told.level(), told.rule(), told.until_ms())?,
+                level: fields.effective_level(list_group.level(), list_group.rule(), list_group.until_ms())?,
                 channel_levels,
-                capped: told.capped(),
-                peer: fields.optional_name("peer", told.peer())?,
+                capped: list_group.capped(),
+                peer: fields.optional_name("peer", list_group.peer())?,
             });
         }
         Ok(Self {
@@ -270,19 +270,19 @@ impl Table for List {
     }
 
     fn build(&self, b: &mut Builder<'_>) {
-        let group = |told: &ListGroup| {
-            let rows = pack(&told.rows, &told.channel_titles, &told.channel_levels, self.now_s);
-            let is_default = told.level == EffectiveLevel::default();
+        let group = |list_group: &ListGroup| {
+            let rows = pack(&list_group.rows, &list_group.channel_titles, &list_group.channel_levels, self.now_s);
+            let is_default = list_group.level == EffectiveLevel::default();
             let args = v1::ListGroupArgs {
-                group: Some(b.create_string(told.group.as_str())),
-                whole: told.whole,
+                group: Some(b.create_string(list_group.group.as_str())),
+                whole: list_group.whole,
                 rows: Some(b.create_vector(&rows)),
-                title: optional_string(b, &told.title),
-                level: if is_default { 0 } else { told.level.level.number() },
-                rule: told.level.rule.number(),
-                until_ms: told.level.until_ms,
-                capped: told.capped,
-                peer: optional_name(b, &told.peer),
+                title: optional_string(b, &list_group.title),
+                level: if is_default { 0 } else { list_group.level.level.number() },
+                rule: list_group.level.rule.number(),
+                until_ms: list_group.level.until_ms,
+                capped: list_group.capped,
+                peer: optional_name(b, &list_group.peer),
             };
             v1::ListGroup::create(b, &args)
         };

@@ -393,7 +393,7 @@ impl Table for History {
             anchor: Seq(t.anchor()),
             direction,
             limit: fields.limit(t.limit())?,
-            ts: fields.one_place(t.anchor() != 0, t.ts())?,
+            ts: fields.ts_without_position(t.anchor() != 0, t.ts())?,
         })
     }
 
@@ -455,8 +455,8 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
         .map(|entry| {
             let sender = b.create_string(entry.sender.as_str());
             let body = b.create_vector(&entry.body);
-            let of_change = is_of_change(entry);
-            let ((keys, values), removed) = match of_change {
+            let has_change_fields = needs_change_fields(entry);
+            let ((keys, values), removed) = match has_change_fields {
                 true => (
                     pairs(b, &entry.expansion),
                     strings(b, entry.removed.iter().map(String::as_str)),
@@ -466,7 +466,7 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
             let qualities = quality::build(b, entry.qualities.as_deref());
             // Add wide fields before narrow ones, to avoid padding.
             let mut table = v1::EntryBuilder::new(b);
-            if of_change {
+            if has_change_fields {
                 table.add_version(entry.version.0);
                 table.add_target(entry.target.0);
             }
@@ -475,7 +475,7 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
             table.add_sender_number(entry.sender_number.0);
             table.add_ts(entry.ts.0);
             table.add_seq(entry.seq.0);
-            if of_change {
+            if has_change_fields {
                 removed.into_iter().for_each(|removed| table.add_removed(removed));
                 values.into_iter().for_each(|values| table.add_values(values));
                 keys.into_iter().for_each(|keys| table.add_keys(keys));
@@ -485,7 +485,7 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
                 .for_each(|qualities| table.add_qualities(qualities));
             table.add_body(body);
             table.add_sender(sender);
-            if of_change {
+            if has_change_fields {
                 table.add_keys_elsewhere(entry.keys_elsewhere);
                 table.add_hole(entry.hole);
             }
@@ -497,7 +497,7 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
 }
 
 /// Whether an entry needs the fields for changes, holes and extensions. Most do not, and skip encoding them.
-fn is_of_change(entry: &Entry) -> bool {
+fn needs_change_fields(entry: &Entry) -> bool {
     entry.target.0 | entry.version.0 | u64::from(entry.hole) != 0
         || entry.keys_elsewhere
         || !(entry.expansion.is_empty() && entry.removed.is_empty())
@@ -505,5 +505,5 @@ fn is_of_change(entry: &Entry) -> bool {
 
 fn check_sync(fields: &Fields<'_>, t: &v1::Sync<'_>) -> Decoded<()> {
     fields.limit(t.limit())?;
-    fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
+    fields.ts_without_position(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
 }

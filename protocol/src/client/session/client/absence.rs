@@ -47,7 +47,7 @@ impl Subscription {
     }
 
     /// Whether a delivery belongs to the backlog that is being skipped: it was already in flight when the client resubscribed.
-    pub(super) fn leaves_out(&self, live: &Live) -> bool {
+    pub(super) fn is_skipped_backlog(&self, live: &Live) -> bool {
         matches!((self.absence, live.last()), (Absence::ToHead(head), Some(last)) if last <= head)
     }
 }
@@ -67,7 +67,7 @@ impl ClientMachine {
     }
 
     /// Drops the deliveries buffered for the channel and queues a resubscription at the head.
-    pub(super) fn ask_for_head(&mut self, key: &Key, number: ChannelNumber) {
+    pub(super) fn resubscribe_at_head(&mut self, key: &Key, number: ChannelNumber) {
         self.orphans.take(number);
         self.subscriptions.todo.insert(key.clone());
     }

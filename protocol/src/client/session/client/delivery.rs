@@ -9,7 +9,7 @@ use throng_planted::planted;
 use super::orphans::Live;
 use super::rate_limits::Refusal;
 use super::retention::{self, Part};
-use super::subscriptions::{GapSync, Subscription, Wire};
+use super::subscriptions::{GapSync, Subscription, EdgeState};
 use super::{
     AckPace, ClientEvent, ClientMachine, Entries, GAP_WAIT_MS, Key, LAST_ENTRIES_WAIT_MS, Phase, Timer,
 };
@@ -78,7 +78,7 @@ impl ClientMachine {
     pub(super) fn handle_live(&mut self, now_ms: u64, live: Live) {
         let known = self.subscriptions.by_number.get(&live.channel()).cloned();
         let Some(key) = known else {
-            if self.subscriptions.asking() {
+            if self.subscriptions.is_subscribing() {
                 self.orphans.push(live);
             }
             return;
@@ -86,9 +86,9 @@ impl ClientMachine {
         let Some(subscription) = self.subscriptions.all.get(&key) else {
             return;
         };
-        match subscription.wire {
-            Wire::Active if subscription.wanted => self.take_live(now_ms, &key, live),
-            Wire::Asked if !subscription.leaves_out(&live) => self.orphans.push(live),
+        match subscription.edge_state {
+            EdgeState::Active if subscription.wanted => self.take_live(now_ms, &key, live),
+            EdgeState::Subscribing if !subscription.is_skipped_backlog(&live) => self.orphans.push(live),
             _ => {}
         }
     }
@@ -116,7 +116,7 @@ impl ClientMachine {
         for live in frames {
             self.take_live(now_ms, key, live);
         }
-        if !self.subscriptions.asking() {
+        if !self.subscriptions.is_subscribing() {
             self.orphans.clear();
         }
         self.watch_gap(now_ms, key, false);
@@ -235,7 +235,7 @@ impl ClientMachine {
         };
         if moved || !subscription.has_gap() {
             subscription.refused = None;
-            if subscription.wire == Wire::Active {
+            if subscription.edge_state == EdgeState::Active {
                 self.subscriptions.refused.remove(key);
             }
         }
@@ -268,7 +268,7 @@ impl ClientMachine {
                 if let Some(error) = subscription.refused.take() {
                     return self.end_incomplete(key, error);
                 }
-                if subscription.wire == Wire::Active {
+                if subscription.edge_state == EdgeState::Active {
                     subscription.sync = GapSync::Due;
                     self.subscriptions.todo.insert(key.clone());
                 }
@@ -288,11 +288,11 @@ impl ClientMachine {
         };
         subscription.sync = GapSync::No;
         subscription.gap_at_ms = None;
-        if !subscription.wanted || subscription.wire != Wire::Active {
+        if !subscription.wanted || subscription.edge_state != EdgeState::Active {
             return;
         }
         // Skip the entries that retention has removed: fetching them again would return the same page.
-        let passed = self.pass_gone(now_ms, key, page.epoch, page.oldest);
+        let passed = self.skip_removed(now_ms, key, page.epoch, page.oldest);
         let deliver = Deliver {
             channel: page.channel,
             epoch: page.epoch,
@@ -321,7 +321,7 @@ impl ClientMachine {
         if !subscription.wanted {
             return;
         }
-        if error.is_rate_limited() && subscription.wire == Wire::Active {
+        if error.is_rate_limited() && subscription.edge_state == EdgeState::Active {
             // The wait for a gap is part of the limit's.
             let from_ms = now_ms + error.wait_ms().saturating_sub(GAP_WAIT_MS);
             let refusal = Refusal { error, at_ms: now_ms };
@@ -333,7 +333,7 @@ impl ClientMachine {
         }
         // The user has lost access to the group, or to a private channel.
         let over = matches!(error.known_code(), Some(Code::NotMember | Code::ChannelUnknown));
-        if !over || subscription.wire != Wire::Active {
+        if !over || subscription.edge_state != EdgeState::Active {
             return self.end_subscription(key, error);
         }
         // The user can no longer fetch pages, but entries sent before the revocation may still be in flight.
@@ -351,9 +351,9 @@ impl ClientMachine {
         };
         subscription.unacked = 0;
         let open = matches!(self.phase, Phase::Open | Phase::Leaving { .. });
-        if let (true, Wire::Active, Some(channel), Some(position)) = (
+        if let (true, EdgeState::Active, Some(channel), Some(position)) = (
             open,
-            subscription.wire,
+            subscription.edge_state,
             subscription.number,
             subscription.position,
         ) {

@@ -4,7 +4,7 @@
 //! stream, so the subscription ends only when all of them have been emitted. Later entries are dropped,
 //! however they arrive.
 
-use super::subscriptions::{GapSync, Wire};
+use super::subscriptions::{GapSync, EdgeState};
 use super::{ClientMachine, Key};
 use crate::frames::message::{self, Ended};
 use crate::model::code::{Class, Code};
@@ -16,7 +16,7 @@ impl ClientMachine {
         let known = self.subscriptions.by_number.get(&ended.channel).cloned();
         let current = known.filter(|key| {
             let subscription = self.subscriptions.all.get(key);
-            subscription.is_some_and(|s| s.wire == Wire::Active && s.begun_by == ended.request)
+            subscription.is_some_and(|s| s.edge_state == EdgeState::Active && s.started_by == ended.request)
         });
         match current {
             Some(key) => self.take_end(now_ms, &key, ended),
@@ -29,11 +29,11 @@ impl ClientMachine {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
-        if subscription.begun_by != ended.request || subscription.wire != Wire::Active {
+        if subscription.started_by != ended.request || subscription.edge_state != EdgeState::Active {
             return;
         }
         if !subscription.wanted {
-            subscription.wire = Wire::Idle;
+            subscription.edge_state = EdgeState::Idle;
             return self.forget(key);
         }
         let last = ended.position.seq;
@@ -56,7 +56,7 @@ impl ClientMachine {
         let Some(ended) = subscription.end.take_if(complete) else {
             return;
         };
-        subscription.wire = Wire::Idle;
+        subscription.edge_state = EdgeState::Idle;
         self.events.extend(subscription.audience.clear(key));
         subscription.must_reach = Seq(0);
         subscription.gap_at_ms = None;
@@ -86,7 +86,7 @@ impl ClientMachine {
             && subscription.end.take().is_some()
         {
             // The edge has already ended the subscription, so no `Unsubscribe` is needed.
-            subscription.wire = Wire::Idle;
+            subscription.edge_state = EdgeState::Idle;
         }
         self.end_subscription(key, error);
     }
@@ -99,8 +99,8 @@ impl ClientMachine {
                 continue;
             };
             // For a subscription that is not active yet, the edge's response decides.
-            if subscription.wanted && subscription.wire == Wire::Active {
-                subscription.wire = Wire::Idle;
+            if subscription.wanted && subscription.edge_state == EdgeState::Active {
+                subscription.edge_state = EdgeState::Idle;
                 let error = message::Error::new(0, Code::NotMember, "the user left the group");
                 self.end_subscription(&key, error);
             }

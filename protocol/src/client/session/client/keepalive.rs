@@ -13,7 +13,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::pace::Pace;
+use super::rtt::RttEstimator;
 use super::{ClientMachine, DisconnectReason, HANDSHAKE_TIMEOUT_MS, Phase, Reason};
 use crate::frames::message::{Message, Ping};
 
@@ -48,27 +48,27 @@ pub(super) struct KeepAlive {
     ping_at_ms: u64,
     last_frame_ms: u64,
     /// The oldest ping that no frame has followed.
-    asked: Option<Asked>,
+    pending_ping: Option<PendingPing>,
     /// Whether the handshake is late.
-    opens_late: bool,
+    is_handshake_late: bool,
     /// When the last ping was sent; `nonce` is its nonce.
     pinged_ms: u64,
     nonce: u64,
     /// The number of probe pings since the last response to a request.
     probes: u32,
-    answers: Pace,
-    pongs: Pace,
+    answers: RttEstimator,
+    pongs: RttEstimator,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Asked {
+struct PendingPing {
     since_ms: u64,
     late_at_ms: u64,
     dead_at_ms: u64,
     late: bool,
 }
 
-impl Asked {
+impl PendingPing {
     /// When the connection turns silent or dead.
     fn due_ms(&self) -> u64 {
         match self.late {
@@ -84,29 +84,29 @@ impl KeepAlive {
         self.interval_ms = interval_ms.max(1_000);
         self.ping_at_ms = now_ms + self.interval_ms;
         self.last_frame_ms = now_ms;
-        self.asked = None;
+        self.pending_ping = None;
     }
 
-    pub(super) fn frame_came(&mut self, now_ms: u64) {
+    pub(super) fn on_frame(&mut self, now_ms: u64) {
         self.last_frame_ms = now_ms;
-        self.asked = None;
-        self.opens_late = false;
+        self.pending_ping = None;
+        self.is_handshake_late = false;
     }
 
     /// Records the round trip of `Hello` as a pong sample: the edge answers both without a core node.
-    pub(super) fn greeted(&mut self, took_ms: u64) {
-        self.pongs.note(took_ms);
+    pub(super) fn on_hello_ok(&mut self, took_ms: u64) {
+        self.pongs.record(took_ms);
     }
 
-    pub(super) fn ponged(&mut self, now_ms: u64, nonce: u64) {
+    pub(super) fn on_pong(&mut self, now_ms: u64, nonce: u64) {
         if nonce == self.nonce && nonce > 0 {
-            self.pongs.note(now_ms.saturating_sub(self.pinged_ms));
+            self.pongs.record(now_ms.saturating_sub(self.pinged_ms));
         }
     }
 
     /// How long a request may wait without any incoming frame before a probe ping. It doubles after each probe, because a pong shows that
     /// the edge is alive and the cluster behind it is slow.
-    fn patience_ms(&self) -> u64 {
+    fn probe_delay_ms(&self) -> u64 {
         (self.answers.late_ms(&ANSWER_LATE_MS) << self.probes.min(3)).min(PROBE_AFTER_MS)
     }
 }
@@ -114,16 +114,16 @@ impl KeepAlive {
 impl ClientMachine {
     /// Whether a pong or the handshake is late: the edge may be down, or the network slow.
     pub fn is_silent(&self) -> bool {
-        self.keepalive.opens_late || self.keepalive.asked.is_some_and(|asked| asked.late)
+        self.keepalive.is_handshake_late || self.keepalive.pending_ping.is_some_and(|pending_ping| pending_ping.late)
     }
 
     /// Reports that packets, though perhaps no complete frame, have arrived since the last ping. This restarts the timeout for a late pong
     /// and `PONG_WAIT_MS`. The connection still ends after `PONG_WAIT_BUSY_MS` without a frame.
     pub fn link_heard(&mut self, now_ms: u64) {
         let late_at_ms = now_ms + self.pong_late_ms();
-        if let Some(asked) = &mut self.keepalive.asked {
-            (asked.late, asked.late_at_ms) = (false, late_at_ms);
-            asked.dead_at_ms = (now_ms + PONG_WAIT_MS).min(asked.since_ms + PONG_WAIT_BUSY_MS);
+        if let Some(pending_ping) = &mut self.keepalive.pending_ping {
+            (pending_ping.late, pending_ping.late_at_ms) = (false, late_at_ms);
+            pending_ping.dead_at_ms = (now_ms + PONG_WAIT_MS).min(pending_ping.since_ms + PONG_WAIT_BUSY_MS);
         }
     }
 
@@ -132,11 +132,11 @@ impl ClientMachine {
         if !matches!(self.phase, Phase::Open | Phase::Leaving { .. }) {
             return;
         }
-        self.keepalive.asked = None;
+        self.keepalive.pending_ping = None;
         self.ping(now_ms);
         let late_at_ms = now_ms + self.keepalive.pongs.late_ms(&PONG_LATE_MS);
-        if let Some(asked) = &mut self.keepalive.asked {
-            asked.late_at_ms = late_at_ms;
+        if let Some(pending_ping) = &mut self.keepalive.pending_ping {
+            pending_ping.late_at_ms = late_at_ms;
         }
     }
 
@@ -149,26 +149,26 @@ impl ClientMachine {
     }
 
     /// Records a response's latency. Other messages are ignored.
-    pub(super) fn note_pace(&mut self, now_ms: u64, message: &Message) {
+    pub(super) fn record_latency(&mut self, now_ms: u64, message: &Message) {
         if let Some(flight) = message.answers().and_then(|request| self.in_flight.get(&request)) {
             self.keepalive
                 .answers
-                .note(now_ms.saturating_sub(flight.since_ms));
+                .record(now_ms.saturating_sub(flight.since_ms));
             self.keepalive.probes = 0;
         }
     }
 
     fn probe_at_ms(&self) -> Option<u64> {
-        if self.keepalive.asked.is_some() {
+        if self.keepalive.pending_ping.is_some() {
             return None;
         }
         let oldest = self.in_flight.first_key_value()?.1.since_ms;
-        Some(oldest.max(self.keepalive.last_frame_ms) + self.keepalive.patience_ms())
+        Some(oldest.max(self.keepalive.last_frame_ms) + self.keepalive.probe_delay_ms())
     }
 
     /// When the handshake becomes late; `None` if it already is, or if it is not waiting for the edge, as while a token is needed.
     pub(super) fn opening_late_at_ms(&self) -> Option<u64> {
-        let waits = matches!(self.phase, Phase::Hello | Phase::Authenticating) && !self.keepalive.opens_late;
+        let waits = matches!(self.phase, Phase::Hello | Phase::Authenticating) && !self.keepalive.is_handshake_late;
         waits.then(|| self.phase_since_ms.max(self.keepalive.last_frame_ms) + OPENING_LATE_MS)
     }
 
@@ -180,8 +180,8 @@ impl ClientMachine {
         let probe = self.probe_at_ms().map(|at_ms| (at_ms, Reason::Ping));
         let silence = self
             .keepalive
-            .asked
-            .map(|asked| (asked.due_ms(), Reason::Silence));
+            .pending_ping
+            .map(|pending_ping| (pending_ping.due_ms(), Reason::Silence));
         [ping, probe, silence]
             .into_iter()
             .flatten()
@@ -192,27 +192,27 @@ impl ClientMachine {
         match self.phase {
             Phase::Hello | Phase::Token | Phase::Authenticating => {
                 if now_ms >= self.phase_since_ms + HANDSHAKE_TIMEOUT_MS {
-                    self.die(DisconnectReason::Handshake);
+                    self.request_disconnect(DisconnectReason::Handshake);
                 }
-                self.keepalive.opens_late |= self.opening_late_at_ms().is_some_and(|at_ms| now_ms >= at_ms);
+                self.keepalive.is_handshake_late |= self.opening_late_at_ms().is_some_and(|at_ms| now_ms >= at_ms);
                 return;
             }
             Phase::Open | Phase::Leaving { .. } => {}
             Phase::Disconnected | Phase::Dead => return,
         }
-        if let Some(asked) = &mut self.keepalive.asked {
-            let due_ms = match asked.late || now_ms >= asked.dead_at_ms {
-                true => asked.dead_at_ms,
-                false => asked.late_at_ms,
+        if let Some(pending_ping) = &mut self.keepalive.pending_ping {
+            let due_ms = match pending_ping.late || now_ms >= pending_ping.dead_at_ms {
+                true => pending_ping.dead_at_ms,
+                false => pending_ping.late_at_ms,
             };
             if now_ms >= due_ms + LATE_MS {
-                self.keepalive.asked = None;
+                self.keepalive.pending_ping = None;
                 return self.ping(now_ms);
             }
-            if now_ms >= asked.dead_at_ms {
-                return self.die(DisconnectReason::Silent);
+            if now_ms >= pending_ping.dead_at_ms {
+                return self.request_disconnect(DisconnectReason::Silent);
             }
-            asked.late |= now_ms >= asked.late_at_ms;
+            pending_ping.late |= now_ms >= pending_ping.late_at_ms;
         }
         if self.probe_at_ms().is_some_and(|at_ms| now_ms >= at_ms) {
             self.keepalive.probes += 1;
@@ -226,7 +226,7 @@ impl ClientMachine {
         let late_ms = self.pong_late_ms();
         let keepalive = &mut self.keepalive;
         keepalive.ping_at_ms = now_ms + keepalive.interval_ms;
-        keepalive.asked.get_or_insert(Asked {
+        keepalive.pending_ping.get_or_insert(PendingPing {
             since_ms: now_ms,
             late_at_ms: now_ms + late_ms,
             dead_at_ms: now_ms + PONG_WAIT_MS,

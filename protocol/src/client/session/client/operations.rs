@@ -1,12 +1,12 @@
 //! Pending commands: queueing, retries and deadlines.
 //!
-//! Ordered commands wait in a queue ([`Line`]) of which only the first may be in flight; all others are
+//! Ordered commands wait in a queue per [`OrderingKey`], of which only the first may be in flight; all others are
 //! independent. A command in flight when the connection ends is resent on the next one with the same
 //! `client_message_id` and `first_attempt_ms`, which is safe because operations are idempotent.
 
 use std::collections::VecDeque;
 
-use super::line::{Line, OwnMarks};
+use super::ordering::{OrderingKey, OwnMarks};
 use super::rate_limits::Refusal;
 use super::{
     Answer, ClientEvent, ClientMachine, CommandError, Draft, Key, OpId, Purpose, RequestError,
@@ -63,7 +63,7 @@ enum State {
 #[derive(Debug)]
 struct Operation {
     task: Task,
-    lines: Vec<Line>,
+    ordering_keys: Vec<OrderingKey>,
     state: State,
     deadline_ms: u64,
     attempts: u32,
@@ -79,7 +79,7 @@ pub(super) struct Operations {
     last_id: u64,
     all: VecMap<OpId, Operation>,
     ready: VecSet<OpId>,
-    pub(super) lines: VecMap<Line, VecDeque<OpId>>,
+    pub(super) queues: VecMap<OrderingKey, VecDeque<OpId>>,
     /// The latest first.
     pub(super) own_marks: VecDeque<OwnMarks>,
     /// The commands that are being retried after a retryable error.
@@ -111,15 +111,15 @@ impl Operations {
 
     /// The last refusal of the command at the front of `operation`'s first queue.
     fn refusal_ahead(&self, operation: &Operation) -> Option<&Refusal> {
-        let first = self.lines.get(operation.lines.first()?)?.front()?;
+        let first = self.queues.get(operation.ordering_keys.first()?)?.front()?;
         self.all.get(first)?.last.as_ref()
     }
 
     /// Whether the command is a request at the front of all its queues.
-    fn first_in_line(&self, op: OpId) -> bool {
-        let is_first = |line| self.lines.get(line).and_then(VecDeque::front) == Some(&op);
+    fn is_first_in_queues(&self, op: OpId) -> bool {
+        let is_first = |ordering_key| self.queues.get(ordering_key).and_then(VecDeque::front) == Some(&op);
         self.all.get(&op).is_some_and(|operation| {
-            matches!(operation.task, Task::Ask(_)) && operation.lines.iter().all(is_first)
+            matches!(operation.task, Task::Ask(_)) && operation.ordering_keys.iter().all(is_first)
         })
     }
 
@@ -130,7 +130,7 @@ impl Operations {
     }
 
     fn ready_if_first(&mut self, op: OpId) {
-        if self.waiting(op) && self.first_in_line(op) {
+        if self.waiting(op) && self.is_first_in_queues(op) {
             self.ready.insert(op);
         }
     }
@@ -142,7 +142,7 @@ impl Operations {
     }
 
     /// Resets the backoff of all commands.
-    pub(super) fn forget_refusals(&mut self) {
+    pub(super) fn reset_backoff(&mut self) {
         self.all.values_mut().for_each(|operation| operation.attempts = 0);
     }
 
@@ -159,15 +159,15 @@ impl Operations {
         let operation = self.all.remove(&op)?;
         self.ready.remove(&op);
         self.refused.remove(&op);
-        for key in &operation.lines {
-            let Some(line) = self.lines.get_mut(key) else {
+        for key in &operation.ordering_keys {
+            let Some(queue) = self.queues.get_mut(key) else {
                 continue;
             };
-            line.retain(|other| *other != op);
-            match line.front().copied() {
+            queue.retain(|other| *other != op);
+            match queue.front().copied() {
                 Some(next) => self.ready_if_first(next),
                 None => {
-                    self.lines.remove(key);
+                    self.queues.remove(key);
                 }
             }
         }
@@ -234,23 +234,23 @@ impl ClientMachine {
         }
         self.operations.last_id += 1;
         let op = OpId(self.operations.last_id);
-        let patience_ms = match &task {
+        let timeout_ms = match &task {
             Task::Ask(Request::Signal(_)) => SIGNAL_DEADLINE_MS.min(self.config.request_deadline_ms),
             Task::Ask(Request::Send(_)) => self.sends_wait_ms,
             _ => self.config.request_deadline_ms,
         };
-        let deadline_ms = now_ms.saturating_add(patience_ms);
+        let deadline_ms = now_ms.saturating_add(timeout_ms);
         self.operations.follow_own_marks(&mut task);
-        let lines = self.operations.lines_for(&task);
-        for line in &lines {
+        let ordering_keys = self.operations.ordering_keys_for(&task);
+        for ordering_key in &ordering_keys {
             self.operations
-                .lines
-                .get_or_insert_with(line.clone(), Default::default)
+                .queues
+                .get_or_insert_with(ordering_key.clone(), Default::default)
                 .push_back(op);
         }
         let operation = Operation {
             task,
-            lines,
+            ordering_keys,
             state: State::Waiting,
             deadline_ms,
             attempts: 0,
@@ -406,7 +406,7 @@ impl ClientMachine {
             let key = key.clone();
             self.answer(op, Err(error));
             self.withdraw(&key, op);
-        } else if operation.state == State::InFlight && !operation.lines.is_empty() {
+        } else if operation.state == State::InFlight && !operation.ordering_keys.is_empty() {
             operation.state = State::Abandoned;
             let outcome = Err(error);
             self.events.push_back(ClientEvent::Answered { op, outcome });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::subscriptions::Wire;
+use super::subscriptions::EdgeState;
 use super::{ClientMachine, Key, Phase, Purpose, Timer};
 use crate::frames::message::{self, Place, RequestId, Resume, SubscribeOptions};
 use crate::model::code::Code;
@@ -17,10 +17,10 @@ impl ClientMachine {
         let mut left = BTreeSet::new();
         for key in keys {
             if let Some(subscription) = self.subscriptions.all.get_mut(&key)
-                && let (true, Wire::Idle, Some(position)) =
-                    (subscription.wanted, subscription.wire, subscription.position)
+                && let (true, EdgeState::Idle, Some(position)) =
+                    (subscription.wanted, subscription.edge_state, subscription.position)
             {
-                subscription.wire = Wire::Asked;
+                subscription.edge_state = EdgeState::Subscribing;
                 let (group, channel) = key.clone();
                 places.push(Place {
                     group,
@@ -63,14 +63,14 @@ impl ClientMachine {
             let wait_ms = self.jitter.wait_after(error, &mut 0);
             for key in left {
                 self.back_to_idle(&key);
-                self.timers.insert((now_ms + wait_ms, Timer::Ask(key)));
+                self.timers.insert((now_ms + wait_ms, Timer::Resubscribe(key)));
             }
         }
     }
 
     fn back_to_idle(&mut self, key: &Key) {
         if let Some(subscription) = self.subscriptions.all.get_mut(key) {
-            subscription.wire = Wire::Idle;
+            subscription.edge_state = EdgeState::Idle;
             if !subscription.wanted {
                 self.forget(key);
             }
@@ -80,7 +80,7 @@ impl ClientMachine {
     pub(super) fn resume_done(&mut self, left: BTreeSet<Key>) {
         for key in left {
             self.back_to_idle(&key);
-            self.subscriptions.ask_again(&key);
+            self.subscriptions.resubscribe(&key);
         }
     }
 

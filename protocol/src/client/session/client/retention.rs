@@ -81,7 +81,7 @@ impl Subscription {
 
 impl ClientMachine {
     /// Skips the removed entries before `oldest`, but still emits those that are buffered. Returns whether the position moved.
-    pub(super) fn pass_gone(&mut self, now_ms: u64, key: &Key, epoch: Epoch, oldest: Seq) -> bool {
+    pub(super) fn skip_removed(&mut self, now_ms: u64, key: &Key, epoch: Epoch, oldest: Seq) -> bool {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return false;
         };

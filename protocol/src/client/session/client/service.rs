@@ -30,9 +30,9 @@ impl ClientMachine {
     /// Brings all scheduled retries forward to within [`RETRY_SPREAD_MS`] and resets their backoff. Called when the edge becomes available
     /// again and on a new connection, where a refused request may now succeed.
     pub(super) fn retry_soon(&mut self, now_ms: u64) {
-        self.operations.forget_refusals();
-        self.subscriptions.forget_refusals();
-        let waits = |timer: &Timer| matches!(timer, Timer::Retry(_) | Timer::Ask(_));
+        self.operations.reset_backoff();
+        self.subscriptions.reset_backoff();
+        let waits = |timer: &Timer| matches!(timer, Timer::Retry(_) | Timer::Resubscribe(_));
         let waiting = self.timers.iter().filter(|(_, timer)| waits(timer));
         let waiting: Vec<(u64, Timer)> = waiting.cloned().collect();
         for due in waiting {

@@ -83,7 +83,7 @@ impl ClientMachine {
         if let Ok(signal) = Signalled::decode(&frame)
             && open
         {
-            self.keepalive.frame_came(now_ms);
+            self.keepalive.on_frame(now_ms);
             self.events.push_back(ClientEvent::Signalled(signal));
         }
     }

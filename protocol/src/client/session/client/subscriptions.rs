@@ -25,11 +25,11 @@ use crate::model::limits::RESUME_POSITIONS_MAX;
 use crate::util::vec_map::{VecMap, VecSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wire {
+pub(super) enum EdgeState {
     /// The edge does not have the subscription.
     Idle,
     /// A probe, subscribe or resume is in flight.
-    Asked,
+    Subscribing,
     /// The edge is delivering.
     Active,
     /// An unsubscribe is in flight.
@@ -45,7 +45,7 @@ pub(super) enum GapSync {
 
 /// A subscription that has not begun. It waits while another of the same channel is ending.
 #[derive(Debug)]
-struct Intent {
+struct PendingSubscription {
     op: OpId,
     from: SubscribeFrom,
     absence: Absence,
@@ -60,18 +60,18 @@ pub(super) struct Subscription {
     pub(super) audience: AudienceState,
     pub(super) number: Option<ChannelNumber>,
     /// The request that started the subscription on this connection; `Ended` refers to it.
-    pub(super) begun_by: RequestId,
+    pub(super) started_by: RequestId,
     /// The edge's `Ended`, which takes effect once all entries up to its position have been emitted.
     pub(super) end: Option<message::Ended>,
     /// All entries up to here have been emitted; `None` before the first `Subscribed`.
     pub(super) position: Option<Position>,
-    pub(super) wire: Wire,
+    pub(super) edge_state: EdgeState,
     /// The subscribe command, while it is pending.
     op: Option<OpId>,
     /// False once the subscription is cancelled locally; the edge may still be delivering.
     pub(super) wanted: bool,
     close_op: Option<OpId>,
-    successor: Option<Intent>,
+    successor: Option<PendingSubscription>,
     /// The reorder buffer: entries after a gap, each with its predecessor's seq.
     pub(super) held: VecMap<Seq, (Seq, Entry)>,
     /// Entries up to here are known to exist, such as those evicted from `held`. A lower position is a gap.
@@ -88,18 +88,18 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
-    fn new(intent: &Intent) -> Self {
+    fn new(pending: &PendingSubscription) -> Self {
         Self {
-            from: intent.from,
-            absence: intent.absence,
-            options: intent.options,
+            from: pending.from,
+            absence: pending.absence,
+            options: pending.options,
             audience: AudienceState::default(),
             number: None,
-            begun_by: 0,
+            started_by: 0,
             end: None,
             position: None,
-            wire: Wire::Idle,
-            op: Some(intent.op),
+            edge_state: EdgeState::Idle,
+            op: Some(pending.op),
             wanted: true,
             close_op: None,
             successor: None,
@@ -116,7 +116,7 @@ impl Subscription {
     }
 
     pub(super) fn is_active(&self) -> bool {
-        self.wire == Wire::Active
+        self.edge_state == EdgeState::Active
     }
 
     /// Clears the per-connection delivery state.
@@ -133,7 +133,7 @@ impl Subscription {
     }
 
     /// The position or timestamp for `Subscribe`; `None` if the epoch must be probed first.
-    fn ask(&self) -> Option<(Position, Ts)> {
+    fn start_point(&self) -> Option<(Position, Ts)> {
         if self.wants_head() {
             return Some((Position::default(), Ts(0)));
         }
@@ -177,20 +177,20 @@ impl Subscriptions {
     }
 
     /// Resets the backoff of all subscriptions.
-    pub(super) fn forget_refusals(&mut self) {
+    pub(super) fn reset_backoff(&mut self) {
         self.all
             .values_mut()
             .for_each(|subscription| subscription.attempts = 0);
     }
 
-    pub(super) fn ask_again(&mut self, key: &Key) {
-        if self.all.get(key).is_some_and(|s| s.wire == Wire::Idle) {
+    pub(super) fn resubscribe(&mut self, key: &Key) {
+        if self.all.get(key).is_some_and(|s| s.edge_state == EdgeState::Idle) {
             self.todo.insert(key.clone());
         }
     }
 
-    pub(super) fn asking(&self) -> bool {
-        self.all.values().any(|s| s.wire == Wire::Asked)
+    pub(super) fn is_subscribing(&self) -> bool {
+        self.all.values().any(|s| s.edge_state == EdgeState::Subscribing)
     }
 }
 
@@ -227,16 +227,16 @@ impl ClientMachine {
             true => Absence::NewestFirst,
             false => Absence::TakesAll,
         };
-        let intent = Intent {
+        let pending = PendingSubscription {
             op,
             from,
             absence,
             options,
         };
         match self.subscriptions.all.get_mut(&key) {
-            Some(closing) => closing.successor = Some(intent),
+            Some(closing) => closing.successor = Some(pending),
             None => {
-                let subscription = Subscription::new(&intent);
+                let subscription = Subscription::new(&pending);
                 self.subscriptions.all.insert(key.clone(), subscription);
                 self.subscriptions.todo.insert(key);
             }
@@ -311,17 +311,17 @@ impl ClientMachine {
         };
         subscription.wanted = false;
         subscription.audience = AudienceState::default();
-        if subscription.wire == Wire::Idle && subscription.wants_head() {
+        if subscription.edge_state == EdgeState::Idle && subscription.wants_head() {
             // The resubscription at the head was refused, so the edge still has the original subscription.
-            subscription.wire = Wire::Active;
+            subscription.edge_state = EdgeState::Active;
         }
         subscription.forget_deliveries();
-        match subscription.wire {
-            Wire::Idle => self.forget(key),
-            Wire::Active => {
+        match subscription.edge_state {
+            EdgeState::Idle => self.forget(key),
+            EdgeState::Active => {
                 self.subscriptions.todo.insert(key.clone());
             }
-            Wire::Asked | Wire::Closing => {}
+            EdgeState::Subscribing | EdgeState::Closing => {}
         }
     }
 
@@ -339,8 +339,8 @@ impl ClientMachine {
         if let Some(op) = subscription.close_op {
             self.answer(op, Ok(Answer::Done));
         }
-        if let Some(intent) = subscription.successor {
-            let successor = Subscription::new(&intent);
+        if let Some(pending) = subscription.successor {
+            let successor = Subscription::new(&pending);
             self.subscriptions.all.insert(key.clone(), successor);
             self.subscriptions.todo.insert(key.clone());
         }
@@ -359,7 +359,7 @@ impl ClientMachine {
             let Some(subscription) = self.subscriptions.all.get_mut(&key) else {
                 continue;
             };
-            subscription.wire = Wire::Idle;
+            subscription.edge_state = EdgeState::Idle;
             subscription.forget_deliveries();
             self.events.extend(subscription.audience.clear(&key));
             if !subscription.wanted {
@@ -378,22 +378,22 @@ impl ClientMachine {
             let Some(subscription) = self.subscriptions.all.get_mut(&key) else {
                 continue;
             };
-            match (subscription.wanted, subscription.wire) {
-                (true, wire) if wire == Wire::Idle || (wire == Wire::Active && subscription.wants_head()) => {
-                    subscription.wire = Wire::Asked;
-                    let (ask, options) = (subscription.ask(), subscription.options);
-                    self.start_subscribe(now_ms, key, ask, options);
+            match (subscription.wanted, subscription.edge_state) {
+                (true, edge_state) if edge_state == EdgeState::Idle || (edge_state == EdgeState::Active && subscription.wants_head()) => {
+                    subscription.edge_state = EdgeState::Subscribing;
+                    let (start_point, options) = (subscription.start_point(), subscription.options);
+                    self.start_subscribe(now_ms, key, start_point, options);
                     return true;
                 }
-                (true, Wire::Active) if subscription.sync == GapSync::Due => {
+                (true, EdgeState::Active) if subscription.sync == GapSync::Due => {
                     subscription.sync = GapSync::InFlight;
                     let position = subscription.position.unwrap_or_default();
                     self.start_gap_sync(now_ms, key, position);
                     return true;
                 }
-                (false, Wire::Active) => {
+                (false, EdgeState::Active) => {
                     if let Some(channel) = subscription.number {
-                        subscription.wire = Wire::Closing;
+                        subscription.edge_state = EdgeState::Closing;
                         self.request(now_ms, Purpose::Unsubscribe(key), |request| {
                             Unsubscribe { request, channel }.into()
                         });
@@ -410,11 +410,11 @@ impl ClientMachine {
         &mut self,
         now_ms: u64,
         key: Key,
-        ask: Option<(Position, Ts)>,
+        start_point: Option<(Position, Ts)>,
         options: SubscribeOptions,
     ) {
         let (group, channel) = key.clone();
-        match ask {
+        match start_point {
             Some((position, ts)) => self.request(now_ms, Purpose::Subscribe(key), |request| {
                 Subscribe {
                     request,
@@ -461,7 +461,7 @@ impl ClientMachine {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
-        subscription.wire = Wire::Idle;
+        subscription.edge_state = EdgeState::Idle;
         if !subscription.wanted {
             return self.forget(key);
         }
@@ -473,7 +473,7 @@ impl ClientMachine {
     pub(super) fn handle_subscribed(&mut self, now_ms: u64, subscribed: message::Subscribed) {
         let key = (subscribed.group.clone(), subscribed.channel_name.clone());
         let Some(flight) = self.in_flight.get_mut(&subscribed.request) else {
-            return self.begun_anew(now_ms, &key, &subscribed);
+            return self.handle_late_subscribed(now_ms, &key, &subscribed);
         };
         match &mut flight.purpose {
             Purpose::Subscribe(asked) if *asked == key => {
@@ -490,15 +490,15 @@ impl ClientMachine {
 
     /// Handles a late `Subscribed` for an abandoned `Resume`. At the edge it has replaced the individual subscription made since, so
     /// `Ended` will refer to the `Resume`'s request id.
-    fn begun_anew(&mut self, now_ms: u64, key: &Key, subscribed: &message::Subscribed) {
+    fn handle_late_subscribed(&mut self, now_ms: u64, key: &Key, subscribed: &message::Subscribed) {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
-        if subscription.wire != Wire::Active || subscription.number != Some(subscribed.channel) {
+        if subscription.edge_state != EdgeState::Active || subscription.number != Some(subscribed.channel) {
             return;
         }
         match subscription.end {
-            None => subscription.begun_by = subscribed.request,
+            None => subscription.started_by = subscribed.request,
             Some(_) => self.activate(now_ms, key, subscribed),
         }
     }
@@ -515,9 +515,9 @@ impl ClientMachine {
         }
         self.subscriptions.by_number.insert(number, key.clone());
         self.subscriptions.refused.remove(key);
-        subscription.wire = Wire::Active;
+        subscription.edge_state = EdgeState::Active;
         subscription.attempts = 0;
-        subscription.begun_by = subscribed.request;
+        subscription.started_by = subscribed.request;
         subscription.end = None;
         if !subscription.wanted {
             self.subscriptions.todo.insert(key.clone());
@@ -525,7 +525,7 @@ impl ClientMachine {
             return;
         }
         if subscription.is_too_far(subscribed) {
-            return self.ask_for_head(key, number);
+            return self.resubscribe_at_head(key, number);
         }
         let at_head = subscription.take_wants_head();
         let start = match subscription.from {
@@ -542,7 +542,7 @@ impl ClientMachine {
             Some(held)
                 if subscribed.start == Start::FullRetention && held.epoch == subscribed.position.epoch =>
             {
-                self.pass_gone(now_ms, key, held.epoch, subscribed.position.seq.next());
+                self.skip_removed(now_ms, key, held.epoch, subscribed.position.seq.next());
             }
             // Same epoch: keep our position. A lagging edge resends entries, which are dropped; an edge that starts later leaves a gap,
             // which is fetched.
@@ -572,7 +572,7 @@ impl ClientMachine {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
-        subscription.wire = Wire::Idle;
+        subscription.edge_state = EdgeState::Idle;
         if !subscription.wanted {
             return self.forget(key);
         }
@@ -580,7 +580,7 @@ impl ClientMachine {
             return self.end_subscription(key, error);
         }
         let wait_ms = self.jitter.wait_after(&error, &mut subscription.attempts);
-        self.timers.insert((now_ms + wait_ms, Timer::Ask(key.clone())));
+        self.timers.insert((now_ms + wait_ms, Timer::Resubscribe(key.clone())));
         let refusal = Refusal { error, at_ms: now_ms };
         self.subscriptions.refused.insert(key.clone(), refusal);
     }

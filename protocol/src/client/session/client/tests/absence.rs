@@ -7,7 +7,7 @@ use crate::model::limits::ABSENCE_ENTRIES_MAX;
 const FAR: u64 = ABSENCE_ENTRIES_MAX + 1;
 
 /// A machine that is subscribing newest-first to channel `a` after (1, 10), and the requests that it has sent.
-fn asking() -> (ClientMachine, Vec<Message>) {
+fn subscribing() -> (ClientMachine, Vec<Message>) {
     let mut machine = machine();
     open(&mut machine, 0);
     machine
@@ -55,7 +55,7 @@ fn begins(events: &[ClientEvent]) -> Vec<(Position, Start)> {
 
 #[test]
 fn a_newest_first_subscription_skips_a_large_backlog() {
-    let (mut machine, asked) = asking();
+    let (mut machine, asked) = subscribing();
     feed(
         &mut machine,
         1,
@@ -81,7 +81,7 @@ fn a_newest_first_subscription_skips_a_large_backlog() {
 
 #[test]
 fn a_newest_first_subscription_receives_a_backlog_of_up_to_one_page() {
-    let (mut machine, asked) = asking();
+    let (mut machine, asked) = subscribing();
     let head = 10 + ABSENCE_ENTRIES_MAX;
     feed(&mut machine, 1, begun(&asked[0], at(1, 10), Start::Resumed, head));
     feed(&mut machine, 2, deliver(1, 10, &[11]));
@@ -92,7 +92,7 @@ fn a_newest_first_subscription_receives_a_backlog_of_up_to_one_page() {
 
 #[test]
 fn a_reconnect_after_a_long_absence_skips_to_the_head_and_emits_a_reset() {
-    let (mut machine, asked) = asking();
+    let (mut machine, asked) = subscribing();
     feed(&mut machine, 1, begun(&asked[0], at(1, 10), Start::Resumed, 10));
     feed(&mut machine, 2, deliver(1, 10, &[11]));
     machine.handle_disconnected(3);
@@ -141,7 +141,7 @@ fn a_plain_subscription_receives_a_backlog_of_any_size() {
 
 #[test]
 fn a_skip_to_the_head_restarts_after_a_disconnect() {
-    let (mut machine, asked) = asking();
+    let (mut machine, asked) = subscribing();
     feed(
         &mut machine,
         1,
@@ -162,7 +162,7 @@ fn a_skip_to_the_head_restarts_after_a_disconnect() {
 
 #[test]
 fn a_refused_skip_to_the_head_is_retried_and_cancelling_it_unsubscribes() {
-    let (mut machine, asked) = asking();
+    let (mut machine, asked) = subscribing();
     feed(
         &mut machine,
         1,

@@ -48,10 +48,10 @@ fn a_subscription_ends_once_all_entries_up_to_its_end_are_emitted() {
     let events = events(&mut machine);
     assert_eq!((emitted(&events), over(&events)), (vec![12], vec![302]));
     assert!(machine.positions().is_empty());
-    let said = sent(&mut machine);
+    let outgoing = sent(&mut machine);
     assert!(
-        !said.iter().any(|m| matches!(m, Message::Unsubscribe(_))),
-        "the edge has already ended the subscription: {said:?}"
+        !outgoing.iter().any(|m| matches!(m, Message::Unsubscribe(_))),
+        "the edge has already ended the subscription: {outgoing:?}"
     );
 }
 
@@ -100,8 +100,8 @@ fn the_wait_for_missing_entries_before_the_end_times_out() {
     assert!(over(&events(&mut machine)).is_empty());
     machine.handle_timeout(GAP_WAIT_MS + LAST_ENTRIES_WAIT_MS);
     assert_eq!(over(&events(&mut machine)), [302]);
-    let said = sent(&mut machine);
-    assert!(said.iter().all(|m| matches!(m, Message::Ping(_))), "{said:?}");
+    let outgoing = sent(&mut machine);
+    assert!(outgoing.iter().all(|m| matches!(m, Message::Ping(_))), "{outgoing:?}");
 }
 
 #[test]
@@ -195,8 +195,8 @@ fn a_kicked_client_that_reconnects_is_notified_once_and_stops_retrying() {
     feed(&mut machine, 4, error(request_of(&single[0]), Code::NotMember));
     assert_eq!(over(&events(&mut machine)), [302]);
     machine.handle_timeout(20_000);
-    let said = sent(&mut machine);
-    assert!(said.iter().all(|m| matches!(m, Message::Ping(_))), "{said:?}");
+    let outgoing = sent(&mut machine);
+    assert!(outgoing.iter().all(|m| matches!(m, Message::Ping(_))), "{outgoing:?}");
 }
 
 #[test]
@@ -412,21 +412,21 @@ proptest! {
         }
         let place = usize::try_from(last % 5).unwrap().min(streams[on].len());
         streams[on].insert(place, ended(request, last, Code::NotMember).into());
-        let (mut told, mut over_at) = (Vec::new(), None);
+        let (mut reported, mut over_at) = (Vec::new(), None);
         for stream in order.into_iter().chain((0..3).flat_map(|stream| std::iter::repeat_n(stream, 20))) {
             if let Some(message) = streams[stream].pop_front() {
                 feed(&mut machine, 1, message);
             }
             let events = events(&mut machine);
-            told.extend(emitted(&events));
+            reported.extend(emitted(&events));
             if !over(&events).is_empty() {
-                prop_assert_eq!(over_at.replace(told.len()), None, "the subscription ends once");
+                prop_assert_eq!(over_at.replace(reported.len()), None, "the subscription ends once");
             }
         }
         // A misbehaving edge's extra entries may be emitted before `Ended` arrives.
         let entitled: Vec<u64> = (11..=last).collect();
-        prop_assert!(told.starts_with(&entitled), "{:?} of {:?}", told, entitled);
-        prop_assert!(rogue || told == entitled, "{:?} of {:?}", told, entitled);
-        prop_assert_eq!(over_at, Some(told.len()), "nothing comes after the end");
+        prop_assert!(reported.starts_with(&entitled), "{:?} of {:?}", reported, entitled);
+        prop_assert!(rogue || reported == entitled, "{:?} of {:?}", reported, entitled);
+        prop_assert_eq!(over_at, Some(reported.len()), "nothing comes after the end");
     }
 }

@@ -11,15 +11,15 @@ fn a_hide_is_resent_after_a_reconnect_and_completes_once() {
     let op = machine
         .hide(0, key, Epoch(2), vec![Seq(9), Seq(4), Seq(9)])
         .unwrap();
-    let said = |machine: &mut ClientMachine| match &sent(machine)[..] {
+    let outgoing = |machine: &mut ClientMachine| match &sent(machine)[..] {
         [Message::Hide(hide)] => hide.clone(),
         other => panic!("{other:?}"),
     };
-    let Hide { epoch, seqs, .. } = said(&mut machine);
+    let Hide { epoch, seqs, .. } = outgoing(&mut machine);
     assert_eq!((epoch, seqs), (Epoch(2), vec![Seq(4), Seq(9)]));
     machine.handle_disconnected(1);
     open(&mut machine, 2);
-    let Hide { request, seqs, .. } = said(&mut machine);
+    let Hide { request, seqs, .. } = outgoing(&mut machine);
     assert_eq!(seqs, [Seq(4), Seq(9)]);
     feed(&mut machine, 3, Done { request });
     feed(&mut machine, 3, Done { request });

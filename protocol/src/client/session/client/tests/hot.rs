@@ -10,7 +10,7 @@ const BOTH: SubscribeOptions = SubscribeOptions {
 };
 
 /// A machine that has asked for channel `a` with both options, and the request.
-fn asking() -> (ClientMachine, RequestId) {
+fn subscribing() -> (ClientMachine, RequestId) {
     let mut machine = machine();
     open(&mut machine, 0);
     machine
@@ -23,7 +23,7 @@ fn asking() -> (ClientMachine, RequestId) {
 }
 
 fn following() -> ClientMachine {
-    let (mut machine, request) = asking();
+    let (mut machine, request) = subscribing();
     feed(&mut machine, 0, subscribed(request, at(1, 10), Start::Head));
     events(&mut machine);
     machine
@@ -114,7 +114,7 @@ fn a_resume_repeats_the_options_of_each_subscription_after_a_skip() {
 
 #[test]
 fn skips_that_overflow_the_buffer_before_subscribed_become_a_gap() {
-    let (mut machine, request) = asking();
+    let (mut machine, request) = subscribing();
     let kept = 10 + REORDER_ENTRIES_MAX as u64;
     (10..kept + 5).for_each(|prev| feed(&mut machine, 0, skipped(prev, prev + 1)));
     feed(&mut machine, 0, subscribed(request, at(1, 10), Start::Head));
@@ -125,7 +125,7 @@ fn skips_that_overflow_the_buffer_before_subscribed_become_a_gap() {
 
 #[test]
 fn an_audience_may_overtake_subscribed_and_holds_until_the_connection_ends() {
-    let (mut machine, request) = asking();
+    let (mut machine, request) = subscribing();
     feed(&mut machine, 0, audience(1, 1, 2));
     feed(&mut machine, 0, audience(5, 5, 40));
     feed(&mut machine, 0, subscribed(request, at(1, 10), Start::Head));

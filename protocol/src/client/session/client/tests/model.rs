@@ -37,9 +37,9 @@ fn step() -> impl Strategy<Value = Step> {
         3 => ch.clone().prop_map(Step::Send),
         3 => (ch.clone(), 1u16..5).prop_map(|(ch, n)| Step::Append(ch, n)),
         2 => (ch.clone(), 0u8..3).prop_map(|(ch, from)| Step::Subscribe(ch, from)),
-        1 => (ch.clone(), 1u8..9, any::<bool>()).prop_map(|(ch, n, told)| Step::Sweep(ch, n, told)),
+        1 => (ch.clone(), 1u8..9, any::<bool>()).prop_map(|(ch, n, reported)| Step::Sweep(ch, n, reported)),
         12 => any::<u8>().prop_map(Step::Serve),
-        8 => (ch, 1u8..5, 1..STREAMS, any::<u8>()).prop_map(|(ch, n, to, luck)| Step::Push(ch, n, to, luck)),
+        8 => (ch, 1u8..5, 1..STREAMS, any::<u8>()).prop_map(|(ch, n, to, fault_roll)| Step::Push(ch, n, to, fault_roll)),
         16 => (0..STREAMS).prop_map(Step::Flow),
         1 => Just(Step::Disconnect),
         3 => Just(Step::Connect),
@@ -65,7 +65,7 @@ struct Server {
     logs: [Log; CHANNELS],
     /// The last seq that retention has removed; the next field is the edge's lagging view of it.
     gone: [u64; CHANNELS],
-    gone_told: [u64; CHANNELS],
+    gone_at_edge: [u64; CHANNELS],
     /// The number of `Sync` requests served.
     syncs: usize,
     connected: bool,
@@ -105,7 +105,7 @@ impl Server {
         let head = self.head(ch);
         let (seq, start) = match place.position.epoch {
             Epoch(0) => (head, Start::Head),
-            _ if place.position.seq.0 < self.gone_told[ch] => (self.gone_told[ch], Start::FullRetention),
+            _ if place.position.seq.0 < self.gone_at_edge[ch] => (self.gone_at_edge[ch], Start::FullRetention),
             _ => (place.position.seq.0, Start::Resumed),
         };
         assert!(seq <= head, "the position is beyond the head");
@@ -134,10 +134,10 @@ impl Server {
         }
     }
 
-    fn send(&mut self, send: &message::Send, luck: u8) {
+    fn send(&mut self, send: &message::Send, fault_roll: u8) {
         let ch = index(&send.channel);
         let id = send.client_message_id.0;
-        if luck % 8 == 1 {
+        if fault_roll % 8 == 1 {
             return self.refuse(send.request);
         }
         let known = self.logs[ch].iter().position(|other| *other == id);
@@ -145,7 +145,7 @@ impl Server {
             self.logs[ch].push(id);
             self.logs[ch].len() - 1
         });
-        if luck % 8 == 2 {
+        if fault_roll % 8 == 2 {
             // The message is stored, but the leader fails before it responds.
             return self.refuse(send.request);
         }
@@ -165,7 +165,7 @@ impl Server {
         self.answer(error(request, Code::Unavailable));
     }
 
-    fn serve(&mut self, luck: u8) -> bool {
+    fn serve(&mut self, fault_roll: u8) -> bool {
         let Some(message) = self.inbox.pop_front() else {
             return false;
         };
@@ -176,8 +176,8 @@ impl Server {
                 server_time_ms: 0,
             }),
             Message::Authenticate(_) => self.answer(welcome(5_000_000, 4)),
-            Message::Send(send) => self.send(&send, luck),
-            Message::Subscribe(m) if luck % 8 == 1 => self.refuse(m.request),
+            Message::Send(send) => self.send(&send, fault_roll),
+            Message::Subscribe(m) if fault_roll % 8 == 1 => self.refuse(m.request),
             Message::Subscribe(m) => {
                 let (channel, position) = (m.channel, m.position);
                 self.begin(
@@ -191,7 +191,7 @@ impl Server {
                 );
             }
             Message::Resume(resume) => {
-                for (place, at) in resume.places.iter().zip(u64::from(luck)..) {
+                for (place, at) in resume.places.iter().zip(u64::from(fault_roll)..) {
                     if at % 5 == 1 {
                         self.refuse(resume.request);
                     } else {
@@ -203,7 +203,7 @@ impl Server {
                 });
             }
             Message::History(m) => self.answer(self.page(m.request, index(&m.channel), m.anchor.0)),
-            Message::Sync(m) if luck % 8 == 1 => self.refuse(m.request),
+            Message::Sync(m) if fault_roll % 8 == 1 => self.refuse(m.request),
             Message::Sync(m) => {
                 self.syncs += 1;
                 self.answer(self.page(m.request, index(&m.channel), m.position.seq.0));
@@ -221,12 +221,12 @@ impl Server {
         true
     }
 
-    fn push(&mut self, ch: usize, count: u8, stream: usize, luck: u8) {
+    fn push(&mut self, ch: usize, count: u8, stream: usize, fault_roll: u8) {
         let Some(&cursor) = self.cursors.get(&ch) else {
             return;
         };
         // Inject faults at random: resend entries from before the cursor, or (below) drop the batch to create a real gap.
-        let from = if luck % 4 == 1 {
+        let from = if fault_roll % 4 == 1 {
             cursor.saturating_sub(2)
         } else {
             cursor
@@ -236,7 +236,7 @@ impl Server {
             return;
         };
         self.cursors.insert(ch, last.max(cursor));
-        if luck % 16 != 2 {
+        if fault_roll % 16 != 2 {
             self.streams[stream].push_back(
                 Deliver {
                     oldest: Seq(if from < self.gone[ch] {
@@ -304,18 +304,18 @@ impl World {
             Step::Append(ch, count) => {
                 self.server.logs[ch].extend(std::iter::repeat_n(0, usize::from(count)))
             }
-            Step::Sweep(ch, count, told) => {
+            Step::Sweep(ch, count, reported) => {
                 let server = &mut self.server;
                 server.gone[ch] = (server.gone[ch] + u64::from(count)).min(server.head(ch));
-                if told {
-                    server.gone_told[ch] = server.gone[ch];
+                if reported {
+                    server.gone_at_edge[ch] = server.gone[ch];
                 }
             }
             Step::Subscribe(ch, from) => self.subscribe(ch, from),
-            Step::Serve(luck) => {
-                self.server.serve(luck);
+            Step::Serve(fault_roll) => {
+                self.server.serve(fault_roll);
             }
-            Step::Push(ch, count, stream, luck) => self.server.push(ch, count, stream, luck),
+            Step::Push(ch, count, stream, fault_roll) => self.server.push(ch, count, stream, fault_roll),
             Step::Flow(stream) => {
                 self.flow(stream);
             }

@@ -12,8 +12,8 @@ fn gone(events: &[ClientEvent]) -> Vec<(u64, u64)> {
 }
 
 fn syncs(machine: &mut ClientMachine) -> Vec<message::Sync> {
-    let said = sent(machine).into_iter();
-    said.filter_map(|message| match message {
+    let outgoing = sent(machine).into_iter();
+    outgoing.filter_map(|message| match message {
         Message::Sync(sync) => Some(sync),
         _ => None,
     })

@@ -15,19 +15,19 @@ fn a_queued_subscription_that_timed_out_does_not_start_later() {
     let late = machine.subscribe(1, group(), channel("a"), from).unwrap();
     events(&mut machine);
     machine.handle_timeout(120_001);
-    let told = events(&mut machine);
-    let failed = told.iter().any(|event| {
+    let reported = events(&mut machine);
+    let failed = reported.iter().any(|event| {
         matches!(event, ClientEvent::Answered { op, outcome: Err(RequestError::Deadline { .. }) } if *op == late)
     });
-    assert!(failed, "{told:?}");
+    assert!(failed, "{reported:?}");
     machine.handle_disconnected(120_002);
     sent(&mut machine);
     open(&mut machine, 120_003);
-    let said = sent(&mut machine);
-    let asked = said
+    let outgoing = sent(&mut machine);
+    let asked = outgoing
         .iter()
         .any(|message| matches!(message, Message::Subscribe(_) | Message::Resume(_)));
-    assert!(!asked, "the subscription has already failed: {said:?}");
+    assert!(!asked, "the subscription has already failed: {outgoing:?}");
     assert!(machine.positions().is_empty());
     assert!(machine.subscribe(120_004, group(), channel("a"), from).is_ok());
 }

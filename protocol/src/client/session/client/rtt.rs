@@ -5,25 +5,25 @@
 use std::ops::RangeInclusive;
 
 #[derive(Debug, Default)]
-pub(super) struct Pace(Option<Known>);
+pub(super) struct RttEstimator(Option<Estimate>);
 
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct Estimate {
     mean_ms: u64,
     deviation_ms: u64,
 }
 
-impl Pace {
+impl RttEstimator {
     /// Adds a round-trip sample.
-    pub(super) fn note(&mut self, took_ms: u64) {
+    pub(super) fn record(&mut self, took_ms: u64) {
         self.0 = Some(match self.0 {
-            None => Known {
+            None => Estimate {
                 mean_ms: took_ms,
                 deviation_ms: took_ms / 2,
             },
-            Some(known) => Known {
-                mean_ms: (known.mean_ms * 7 + took_ms) / 8,
-                deviation_ms: (known.deviation_ms * 3 + known.mean_ms.abs_diff(took_ms)) / 4,
+            Some(estimate) => Estimate {
+                mean_ms: (estimate.mean_ms * 7 + took_ms) / 8,
+                deviation_ms: (estimate.deviation_ms * 3 + estimate.mean_ms.abs_diff(took_ms)) / 4,
             },
         });
     }
@@ -31,9 +31,9 @@ impl Pace {
     /// The time after which a response is late: the mean plus four deviations, clamped to `bounds`, or the upper bound without samples. On
     /// a slow network the upper bound rises to 1.5 times the mean; otherwise every response would be late.
     pub(super) fn late_ms(&self, bounds: &RangeInclusive<u64>) -> u64 {
-        self.0.map_or(*bounds.end(), |known| {
-            let most_ms = (known.mean_ms * 3 / 2).max(*bounds.end());
-            (known.mean_ms + 4 * known.deviation_ms).clamp(*bounds.start(), most_ms)
+        self.0.map_or(*bounds.end(), |estimate| {
+            let most_ms = (estimate.mean_ms * 3 / 2).max(*bounds.end());
+            (estimate.mean_ms + 4 * estimate.deviation_ms).clamp(*bounds.start(), most_ms)
         })
     }
 }
@@ -47,9 +47,9 @@ mod tests {
     #[test]
     fn the_lateness_threshold_follows_the_measured_latency() {
         let late_after = |times: &[u64]| {
-            let mut pace = Pace::default();
-            times.iter().for_each(|took_ms| pace.note(*took_ms));
-            pace.late_ms(&BOUNDS)
+            let mut estimator = RttEstimator::default();
+            times.iter().for_each(|took_ms| estimator.record(*took_ms));
+            estimator.late_ms(&BOUNDS)
         };
         assert_eq!(late_after(&[]), 1_000);
         assert_eq!(late_after(&[20; 10]), 400);

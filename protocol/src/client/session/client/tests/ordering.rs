@@ -30,17 +30,17 @@ fn a_mute_waits_for_the_previous_mute_of_the_same_member() {
     machine.mute(0, group(), user("bob"), 600).unwrap();
     machine.mute(0, group(), user("bob"), 0).unwrap();
     machine.mute(0, group(), user("eve"), 600).unwrap();
-    let said = |sent: &[(RequestId, String)]| sent.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>();
+    let outgoing = |sent: &[(RequestId, String)]| sent.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>();
     let first = mutes(&sent(&mut machine));
-    assert_eq!(said(&first), ["bob 600", "eve 600"]);
+    assert_eq!(outgoing(&first), ["bob 600", "eve 600"]);
     // After a retryable error, the mute is retried before the next one is sent.
     feed(&mut machine, 1, error(first[0].0, Code::Unavailable));
-    assert_eq!(said(&mutes(&sent(&mut machine))), [""; 0]);
+    assert_eq!(outgoing(&mutes(&sent(&mut machine))), [""; 0]);
     machine.handle_timeout(20_000);
     let again = mutes(&sent(&mut machine));
-    assert_eq!(said(&again), ["bob 600"]);
+    assert_eq!(outgoing(&again), ["bob 600"]);
     feed(&mut machine, 20_001, fenced(again[0].0));
-    assert_eq!(said(&mutes(&sent(&mut machine))), ["bob 0"]);
+    assert_eq!(outgoing(&mutes(&sent(&mut machine))), ["bob 0"]);
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub(super) struct OwnMarks {
 
 /// An ordering key: commands with the same key execute one at a time, in call order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Line {
+pub(super) enum OrderingKey {
     /// Messages and changes of a channel.
     Channel(Key),
     /// Mutes and unmutes of a member, of which the last wins. A kick overrides both, so it needs no ordering.
@@ -56,60 +56,60 @@ pub(super) enum Line {
 
 impl Operations {
     /// The ordering keys of a new command. It is sent when it is first in the queues of all of them.
-    pub(super) fn lines_for(&self, task: &Task) -> Vec<Line> {
+    pub(super) fn ordering_keys_for(&self, task: &Task) -> Vec<OrderingKey> {
         let Task::Ask(request) = task else {
             return Vec::new();
         };
         vec![match request {
             Request::Send(Send { group, channel, .. }) | Request::Change(Change { group, channel, .. }) => {
-                Line::Channel((group.clone(), channel.clone()))
+                OrderingKey::Channel((group.clone(), channel.clone()))
             }
-            Request::Mute(mute) => Line::Mute(mute.group.clone(), mute.user.clone()),
+            Request::Mute(mute) => OrderingKey::Mute(mute.group.clone(), mute.user.clone()),
             Request::CreateGroup(CreateGroup { group, .. })
             | Request::Join(Join { group, .. })
-            | Request::Leave(Leave { group, .. }) => Line::Own(group.clone()),
+            | Request::Leave(Leave { group, .. }) => OrderingKey::Own(group.clone()),
             Request::KeepChannel(keep) => {
                 let key = (keep.group.clone(), keep.channel.clone());
                 match keep.change {
-                    KeepChange::Pin(_) => Line::Pin(key),
-                    KeepChange::Hide(_) => Line::Hide(key),
-                    KeepChange::Draft(_) => Line::Draft(key),
+                    KeepChange::Pin(_) => OrderingKey::Pin(key),
+                    KeepChange::Hide(_) => OrderingKey::Hide(key),
+                    KeepChange::Draft(_) => OrderingKey::Draft(key),
                 }
             }
-            Request::ReadDraft(read) => Line::Draft((read.group.clone(), read.channel.clone())),
-            Request::MarkRead(mark) => return self.lines_for_mark(mark),
+            Request::ReadDraft(read) => OrderingKey::Draft((read.group.clone(), read.channel.clone())),
+            Request::MarkRead(mark) => return self.ordering_keys_for_mark(mark),
             Request::MarkAllRead(_) => {
-                let unread = self.lines.keys().filter(|line| matches!(line, Line::Unread(_)));
-                return unread.cloned().chain([Line::AllRead]).collect();
+                let unread = self.queues.keys().filter(|ordering_key| matches!(ordering_key, OrderingKey::Unread(_)));
+                return unread.cloned().chain([OrderingKey::AllRead]).collect();
             }
-            Request::SetProfile(_) => Line::Profile,
-            Request::SetGroupProfile(set) => Line::GroupProfile(set.group.clone(), set.channel.clone()),
-            Request::SetNotifications(set) => Line::Notifications(set.group.clone()),
-            Request::ReadNotifications(read) => Line::Notifications(read.group.clone()),
-            Request::SetQuietHours(_) => Line::Notifications(None),
-            Request::RegisterDevice(_) | Request::ReadDevices(_) | Request::RemoveDevice(_) => Line::Devices,
-            Request::SetBlock(_) | Request::ReadBlocks(_) => Line::Blocks,
-            Request::ReadInbox(_) => Line::Inbox,
+            Request::SetProfile(_) => OrderingKey::Profile,
+            Request::SetGroupProfile(set) => OrderingKey::GroupProfile(set.group.clone(), set.channel.clone()),
+            Request::SetNotifications(set) => OrderingKey::Notifications(set.group.clone()),
+            Request::ReadNotifications(read) => OrderingKey::Notifications(read.group.clone()),
+            Request::SetQuietHours(_) => OrderingKey::Notifications(None),
+            Request::RegisterDevice(_) | Request::ReadDevices(_) | Request::RemoveDevice(_) => OrderingKey::Devices,
+            Request::SetBlock(_) | Request::ReadBlocks(_) => OrderingKey::Blocks,
+            Request::ReadInbox(_) => OrderingKey::Inbox,
             _ => return Vec::new(),
         }]
     }
 
     /// Positions that move forward commute, and an edge may take a second for each: they wait only for a mark as unread. One
     /// that is always current would undo a later mark as unread if that overtook it, so it is ordered like such a mark.
-    fn lines_for_mark(&self, mark: &MarkRead) -> Vec<Line> {
-        let line = Line::Unread((mark.group.clone(), mark.channel.clone()));
+    fn ordering_keys_for_mark(&self, mark: &MarkRead) -> Vec<OrderingKey> {
+        let ordering_key = OrderingKey::Unread((mark.group.clone(), mark.channel.clone()));
         if mark.back || mark.read.is_always_current() {
-            let all_read = self.lines.contains_key(&Line::AllRead).then_some(Line::AllRead);
-            return all_read.into_iter().chain([line]).collect();
+            let all_read = self.queues.contains_key(&OrderingKey::AllRead).then_some(OrderingKey::AllRead);
+            return all_read.into_iter().chain([ordering_key]).collect();
         }
         let goes_back =
             |op: &OpId| matches!(self.task(*op), Some(Task::Ask(Request::MarkRead(mark))) if mark.back);
         match self
-            .lines
-            .get(&line)
+            .queues
+            .get(&ordering_key)
             .is_some_and(|queued| queued.iter().any(goes_back))
         {
-            true => vec![line],
+            true => vec![ordering_key],
             false => Vec::new(),
         }
     }
@@ -156,7 +156,7 @@ impl Operations {
         }
         let key = (mark.group.clone(), mark.channel.clone());
         self.remember_mark(key.clone(), holds.position.epoch, before..holds.generation);
-        for queued in self.lines.get(&Line::Unread(key)).cloned().unwrap_or_default() {
+        for queued in self.queues.get(&OrderingKey::Unread(key)).cloned().unwrap_or_default() {
             if let Some(Task::Ask(Request::MarkRead(next))) = self.task_mut(queued)
                 && next.read.generation == before
             {

@@ -3,7 +3,7 @@
 use super::*;
 
 /// A machine that has measured the response latencies in `times`, and the current time.
-fn paced(times: &[u64]) -> (ClientMachine, u64) {
+fn with_latencies(times: &[u64]) -> (ClientMachine, u64) {
     let (mut machine, mut now_ms) = (machine(), 0);
     open(&mut machine, now_ms);
     for (id, took_ms) in (1..).zip(times) {
@@ -34,20 +34,20 @@ fn silence(machine: &mut ClientMachine, since_ms: u64) -> (u64, u64) {
 
 #[test]
 fn an_edge_is_silent_when_the_answer_and_then_the_pong_are_late() {
-    let (mut near, now_ms) = paced(&[20; 10]);
+    let (mut near, now_ms) = with_latencies(&[20; 10]);
     assert_eq!(silence(&mut near, now_ms), (400, 800));
     // The core is distant, but the edge is near.
-    let (mut far, now_ms) = paced(&[600; 30]);
+    let (mut far, now_ms) = with_latencies(&[600; 30]);
     let (ping_ms, late_ms) = silence(&mut far, now_ms);
     assert!((600..700).contains(&ping_ms), "{ping_ms}");
     assert_eq!(late_ms, ping_ms + 400);
-    let (mut new, now_ms) = paced(&[]);
+    let (mut new, now_ms) = with_latencies(&[]);
     assert_eq!(silence(&mut new, now_ms), (1_000, 1_400));
 }
 
 #[test]
 fn any_frame_ends_the_silence_and_probes_back_off() {
-    let (mut machine, now_ms) = paced(&[20; 10]);
+    let (mut machine, now_ms) = with_latencies(&[20; 10]);
     let (_, late_ms) = silence(&mut machine, now_ms);
     let pong_ms = now_ms + late_ms + 50;
     feed(&mut machine, pong_ms, Pong { nonce: 1, time_ms: 0 });
@@ -68,7 +68,7 @@ fn any_frame_ends_the_silence_and_probes_back_off() {
 
 #[test]
 fn packets_without_frames_end_the_silence_but_the_connection_still_times_out() {
-    let (mut machine, now_ms) = paced(&[20; 10]);
+    let (mut machine, now_ms) = with_latencies(&[20; 10]);
     let (ping_ms, late_ms) = silence(&mut machine, now_ms);
     machine.link_heard(now_ms + late_ms);
     assert!(!machine.is_silent());
@@ -95,7 +95,7 @@ fn until_dead(machine: &mut ClientMachine, busy_until_ms: u64) -> u64 {
 
 #[test]
 fn a_link_that_dies_during_a_long_upload_is_given_up_after_the_usual_wait() {
-    let (mut machine, now_ms) = paced(&[20; 10]);
+    let (mut machine, now_ms) = with_latencies(&[20; 10]);
     send(&mut machine, now_ms, "a", 1_000);
     let last_packet_ms = now_ms + 20_000;
     let dead_ms = until_dead(&mut machine, last_packet_ms);
@@ -104,7 +104,7 @@ fn a_link_that_dies_during_a_long_upload_is_given_up_after_the_usual_wait() {
 
 #[test]
 fn slow_pongs_do_not_delay_the_detection_of_a_dead_link() {
-    let (mut machine, mut now_ms) = paced(&[]);
+    let (mut machine, mut now_ms) = with_latencies(&[]);
     for nonce in 1..=20 {
         machine.handle_moved(now_ms);
         now_ms += 20_000;
@@ -120,7 +120,7 @@ fn slow_pongs_do_not_delay_the_detection_of_a_dead_link() {
 
 #[test]
 fn a_late_timer_probes_again_before_the_edge_counts_as_silent() {
-    let (mut machine, now_ms) = paced(&[20; 10]);
+    let (mut machine, now_ms) = with_latencies(&[20; 10]);
     send(&mut machine, now_ms, "a", 1_000);
     machine.handle_timeout(now_ms + 400);
     sent(&mut machine);
@@ -138,8 +138,8 @@ fn a_cached_token_is_pipelined_with_hello() {
     assert!(machine.wants_token());
     machine.authenticate("token".to_owned());
     assert!(!machine.wants_token());
-    let said = sent(&mut machine);
-    assert!(matches!(&said[..], [Message::Hello(_), Message::Authenticate(a)] if a.token == "token"));
+    let outgoing = sent(&mut machine);
+    assert!(matches!(&outgoing[..], [Message::Hello(_), Message::Authenticate(a)] if a.token == "token"));
     let (version, server_time_ms, edge) = (1, 0, "edge-1".to_owned());
     feed(
         &mut machine,
@@ -170,7 +170,7 @@ fn a_welcome_without_a_hello_before_it_is_out_of_order() {
 
 #[test]
 fn a_draining_connection_sends_no_new_request_and_closes_after_its_responses() {
-    let (mut machine, _) = paced(&[]);
+    let (mut machine, _) = with_latencies(&[]);
     send(&mut machine, 0, "a", 1);
     let request = sends(&sent(&mut machine))[0].request;
     machine.leave_edge(10);
@@ -186,7 +186,7 @@ fn a_draining_connection_sends_no_new_request_and_closes_after_its_responses() {
 
 #[test]
 fn a_missing_response_delays_a_migration_by_at_most_two_seconds() {
-    let (mut machine, _) = paced(&[]);
+    let (mut machine, _) = with_latencies(&[]);
     send(&mut machine, 0, "a", 1);
     machine.leave_edge(10);
     machine.handle_timeout(10 + LEAVE_WAIT_MS - 1);
@@ -210,9 +210,9 @@ fn a_drained_connection_delivers_until_the_next_link_is_up() {
         },
     );
     feed(&mut machine, 2, deliver(1, 0, &[1]));
-    let told = events(&mut machine);
-    assert_eq!(emitted(&told), [1]);
-    assert!(!told.contains(&ClientEvent::Disconnect(DisconnectReason::Drained)));
+    let reported = events(&mut machine);
+    assert_eq!(emitted(&reported), [1]);
+    assert!(!reported.contains(&ClientEvent::Disconnect(DisconnectReason::Drained)));
     machine.leave_edge(3);
     assert_eq!(
         events(&mut machine),
