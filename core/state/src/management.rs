@@ -52,7 +52,7 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
     }
 }
 
-#[expect(clippy::too_many_lines, reason = "a list: an arm for each command")]
+#[expect(clippy::too_many_lines, reason = "one arm per command")]
 fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Effects) -> Outcome {
     match command {
         Command::RegisterUser { app, user } => directory::register_user(view, app, user, effects),

@@ -79,7 +79,7 @@ impl<'a> Wanted<'a> {
             return Err(Stop::refused(Code::Forbidden, text));
         }
         if by.is_none() && self.private && existing.access.private == 0 {
-            let text = format!("{channel} is there and public: make it private by its access list");
+            let text = format!("{channel} already exists and is public; make it private by its access list");
             return Err(Stop::refused(Code::AlreadyExists, text));
         }
         Err(Stop::with(Reply::Channel {

@@ -74,7 +74,7 @@ impl<'a> Target<'a> {
             // All rights require a membership, even the creator's.
             let key = keys::member(self.app, self.group, by);
             if read::<MemberRecord>(view, &key)?.is_none() {
-                let text = format!("who asks is not a member of {}", self.group);
+                let text = format!("the caller is not a member of {}", self.group);
                 return Err(Stop::refused(Code::NotMember, text));
             }
         }
@@ -85,11 +85,11 @@ impl<'a> Target<'a> {
         } else if !is_creator(by)? {
             if !has(by)? {
                 format!(
-                    "only the creator of {} and who has the permission may do this",
+                    "only the creator of {} and members with the permission may do this",
                     self.group
                 )
             } else if has(self.number)? {
-                format!("{} may do this in {} as well", self.user, self.group)
+                format!("{} has the same permission in {}", self.user, self.group)
             } else {
                 return Ok(());
             }
@@ -369,6 +369,6 @@ pub(super) fn unchanged(version: u64) -> Reply {
 pub(super) fn busy(group: &GroupId) -> Stop {
     Stop::refused(
         Code::Unavailable,
-        format!("too many records wait for a shard with channels of {group}"),
+        format!("too many changes are pending for a shard with channels of {group}"),
     )
 }

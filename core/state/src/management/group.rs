@@ -109,7 +109,7 @@ pub(super) fn channel_unknown(group: &GroupId, channel: &ChannelId) -> Stop {
 /// Refuses user number 0, which stands for the app and must not be impersonated.
 pub(super) fn nobody(number: UserNumber) -> Outcome<()> {
     match number == UserNumber(0) {
-        true => Err(Stop::refused(Code::InvalidField, "0 is the number of no user")),
+        true => Err(Stop::refused(Code::InvalidField, "0 is not a valid user number")),
         false => Ok(()),
     }
 }

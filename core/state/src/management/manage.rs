@@ -31,7 +31,7 @@ impl<'a> Manager<'a> {
             return Err(Stop::refused(Code::NotMember, text));
         };
         if !role::permissions(view, of.app, of.group, &group, number)?.has(Permissions::MANAGE) {
-            let text = format!("this takes the permission `manage` in {}", of.group);
+            let text = format!("this requires the permission `manage` in {}", of.group);
             return Err(Stop::refused(Code::Forbidden, text));
         }
         Ok(Self {
@@ -103,7 +103,7 @@ pub(super) fn judge_access(
         | AccessChange::TakeOut { .. }
         | AccessChange::SetClosed { .. }
         | AccessChange::DeleteGroup { .. } => {
-            let text = "the app alone decides this, and no member";
+            let text = "only the app's back end may do this, and not on behalf of a member";
             Err(Stop::refused(Code::Forbidden, text))
         }
     }

@@ -32,7 +32,7 @@ pub(super) fn join(
         return Err(group::unknown(group));
     };
     if record.closed && read::<MemberRecord>(view, &keys::member(app, group, number))?.is_none() {
-        let text = format!("members of {group} are made by the app alone");
+        let text = format!("only the app's back end may add members to {group}");
         return Err(Stop::refused(Code::Forbidden, text));
     }
     let changed = begin(view, of, &mut record, user, number, at_ms, effects)?;

@@ -131,7 +131,7 @@ impl Roles<'_> {
             return Ok(unchanged(existing.version));
         }
         if existing.is_none() && !everyone && self.count()? >= ROLES_MAX {
-            let text = format!("the group has {ROLES_MAX} roles, as many as allowed");
+            let text = format!("the group has {ROLES_MAX} roles, which is the limit");
             return Err(Stop::refused(Code::Forbidden, text));
         }
         let loss = match permissions.has(before) {

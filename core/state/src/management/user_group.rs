@@ -77,7 +77,7 @@ impl Access<'_> {
         }
         let (from, to) = keys::user_groups(self.app, self.group);
         if self.view.scan(&from, &to, USER_GROUPS_MAX)?.len() >= USER_GROUPS_MAX {
-            let text = format!("the group has {USER_GROUPS_MAX} user groups, as many as allowed");
+            let text = format!("the group has {USER_GROUPS_MAX} user groups, which is the limit");
             return Err(Stop::refused(Code::Forbidden, text));
         }
         let group_key = keys::group(self.app, self.group);

@@ -114,7 +114,7 @@ pub(super) fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> O
             delete_all(at, app, group, channels, effects)?;
             fence::end(GroupRef { app, group }, *version, effects);
         }
-        _ => return Err(Stop::refused(Code::Internal, "not news of access")),
+        _ => return Err(Stop::refused(Code::Internal, "not a delivery about access")),
     }
     Ok(())
 }
@@ -135,7 +135,7 @@ fn list_change(log: &LogRecord, private: u64, badges: &[Badge]) -> Option<ListCh
 
 /// An internal error: `OpenChannel` precedes all other records about the channel in the same outbox.
 fn never_opened(channel: ChannelNumber) -> Stop {
-    let text = format!("who gets into channel {channel} is decided here, and it was never opened");
+    let text = format!("an access change arrived for channel {channel}, which was never opened");
     Stop::refused(Code::Internal, text)
 }
 

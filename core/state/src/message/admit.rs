@@ -77,7 +77,7 @@ impl Writing<'_> {
             ts
         };
         if ts <= tail.last_ts && !planted!("ts_without_max") {
-            let text = "the channel has no time stamps left";
+            let text = "the channel has no timestamps left";
             return Err(Stop::refused(Code::Internal, text));
         }
         let sent_key = keys::sent(channel, claims.number, self.id);

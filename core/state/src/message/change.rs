@@ -214,7 +214,7 @@ fn changeable<'a>(
     }
     let entry: EntryRecord = read_present(view, &keys::entry(channel, seq))?;
     if entry.kind != EntryKind::Message {
-        return unknown(format!("entry {seq} is no message"));
+        return unknown(format!("entry {seq} is not a message"));
     }
     if !entry.is_for(by) {
         return unknown(format!("entry {seq} is for others"));

@@ -190,7 +190,7 @@ pub(super) fn withheld(seq: Seq, record: &EntryRecord) -> Entry {
         ts: record.ts,
         kind: EntryKind::Message,
         sender_number: UserNumber(0),
-        sender: UserId::new("-").expect("invariant: the name is a constant that is valid"),
+        sender: UserId::new("-").expect("invariant: the constant name is valid"),
         client_message_id: ClientMessageId(0),
         body: Bytes::new(),
         target: Seq(0),

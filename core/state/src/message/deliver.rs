@@ -108,7 +108,7 @@ fn quoting(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<(
         Delivery::Unquotes { quotes } => {
             unquote::forget(at.view, quotes, effects)?;
         }
-        _ => return Err(Stop::refused(Code::Internal, "not news of quotes")),
+        _ => return Err(Stop::refused(Code::Internal, "not a delivery about quotes")),
     }
     Ok(())
 }

@@ -41,7 +41,7 @@ pub(super) fn refer(
     }
     if quote.number == ChannelNumber(0) {
         // The edge found no such channel that the sender can access. Deduplication comes first, so a retry still gets its ack.
-        let text = "the channel of the quoted message is not there";
+        let text = "the channel of the quoted message does not exist";
         return Err(Stop::refused(Code::TargetUnknown, text));
     }
     let key = keys::quotes(of.number, quote.number, quote.position);
@@ -84,7 +84,7 @@ fn within(view: &dyn View, place: &NextEntry, original: Position, by: UserNumber
     match entry.kind {
         EntryKind::Message if entry.is_for(by) => Ok(()),
         EntryKind::Message => unknown(format!("entry {seq} is for others")),
-        _ => unknown(format!("entry {seq} is no message")),
+        _ => unknown(format!("entry {seq} is not a message")),
     }
 }
 
