@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_is_read_back_and_nothing_else_is() {
+    fn encodings_round_trip_and_malformed_input_is_rejected() {
         type Pair = (u64, String);
         let read = |versions: &[u8], bytes: &[u8]| {
             let (_, rest) = versioned(versions, bytes)?;

@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_an_expansion_lie_in_its_range_and_in_the_order_of_their_bytes() {
+    fn extension_keys_are_within_their_range_and_sorted_bytewise() {
         let of = |seq, key: &str| expansion(ChannelNumber(7), Seq(seq), key);
         let (from, to) = range(expansion_after(ChannelNumber(7), Seq(3), ""));
         assert!(from < of(3, "!") && of(3, "\u{10ffff}") < to);
@@ -452,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_beside_a_message_lies_in_the_range_of_its_position() {
+    fn side_table_keys_are_within_the_range_of_their_message() {
         let of = |seq| {
             [
                 changed(ChannelNumber(7), Seq(seq)),
@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_run_into_each_other_have_different_keys() {
+    fn names_with_the_same_concatenation_have_different_keys() {
         let (app_a, app_ab) = (AppId::new("a").unwrap(), AppId::new("ab").unwrap());
         let (user_bc, user_c) = (UserId::new("bc").unwrap(), UserId::new("c").unwrap());
         assert_ne!(user(&app_a, &user_bc), user(&app_ab, &user_c));
@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_key_fits_into_a_store_that_takes_400_bytes() {
+    fn a_channel_key_with_the_longest_names_has_196_bytes() {
         let name = "x".repeat(64);
         let key = channel(
             &AppId::new(&name).unwrap(),
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn mentions_of_a_group_lie_together_in_the_order_of_their_log_indexes() {
+    fn mention_keys_sort_by_group_and_then_by_log_index() {
         let (app, user) = (AppId::new("a").unwrap(), UserId::new("u").unwrap());
         let (group, next) = (GroupId::new("g").unwrap(), GroupId::new("gg").unwrap());
         assert!(mention(&app, &group, 255) < mention(&app, &group, 256));
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_user_has_hidden_of_a_channel_lies_together_the_oldest_log_first() {
+    fn hidden_message_keys_sort_by_channel_epoch_and_block() {
         let (app, user) = (AppId::new("a").unwrap(), UserId::new("u").unwrap());
         let of = |channel, epoch, block| hidden(&app, &user, ChannelNumber(channel), Epoch(epoch), block);
         assert!(of(1, 1, 255) < of(1, 1, 256) && of(1, 1, u64::MAX) < of(1, 2, 0));
@@ -524,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_read_back_from_their_own_keys_only() {
+    fn key_parsers_reject_keys_of_other_tables() {
         assert_eq!(entry_seq(&entry(ChannelNumber(7), Seq(9))), Some(Seq(9)));
         assert_eq!(entry_seq(&tail(ChannelNumber(7))), None);
         assert_eq!(entry_seq(&[ENTRY]), None);
