@@ -1,4 +1,4 @@
-//! Private channels: what their shard is told, what ends there, and what is refused.
+//! Private channels: outbox records for access changes, the resulting fences, and refusals.
 
 use throng_protocol::cluster::{
     Anchor, BADGES_MAX, Direction, MEMBER_USER_GROUPS_MAX, MEMBERS_PAGE_MAX, USER_GROUPS_MAX,
@@ -94,25 +94,25 @@ fn writing_and_changing_is_for_those_on_the_list_and_what_was_acked_before_is_an
             message_shard.reply(&append(&said)),
             Reply::Appended { repeat: true, .. }
         ),
-        "an ack holds"
+        "a retry gets its ack"
     );
     said.client_message_id.0 = 2;
     assert_eq!(
         message_shard.reply(&append(&said)),
         Reply::GrantStale,
-        "a grant from before the channel was private says nothing in it"
+        "a grant from before the channel became private is stale"
     );
     said.claims = grant_now(&management, 2).expect("a member");
     unchanged(&mut message_shard, &append(&said), &Reply::NoAccess);
     let mut modified = change(2, 3, 1, modify("late"));
     (modified.channel, modified.claims) = (NUMBER, said.claims.clone());
     unchanged(&mut message_shard, &command(&modified), &Reply::NoAccess);
-    // What is gained tells no shard: the next grant says it.
+    // Gaining access needs no outbox record, because the next grant carries the role.
     management.reply(&assign(2, &["r"]));
     assert_eq!(deliveries(&management, MESSAGE), []);
     said.claims = grant_now(&management, 2).expect("a member");
     appends(&mut message_shard, &said);
-    // The app itself is in all of its channels.
+    // The app has access to all of its channels.
     let mut by_app = message(1, 9, "from the app");
     by_app.channel = NUMBER;
     by_app.claims.number = UserNumber(0);
@@ -136,7 +136,7 @@ fn who_loses_a_role_or_a_user_group_is_fenced_where_there_are_private_channels_a
     assert_eq!(
         deliveries(&management, MESSAGE),
         [],
-        "nobody could lose a channel"
+        "there is no private channel to lose"
     );
     let early = grant_now(&management, 3).expect("a member");
     management.reply(&set_list("c", true, &["r"], &["t"]));
@@ -147,7 +147,7 @@ fn who_loses_a_role_or_a_user_group_is_fenced_where_there_are_private_channels_a
     assert_eq!(
         query::right_in(&message_shard, NUMBER, &early).expect("readable"),
         Some(Right::Stale),
-        "what was lost before is known to later grants only"
+        "only later grants reflect the earlier losses"
     );
     let held = grant_now(&management, 2).expect("a member");
     management.reply(&assign(2, &[]));
@@ -198,7 +198,7 @@ fn what_a_list_loses_is_a_fence_for_everybody_at_its_place_in_the_feed() {
         number: UserNumber(0),
         kind: FenceKind::Channel(NUMBER),
     };
-    // It became private, and lost the user group; neither what it gained nor that it is public again ends anything.
+    // Becoming private and losing the user group are fences. Regaining it and becoming public are not.
     assert_eq!(fences, [(Seq(1), closed(8)), (Seq(1), closed(9))]);
     let table = query::fence_table(&message_shard, NUMBER, Seq(1)).expect("readable");
     assert!(!table.expect("it is there").private);
@@ -389,7 +389,7 @@ fn a_channel_that_is_made_anew_has_other_places_and_is_not_hit_by_a_repeat() {
     let anew = ChannelNumber(NUMBER.0 + 1);
     let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 1, 1);
     let begun = query::page(&message_shard, anew, &wanted).present();
-    assert_eq!(begun.epoch, Epoch(2), "no place is one of the channel before");
+    assert_eq!(begun.epoch, Epoch(2), "positions of the old channel are invalid");
     let version = group_version(&management);
     let again = fenced(version, false, &[]);
     unchanged(&mut management, &delete("c"), &again);

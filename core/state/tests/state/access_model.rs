@@ -1,5 +1,5 @@
-//! Who gets into channels, after any sequence of changes, against sets that are kept as anybody would keep them. Grants
-//! are old and new ones, and news reaches the channels' shard late.
+//! Model test of channel access: any sequence of changes against plain sets, with stale and fresh grants, and with
+//! delayed delivery to the message shard.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,11 +36,11 @@ enum Op {
     PutOut(usize, u64),
     Delete(usize),
     Create(usize, bool),
-    /// Everybody asks for a grant, and keeps it.
+    /// Every member gets a grant, and keeps it for the rest of the run.
     Grant,
-    /// So many outbox records reach the channels' shard.
+    /// Up to this many outbox records reach the message shard.
     Deliver(usize),
-    /// All of them do.
+    /// All outbox records are delivered, and the invariants are checked.
     Settle,
 }
 
@@ -84,7 +84,7 @@ struct Channel {
     members: BTreeSet<u64>,
 }
 
-/// What is so, as sets.
+/// The expected state, as plain sets.
 #[derive(Debug, Default)]
 struct Model {
     members: BTreeMap<u64, Member>,
@@ -104,7 +104,7 @@ impl Model {
             || !channel.user_groups.is_disjoint(&member.user_groups)
     }
 
-    /// Makes a change if it may be made; whether it may.
+    /// Applies a change if it is valid. Returns whether it is.
     fn step(&mut self, op: &Op) -> bool {
         match op {
             Op::Join(user) => {
@@ -187,7 +187,7 @@ impl Model {
                     ..Channel::default()
                 };
                 let there = self.channels.entry(*channel).or_insert(new);
-                // Whoever asks for a private one must not take a public one for it.
+                // Creating a private channel fails if a public one has that name.
                 return there.private || !*private;
             }
             _ => {}
@@ -204,7 +204,7 @@ struct World {
     management: MapView,
     message: MapView,
     model: Model,
-    /// Grants that somebody holds still.
+    /// All grants issued so far, including stale ones.
     grants: Vec<GrantClaims>,
     deleted: Vec<ChannelNumber>,
     sent: u64,
@@ -218,7 +218,7 @@ fn numbers(users: &BTreeSet<u64>) -> Vec<u64> {
     users.iter().copied().collect()
 }
 
-/// The command of a change.
+/// The command of an operation; `None` if it is not a management change.
 fn command(management: &MapView, op: &Op) -> Option<Command> {
     Some(match op {
         Op::Join(user) => join("g", *user),
@@ -289,7 +289,7 @@ impl World {
         Ok(())
     }
 
-    /// After the last change everywhere: whoever gets in does with a grant made now, and nobody else with any.
+    /// Once the outbox is drained, a fresh grant admits each user who has access, and no grant admits any other.
     fn check(&mut self) -> Result<(), TestCaseError> {
         for (name, called) in CHANNELS.iter().enumerate() {
             let number = self.number(name);
@@ -325,7 +325,7 @@ impl World {
         Ok(())
     }
 
-    /// In the end nothing is left of what was deleted.
+    /// Purges both shards, and checks that deleted channels leave no records in the message shard.
     fn purge(&mut self) {
         for shard in [&mut self.management, &mut self.message] {
             purge(shard);

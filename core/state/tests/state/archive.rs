@@ -1,4 +1,4 @@
-//! Archived channels: what the management shard decides, and what the message shard lets through.
+//! Archived channels: the management command, and its enforcement on the message shard.
 
 use throng_protocol::cluster::{Anchor, Direction};
 use throng_protocol::code::Code;
@@ -48,7 +48,7 @@ fn a_decision_tells_the_channels_shard_once_and_in_order() {
         told,
         [archive_told(number, true, 3), archive_told(number, false, 4)]
     );
-    // Who creates it again finds it as it is.
+    // Creating it again returns the existing channel.
     assert!(!creates(&mut shard, &create_channel("g", "c", 1)));
 }
 
@@ -87,7 +87,7 @@ fn members_write_nothing_to_an_archived_channel_until_it_is_opened_again() {
     let mut by_app = message(1, 4, "closed");
     by_app.claims.number = UserNumber(0);
     appends(&mut shard, &by_app);
-    // What was delivered before comes again and opens nothing.
+    // A duplicate of the record that opened the channel does not unarchive it.
     assert_eq!(shard.reply(&deliver(1, info(1))), Reply::Done);
     refused(&mut shard, &append(&message(1, 2, "late")), Code::ChannelArchived);
     take(&mut shard, archive_told(ChannelNumber(1), false, 4));

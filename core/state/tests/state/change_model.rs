@@ -1,4 +1,4 @@
-//! Changes against a model that keeps every step and works out what a message is from the first one on.
+//! Model test of message changes. The model keeps every step, and computes a message by replaying its changes.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,11 @@ enum Step {
     },
     Change {
         sender: u64,
-        /// Reaches over the end of the log.
+        /// May lie beyond the end of the log.
         target: u64,
         what: What,
         may: bool,
-        /// An earlier change is tried once more instead.
+        /// Retry the first accepted change instead, if there is one.
         again: bool,
     },
 }
@@ -78,7 +78,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A step that was taken, in the order of the log.
+/// An accepted step: one entry of the model's log.
 #[derive(Debug, Clone)]
 enum Taken {
     Message {
@@ -107,7 +107,7 @@ struct Model {
 }
 
 impl Model {
-    /// A message from the first step on.
+    /// The sender and current state of the message at `seq`, from a replay of the log.
     fn message(&self, seq: u64) -> Option<(u64, Message)> {
         let Taken::Message { sender } = self.log.get(seq.checked_sub(1)? as usize)? else {
             return None;
@@ -146,7 +146,7 @@ impl Model {
         Some((*sender, message))
     }
 
-    /// What a change must be refused with.
+    /// The code with which a change must be refused; `None` if it must succeed.
     fn refusal(&self, sender: u64, target: u64, what: &What, may: bool) -> Option<Code> {
         let names_keys = |set: &[(u8, u8)], remove: &[u8]| !set.is_empty() || !remove.is_empty();
         if let What::Expand { set, remove } = what
@@ -245,7 +245,7 @@ fn run(shard: &mut MapView, model: &mut Model, step: &Step) -> Result<(), TestCa
     Ok(())
 }
 
-/// What readers are shown is what the model works out.
+/// Checks that the entries that readers get match the model.
 fn compare(shard: &MapView, model: &Model) -> Result<(), TestCaseError> {
     let entries = shown(shard);
     prop_assert_eq!(entries.len(), model.log.len());

@@ -1,4 +1,4 @@
-//! Changes to messages: who may make which, what they leave, and what readers are shown.
+//! Changes to messages: permissions, idempotency, and the entries that readers get afterwards.
 
 use bytes::Bytes;
 use throng_protocol::code::Code;
@@ -25,7 +25,7 @@ pub fn command(change: &ChangeMessage) -> Command {
     Command::Message(MessageCommand::Change(change.clone()))
 }
 
-/// The same with permissions.
+/// Adds permissions to the grant of a change.
 fn may(permissions: Permissions, mut change: ChangeMessage) -> ChangeMessage {
     change.claims.permissions = change.claims.permissions.with(permissions);
     change
@@ -46,7 +46,7 @@ pub fn expand(set: &[(&str, &str)], remove: &[&str]) -> Change {
     }
 }
 
-/// Makes a change that must be made; its position and the version before it.
+/// Applies a change that must succeed. Returns its `seq` and the message's previous version.
 fn made(shard: &mut MapView, change: &ChangeMessage) -> (u64, u64) {
     match shard.reply(&command(change)) {
         Reply::Changed {
@@ -64,7 +64,7 @@ fn refuse(shard: &mut MapView, change: &ChangeMessage, code: Code) {
     refused(shard, &command(change), code);
 }
 
-/// A shard whose channel 1 holds messages of ann at 1 and of bob at 2.
+/// A shard whose channel 1 has a message of Ann at `seq` 1 and one of Bob at 2.
 fn two_messages() -> MapView {
     let mut shard = message_shard(2);
     shard.reply(&append(&message(ANN, 1, "from ann")));
@@ -104,7 +104,7 @@ fn a_change_is_an_entry_that_names_its_target_and_the_message_is_shown_changed()
     assert_eq!(
         body(&shard, 4),
         ("best".to_owned(), 3, Hole::None),
-        "behind change 3"
+        "follows change 3"
     );
     assert!(entries.is_sorted_by(|a, b| a.ts < b.ts));
 }
@@ -135,7 +135,7 @@ fn a_repeat_is_answered_as_the_first_attempt_was_and_changes_nothing() {
         &change(ANN, 3, 1, Change::Recall),
         Code::IdempotencyConflict,
     );
-    // Messages and changes have their keys from the same numbers.
+    // Messages and changes share one space of idempotency keys.
     refuse(
         &mut shard,
         &change(ANN, 1, 1, modify("from ann")),
@@ -316,7 +316,7 @@ fn a_message_that_is_gone_is_not_changed_and_a_recalled_one_may_still_be_deleted
             Code::TargetGone,
         );
     }
-    // Who may not is told so, whatever has become of the message.
+    // The permission check comes before the check that the message still exists.
     refuse(&mut shard, &change(BOB, 9, 1, Change::Recall), Code::Forbidden);
 }
 
@@ -330,7 +330,7 @@ fn an_expansion_has_a_bounded_number_of_keys_and_stays_as_it_is_when_it_is_full(
     }
     let one_more = expand(&[("one", "v"), ("k000", "changed")], &[]);
     refuse(&mut shard, &change(BOB, 90, 1, one_more), Code::ExpansionFull);
-    // Room is made in the same step.
+    // A key that the same change removes makes room.
     made(
         &mut shard,
         &change(BOB, 91, 1, expand(&[("one", "v")], &["k001"])),
@@ -379,7 +379,7 @@ fn a_large_expansion_is_read_by_itself_in_pages() {
         }
     }
     assert_eq!(read, keys);
-    // A value that shrinks brings it back.
+    // Once the values shrink, the extensions are inline again.
     for (id, key) in (100..).zip(&keys) {
         made(&mut shard, &change(ANN, id, 1, expand(&[(key, "")], &[])));
     }
@@ -519,7 +519,7 @@ fn the_first_reason_to_refuse_a_change_is_given() {
     let mut shard = two_messages();
     let gone = change(ANN, 3, 1, Change::Recall);
     made(&mut shard, &gone);
-    // Ann's message is recalled, and bob may not modify it anyway.
+    // Ann's message is recalled, but for Bob the missing permission comes first.
     refuse(&mut shard, &change(BOB, 4, 1, modify("x")), Code::Forbidden);
     refuse(&mut shard, &change(ANN, 5, 1, modify("x")), Code::TargetGone);
     let muted = |mut change: ChangeMessage| {
@@ -531,7 +531,7 @@ fn the_first_reason_to_refuse_a_change_is_given() {
     let mut may_not = muted(change(ANN, 7, 99, modify("x")));
     may_not.claims.permissions = Permissions::NONE;
     refuse(&mut shard, &may_not, Code::Forbidden);
-    // What was made is answered again, whatever its sender may do now.
+    // A retry of a stored change gets its ack, even if the sender is now muted.
     let again = shard.reply(&command(&muted(gone)));
     assert!(matches!(again, Reply::Changed { repeat: true, .. }), "{again:?}");
     let mut other = muted(change(ANN, 3, 99, modify("x")));

@@ -1,4 +1,4 @@
-//! Clocks that are days wrong for long, from the second level on: a message of now is stored, and a retry is known.
+//! Leader clocks that stay wrong by days, from cluster version 2 on: new messages are still stored, and retries deduplicated.
 
 use proptest::prelude::*;
 use throng_protocol::code::Code;
@@ -16,7 +16,7 @@ const C: ChannelNumber = ChannelNumber(1);
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// Sends a message, or sends it again, at a time of the leader; returns its place and whether it was known.
+/// Sends or retries a message at leader time `now_ms`. Returns its `seq` and whether it was a duplicate.
 fn send(shard: &mut MapView, now_ms: u64, id: u64, first_attempt_ms: u64) -> (u64, bool) {
     let mut sent = at(now_ms, message(1, id, "text"));
     sent.first_attempt_ms = first_attempt_ms;
@@ -42,7 +42,7 @@ fn whatever_the_clock_was_a_message_of_now_is_stored_and_retries_are_known() {
     }
 }
 
-/// Tells the shard the time as its leader does: with what is to be swept, and where nobody has told it for long.
+/// Runs due retention passes as a leader does, plus an empty one if the shard clock is overdue for a tick. Returns their number.
 fn sweep(shard: &mut MapView, now_ms: u64) -> usize {
     let sweeps = swept(shard, now_ms).len();
     if !query::is_to_be_told(shard, now_ms).expect("readable") {
@@ -57,7 +57,7 @@ fn sweep(shard: &mut MapView, now_ms: u64) -> usize {
     sweeps + 1
 }
 
-/// So much time passes, and nobody writes.
+/// Lets `ms` pass without writes, in ticks of 10 s. Returns the number of sweep commands.
 fn pass(shard: &mut MapView, now_ms: &mut u64, ms: u64) -> usize {
     let end = *now_ms + ms;
     let mut sweeps = 0;
@@ -75,12 +75,12 @@ fn a_key_is_known_for_the_window_and_free_soon_after_it_also_where_nobody_writes
     pass(&mut shard, &mut now, IDEMPOTENCY_WINDOW_MS);
     assert_eq!(send(&mut shard, now, 1, NOW), (1, true));
     let told = pass(&mut shard, &mut now, 5 * HOUR_MS);
-    assert!(told <= 11, "{told} times in five hours");
+    assert!(told <= 11, "{told} sweeps in five hours");
     let mut retry = at(NOW, message(1, 1, "text"));
     retry.proposed_ms = now;
     refused(&mut shard, &append(&retry), Code::RetryTooOld);
     assert_eq!(send(&mut shard, now, 1, now), (2, false));
-    // What follows removes the records that are not needed any more, and no other.
+    // Later appends remove the expired idempotency records, and no others.
     let sent = |id| keys::sent(C, UserNumber(1), ClientMessageId(id));
     assert_eq!(send(&mut shard, now, 2, now), (3, false));
     pass(&mut shard, &mut now, KEY_VALID_MS + HOUR_MS);
@@ -97,11 +97,11 @@ fn keys_from_before_the_level_are_known_after_it_and_forgotten_in_time() {
     for id in 1..=3 {
         send(&mut shard, now, id, now);
     }
-    // A wrong clock has moved the time stamps of the log for good.
+    // A wrong clock moves the log's timestamps ahead permanently.
     send(&mut shard, now + 3 * DAY_MS, 4, now + 3 * DAY_MS);
     raise(&mut shard, 2);
     now += HOUR_MS;
-    // It has removed two keys as well, of which a retry is refused; messages of now are taken.
+    // That append also expired two keys, so their retries are refused. New messages are accepted.
     for id in 1..=2 {
         let mut retry = at(NOW, message(1, id, "text"));
         retry.proposed_ms = now;
@@ -143,7 +143,7 @@ fn a_quiet_channel_forgets_what_it_does_not_keep_by_sweeps_alone() {
     assert_eq!(stubs(&shard), 0);
 }
 
-/// What happens next: so much time passes, the clock is wrong by so much from then on, and somebody writes or tries again.
+/// One step: time passes, the clock's error may change, and then a message is sent or retried.
 #[derive(Debug, Clone)]
 struct Step {
     passes_ms: u64,
@@ -166,14 +166,14 @@ fn step() -> impl Strategy<Value = Step> {
         })
 }
 
-/// A message as its sender knows it.
+/// The sender's record of a message.
 struct Sent {
-    /// When it was sent, by a right clock.
+    /// The true time of the first attempt.
     at_ms: u64,
-    /// The same by the clock of the cluster, and how wrong that was.
+    /// That time by the cluster's clock, which was off by `wrong_ms`.
     first_attempt_ms: u64,
     wrong_ms: i64,
-    /// How often the clock had leapt ahead.
+    /// The number of forward clock jumps until then.
     leaps: u64,
 }
 
@@ -193,7 +193,7 @@ proptest! {
                 wrong = next;
             }
             let told = now.saturating_add_signed(wrong);
-            // By the time of ten seconds ago, as a leader sweeps.
+            // The leader's last sweep was ten seconds ago.
             sweep(&mut shard, told.saturating_sub(10_000));
             let place = again.filter(|_| !log.is_empty()).map(|index| index.index(log.len()));
             let Some(place) = place else {
@@ -205,14 +205,14 @@ proptest! {
             let (id, sent) = (place as u64 + 1, &log[place]);
             let mut retry = at(told, message(1, id, "text"));
             retry.first_attempt_ms = sent.first_attempt_ms;
-            // Time that a leap seemed to be is missing later.
+            // Each forward jump may have aged the key by up to `LEAP_MS`.
             let lived_ms = now - sent.at_ms + (leaps - sent.leaps) * LEAP_MS;
             match shard.reply(&append(&retry)) {
                 Reply::Appended { seq, repeat: true, .. } => prop_assert_eq!(seq, Seq(id)),
                 reply => {
                     prop_assert!(lived_ms > IDEMPOTENCY_WINDOW_MS + LEAP_MS, "{:?} after {} ms", reply, lived_ms);
                     let refused = matches!(reply, Reply::Refused { code: Code::RetryTooOld | Code::InvalidField, .. });
-                    // Only another clock can take what is days old for new.
+                    // An expired retry can pass as a new message only if the clock's error has changed since.
                     prop_assert!(refused || wrong != sent.wrong_ms, "{:?}", reply);
                     if !refused {
                         return Ok(());

@@ -1,4 +1,4 @@
-//! Bytes that are not commands, records or replies: errors, never panics.
+//! Malformed commands, records and replies cause errors, never panics.
 
 use bytes::Bytes;
 use throng_protocol::cluster::{Anchor, Direction};
@@ -18,7 +18,7 @@ use crate::support::*;
 
 const PLANES: [Plane; 4] = [Plane::Meta, Plane::Management, Plane::Message, Plane::Session];
 
-/// SplitMix64: enough to vary bytes, the same in each run.
+/// SplitMix64, a small deterministic random number generator.
 struct Random(u64);
 
 impl Random {
@@ -38,7 +38,7 @@ impl Random {
         (0..len).map(|_| self.next() as u8).collect()
     }
 
-    /// A byte replaced, inserted or removed, or the end cut off; once or a few times.
+    /// Applies one to three mutations: replacing, inserting or removing a byte, or truncating.
     fn damage(&mut self, bytes: &[u8]) -> Vec<u8> {
         let mut bytes = bytes.to_vec();
         for _ in 0..=self.below(3) {
@@ -55,7 +55,7 @@ impl Random {
     }
 }
 
-/// Commands that do something, by plane.
+/// A fixed log of commands for each plane.
 fn commands() -> Vec<(Plane, Command)> {
     let meta = [
         bootstrap(1),
@@ -120,12 +120,12 @@ fn commands() -> Vec<(Plane, Command)> {
     .concat()
 }
 
-/// A shard of each plane on which all the commands ran.
+/// A shard of each plane, after applying [`commands`].
 pub fn shards() -> Vec<MapView> {
     shards_at(Level::FIRST)
 }
 
-/// The same on shards that were raised to `level` first.
+/// Like [`shards`], but raised to `level` first.
 pub fn shards_at(level: Level) -> Vec<MapView> {
     let mut shards: Vec<MapView> = PLANES.into_iter().map(MapView::new).collect();
     for shard in shards.iter_mut().filter(|_| level > Level::FIRST) {
@@ -205,7 +205,7 @@ fn a_shard_takes_a_higher_level_over_and_stops_at_one_that_this_build_does_not_k
             assert_eq!(shard.run(&raise(level)).0, Reply::Done);
             assert_eq!(query::level(&shard).unwrap(), Level::SECOND, "it never falls");
         }
-        // Replicas that know the level take it over.
+        // An unknown version stops the replica instead of being refused, because newer replicas do apply it.
         let next = Level::NEWEST.number() + 1;
         let unknown = apply(plane, &shard, 9, &raise(next).encode(Level::NEWEST));
         assert!(
@@ -271,7 +271,7 @@ fn damaged_records_are_errors_of_the_record_or_are_read_as_something_else() {
     assert!(errors > 1_000, "{errors}");
 }
 
-/// Asks a shard everything there is to ask, without regard to the answers.
+/// Runs a wide range of queries and ignores their results.
 fn read_everything(shard: &MapView) {
     let _ = (
         query::cluster_map(shard),

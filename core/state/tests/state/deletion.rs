@@ -117,7 +117,7 @@ fn purged(channels: u64, messages: u64, body: &str) -> (MapView, usize) {
 
 #[test]
 fn a_purge_step_takes_many_small_records_or_channels_but_few_large_bodies() {
-    // The first step takes the group's fences.
+    // The first step purges the group's fences.
     assert!(purged(1, 1_000, "x").1 <= 5);
     assert!(purged(100, 0, "x").1 <= 5);
     assert!(purged(1, 400, &"x".repeat(11_000)).1 >= 5);

@@ -94,7 +94,7 @@ fn run(cluster: &mut Sessions, actions: &[Action]) -> Vec<Sessions> {
     states
 }
 
-/// The tokens of active devices. Fails if one has two.
+/// The tokens of active devices. Fails if a token has two owners.
 fn owned(cluster: &Sessions) -> BTreeSet<TokenDigest> {
     let (mut owned, devices) = (BTreeSet::new(), cluster.devices());
     for digest in devices

@@ -1,4 +1,4 @@
-//! Groups that are deleted, and those that get their names.
+//! Deletion of groups, and reuse of their names.
 
 use throng_protocol::cluster::{Anchor, Direction};
 use throng_protocol::code::Code;
@@ -14,7 +14,7 @@ use throng_state::{Command, Reply};
 use crate::mentions::{mentioning, to_all};
 use crate::support::*;
 
-/// The number of the nth channel that is made.
+/// The number of the nth channel created.
 fn number(nth: u64) -> ChannelNumber {
     ChannelNumber((3 << 40) | nth)
 }
@@ -24,7 +24,7 @@ fn delete() -> Command {
     delete_group(1)
 }
 
-/// Group `g` of user 1 with members 1 to 3 and the channels `a` and `b`, of which each has a message.
+/// Group `g` of user 1 with members 1 to 3, and the channels `a` and `b` with one message each.
 fn shards() -> (MapView, MapView) {
     let mut management = MapView::new(Plane::Management);
     management.reply(&create_group("g", 1));
@@ -33,7 +33,7 @@ fn shards() -> (MapView, MapView) {
     for name in ["a", "b"] {
         management.reply(&create_channel("g", name, 1));
     }
-    // Somebody was kicked, and is back.
+    // A kick and a rejoin leave a fence and a ledger record to purge.
     management.reply(&kick("g", 3, None));
     management.reply(&join_all("g", &[3]));
     hand_over(&mut management, &mut message_shard, 9);
@@ -73,7 +73,7 @@ fn nothing_is_left_of_a_group_but_that_its_name_was_used() {
     let found = query::channel_by_name(&management, &app(), &group("g"), &channel("a"));
     assert_eq!(found.expect("readable"), None);
     refused(&mut management, &join("g", 4), Code::GroupUnknown);
-    // Who asks again waits for the same.
+    // A retry waits for the same outbox records.
     let again = fenced(*version, false, &[]);
     unchanged(&mut management, &delete(), &again);
     let waits = query::fence_waits(&management, &app(), &group("g"), *version).expect("readable");
@@ -84,10 +84,10 @@ fn nothing_is_left_of_a_group_but_that_its_name_was_used() {
     purge(&mut management);
     purge(&mut shard);
     let kept: Vec<u8> = management.records.keys().map(|key| key[0]).collect();
-    // The shards that were told of it, its name, channel numbers, the outbox.
+    // The channel counter, the group's message shard, its tombstone, and the outbox position.
     assert_eq!(kept, [0x25, 0x27, 0x30, 0x61]);
     let kept: Vec<u8> = shard.records.keys().map(|key| key[0]).collect();
-    // Up to where no grant counts, the inbox.
+    // The group's fence floor, and the position in the management shard's outbox.
     assert_eq!(kept, [0x44, 0x62]);
 }
 
@@ -100,7 +100,7 @@ fn a_group_of_the_same_name_is_another_one() {
     assert!(matches!(standing(&management, 1), Standing::NotMember { .. }));
     management.reply(&create_channel("g", "a", 2));
     hand_over(&mut management, &mut shard, 9);
-    // What its members could do with the one that is gone they cannot with this one.
+    // A grant of the deleted group is not valid in the new one.
     assert_eq!(right(&shard, 3, &before), Some(Right::Stale));
     let now = grant_now(&management, 2).expect("its creator");
     assert_eq!(right(&shard, 3, &now), Some(Right::Held));
@@ -111,7 +111,7 @@ fn a_group_of_the_same_name_is_another_one() {
     purge(&mut shard);
     assert_eq!(right(&shard, 3, &now), Some(Right::Held));
     assert!(matches!(standing(&management, 2), Standing::Member { .. }));
-    // Who has not heard that the first was deleted asks once more, and deletes nothing else.
+    // A retry of the first deletion does not delete the new group.
     let again = management.reply(&delete());
     assert!(matches!(again, Reply::Fenced { changed: false, .. }), "{again:?}");
     assert!(matches!(standing(&management, 2), Standing::Member { .. }));

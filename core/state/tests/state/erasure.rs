@@ -240,7 +240,7 @@ impl World {
 
 #[derive(Debug, Clone)]
 enum Action {
-    /// Sender, channel, the mentioned user, the target, and whether it mentions everybody.
+    /// Sender, channel, the mentioned user, the target, and whether it mentions everyone.
     Send(u64, usize, Option<u64>, Option<u64>, bool),
     Edit(u64, usize, u64, Option<u64>),
     Recall(u64, usize, u64),

@@ -1,5 +1,5 @@
-//! Fences among entries against a model that writes everything down in one line: which appends pass,
-//! where each fence lies, what feeds and pages tell of it, while old fences fold into the floor.
+//! Model test of fences among entries, against a single ordered history: which appends are accepted, and at which
+//! positions feeds and pages report each fence, while old fences fold into the floor.
 
 use std::collections::BTreeMap;
 
@@ -20,24 +20,24 @@ const USERS: std::ops::Range<u64> = 1..4;
 
 #[derive(Debug, Clone)]
 enum Op {
-    /// A fence whose version is so far above the last one; 0 for one that comes again or late.
+    /// A fence whose version is `ahead` above the last one; 0 for a duplicate.
     Fence { user: u64, kind: FenceKind, ahead: u64 },
-    /// A message under a grant whose version is so far below the next one, and that was made after
-    /// the user's last fence or behind one that is still to come.
+    /// A message whose grant is `behind` versions older than the next version. With `early`, the grant names a fence
+    /// that has not arrived yet.
     Append {
         channel: usize,
         user: u64,
         behind: u64,
         early: bool,
     },
-    /// Opens a feed of a channel a part of its log before the end.
+    /// Opens a feed at a random position of a channel's log.
     Open {
         channel: usize,
         part: prop::sample::Index,
     },
-    /// Lets a feed tell so many things.
+    /// Reads up to `steps` events from a channel's feed.
     Tell { channel: usize, steps: usize },
-    /// Keeps so many entries of a channel.
+    /// Runs retention, keeping the last `keep` entries of a channel.
     Sweep { channel: usize, keep: u64 },
 }
 
@@ -53,14 +53,14 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// A fence, and its place in each channel.
+/// A fence, and its position in each channel.
 #[derive(Debug, Clone, Copy)]
 struct Placed {
     fence: Fence,
     places: [u64; CHANNELS],
 }
 
-/// What a feed tells.
+/// One element of a feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FeedItem {
     Entry(u64),
@@ -70,7 +70,7 @@ enum FeedItem {
 struct World {
     shard: MapView,
     heads: [u64; CHANNELS],
-    /// Entries up to here are gone.
+    /// Retention has removed the entries up to here.
     gone: [u64; CHANNELS],
     fences: Vec<Placed>,
     sent: u64,
@@ -93,7 +93,7 @@ impl World {
         self.fences.last().map_or(0, |placed| placed.fence.version)
     }
 
-    /// The fences that are not folded.
+    /// The fences that are not folded into the floor.
     fn kept(&self) -> &[Placed] {
         let bound = self.shard.bounds.fences_per_group as usize;
         &self.fences[self.fences.len().saturating_sub(bound)..]
@@ -106,7 +106,7 @@ impl World {
             .map_or(0, |last| self.fences[last].fence.version)
     }
 
-    /// The last fence of a user of those that count.
+    /// The version of a user's last unfolded fence whose kind `counts`; 0 for none.
     fn touched(&self, user: u64, counts: impl Fn(FenceKind) -> bool) -> u64 {
         let of_user = |placed: &&Placed| placed.fence.number.0 == user && counts(placed.fence.kind);
         let last = self.kept().iter().rev().find(of_user);
@@ -151,7 +151,7 @@ impl World {
                 take(&mut self.shard, retention_told(number, Retention::FOREVER, 9));
                 let gone = self.heads[channel].saturating_sub(keep).max(self.gone[channel]);
                 self.gone[channel] = gone;
-                // Fences among what is gone lie before what is kept.
+                // A fence in the removed range moves to the last removed entry.
                 for placed in &mut self.fences {
                     placed.places[channel] = placed.places[channel].max(gone);
                 }
@@ -217,7 +217,7 @@ impl World {
         Ok(())
     }
 
-    /// What a feed that begins after `from` now must begin with.
+    /// The expected fence table of a feed that opens after `from`.
     fn table(&self, channel: usize, from: u64) -> FenceTable {
         let before = |placed: &&Placed| placed.places[channel] <= from;
         let before: Vec<&Placed> = self.kept().iter().filter(before).collect();
@@ -270,7 +270,7 @@ impl World {
         Ok(())
     }
 
-    /// What a feed at a position has to tell, all of it.
+    /// All entries and fences that a feed at `at` has yet to deliver, in order.
     fn owed(&self, channel: usize, at: &FeedPosition) -> Vec<FeedItem> {
         let mut owed = Vec::new();
         let mut fences = self
@@ -289,12 +289,12 @@ impl World {
         }
         assert!(
             fences.next().is_none(),
-            "a fence lies before the position and was not told"
+            "a fence before the position was not delivered"
         );
         owed
     }
 
-    /// Lets a feed tell at most so many things; whether it has told all.
+    /// Reads and checks up to `steps` events of a feed. Returns whether it has caught up.
     fn tell(&mut self, channel: usize, steps: usize) -> Result<bool, TestCaseError> {
         let Some(mut at) = self.feeds[channel] else {
             return Ok(true);
@@ -302,7 +302,7 @@ impl World {
         let number = ChannelNumber(channel as u64 + 1);
         for _ in 0..steps {
             let step = query::feed_step(&self.shard, number, &at).present();
-            // What is gone after the position is told first.
+            // The feed reports removed entries after its position before it reports folded fences.
             let gone_first = at.sent.0 < self.gone[channel] && at.oldest.0 <= self.gone[channel];
             if at.fenced < self.floor() && !gone_first {
                 prop_assert_eq!(step, FeedStep::Folded);
@@ -345,8 +345,8 @@ impl World {
         Ok(false)
     }
 
-    /// Reads a channel by pages of `limit` in both directions; each kept fence must be told once,
-    /// at its place.
+    /// Reads a channel in pages of `limit` in both directions. Each unfolded fence must appear once,
+    /// at its position.
     fn check_pages(&self, channel: usize, limit: u32) -> Result<(), TestCaseError> {
         let expected: Vec<(u64, Fence)> = self
             .kept()
@@ -407,10 +407,10 @@ proptest! {
             world.step(op)?;
         }
         for channel in 0..CHANNELS {
-            prop_assert!(world.tell(channel, 4 * ops.len() + 2)?, "a feed comes to no end");
+            prop_assert!(world.tell(channel, 4 * ops.len() + 2)?, "a feed does not terminate");
             for from in world.gone[channel]..=world.heads[channel] {
                 world.open(channel, from)?;
-                prop_assert!(world.tell(channel, 4 * ops.len() + 2)?, "a feed comes to no end");
+                prop_assert!(world.tell(channel, 4 * ops.len() + 2)?, "a feed does not terminate");
             }
             world.check_pages(channel, limit)?;
         }

@@ -1,5 +1,5 @@
-//! Fences on the management plane: who may take which right from whom, what is left in the ledger,
-//! and which shards are told.
+//! Fences on the management plane: the permissions for kicks and mutes, the ledger records that they leave,
+//! and the shards that get an outbox record.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ShardId, UserNumber};
@@ -38,7 +38,7 @@ fn two_shards() -> MapView {
 #[test]
 fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
     let mut shard = two_shards();
-    // A second channel there is no second record.
+    // A second channel on the same shard causes no second fence record.
     shard.reply(&create_channel_on(MESSAGE, "e", Some(1)));
     let fence = fence(7, 2, FenceKind::Kick);
     assert_eq!(
@@ -86,11 +86,11 @@ fn a_kick_asked_for_again_is_answered_the_same_until_the_user_comes_back() {
     unchanged(&mut shard, &kick("g", 2, None), &fenced(6, false, &[]));
     shard.reply(&join("g", 3));
     unchanged(&mut shard, &kick("g", 2, None), &fenced(6, false, &[]));
-    // Back, and gone of the user's own will: there is no kick to repeat.
+    // After a rejoin and a voluntary leave, a kick no longer counts as a retry.
     assert_eq!(shard.reply(&join("g", 2)), membership(7, true));
     assert_eq!(shard.reply(&leave("g", 2)), membership(8, true));
     refused(&mut shard, &kick("g", 2, None), Code::NotMember);
-    // Back again, muted, and kicked anew.
+    // The user rejoins, is muted, and is kicked again.
     shard.reply(&join("g", 2));
     shard.reply(&mute("g", 2, NOW, None));
     assert_eq!(
@@ -121,7 +121,7 @@ fn the_records_a_repeated_kick_waits_for_are_found_until_they_are_acknowledged()
     assert_eq!(query::outbox_acked(&shard, OTHER).unwrap(), 0);
     shard.reply(&acked(3));
     assert_eq!(waits(&shard, 7), [(OTHER, 3)]);
-    assert_eq!(waits(&shard, 8), [(OTHER, 3)], "what was lost before it");
+    assert_eq!(waits(&shard, 8), [(OTHER, 3)], "it waits for earlier fences");
     assert_eq!(waits(&shard, 5), []);
     let late = |shards: &[ShardId]| query::channels_on(&shard, &app(), &group("g"), shards).unwrap();
     assert_eq!(late(&[OTHER]), [(channel("d"), false)]);
@@ -174,7 +174,7 @@ fn a_kick_out_of_one_membership_leaves_the_next_one_alone() {
     );
     let second = since(&shard);
     assert_eq!(decides(&mut shard, &kick_since("g", 2, None, Some(second))), 8);
-    // Who left by themselves was not kicked.
+    // A membership that ended by leaving does not count as kicked.
     shard.reply(&join("g", 2));
     let third = since(&shard);
     shard.reply(&leave("g", 2));
@@ -251,10 +251,10 @@ fn a_mute_outlives_the_membership_and_ends_without_a_fence() {
     shard.reply(&join("g", 2));
     assert_eq!(standing(&shard, 2), member(8, 8, 7, NOW + 5));
     assert_eq!(shard.reply(&mute("g", 2, 0, None)), fenced(9, true, &[]));
-    assert_eq!(deliveries(&shard, MESSAGE).len(), 3, "an end of a mute was told");
+    assert_eq!(deliveries(&shard, MESSAGE).len(), 3, "an unmute sent an outbox record");
     assert_eq!(standing(&shard, 2), member(9, 8, 7, 0));
     unchanged(&mut shard, &mute("g", 2, 0, None), &fenced(9, false, &[]));
-    // Whoever was never muted has nothing to be given back.
+    // Unmuting a user who was never muted changes nothing.
     unchanged(&mut shard, &mute("g", 3, 0, None), &fenced(9, false, &[]));
 }
 
@@ -266,7 +266,7 @@ fn nothing_is_taken_away_while_one_shard_cannot_be_told() {
     for command in [kick("g", 2, None), leave("g", 2), mute("g", 2, NOW, None)] {
         refused(&mut shard, &command, Code::Unavailable);
     }
-    // Who was kicked before hears so, and a right is given back: neither tells any shard.
+    // An unmute succeeds, because it needs no outbox record.
     assert_eq!(shard.reply(&mute("g", 3, 0, None)), fenced(7, true, &[]));
     fill_outbox(&mut shard, OTHER, 1);
     decides(&mut shard, &kick("g", 2, None));
@@ -284,7 +284,7 @@ fn a_shard_that_hears_of_the_group_later_is_told_the_last_fence_as_a_floor() {
     shard.reply(&create_channel_on(MESSAGE, "c", Some(1)));
     assert_eq!(floor(&shard, MESSAGE), 4);
     shard.reply(&leave("g", 4));
-    // The shard knows that fence by itself.
+    // That shard has received the fence itself, so it needs no floor.
     shard.reply(&create_channel_on(MESSAGE, "d", Some(1)));
     assert_eq!(floor(&shard, MESSAGE), 0);
     assert_eq!(deliveries(&shard, OTHER), []);

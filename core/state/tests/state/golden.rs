@@ -35,7 +35,7 @@ use throng_state::testing::MapView;
 
 use crate::decoding::shards_at;
 
-/// What is written, by the name of its kind.
+/// Encoded samples by name.
 type Written = BTreeMap<String, Bytes>;
 
 fn written(level: Level) -> Written {
@@ -58,8 +58,8 @@ fn written(level: Level) -> Written {
     written
 }
 
-/// What a log of many commands leaves in a shard of each plane: a hash over all its records. It holds also what no record of its own
-/// shows, as the hashes by which retries are known.
+/// A hash of all records that a fixed log leaves in a shard of each plane. It also pins computed values that no sample
+/// covers, such as the message hashes in idempotency records.
 fn left(level: Level) -> Written {
     let hash = |shard: &MapView| {
         let mut hash = Sha256::new();
@@ -91,12 +91,12 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// Lines of a file, by their names.
+/// Parses a golden file into hex strings by name.
 fn lines(text: &str) -> BTreeMap<&str, &str> {
     text.lines().filter_map(|line| line.split_once(": ")).collect()
 }
 
-/// Compares what a level writes with its file, and with those before it.
+/// Compares a level's encodings with its golden file, or with the previous level's where the file has no line.
 fn check(level: Level, before: &Written) -> Written {
     let path = file(level.number());
     let text = fs::read_to_string(&path).unwrap_or_default();
@@ -118,17 +118,17 @@ fn check(level: Level, before: &Written) -> Written {
     }
     assert!(
         wrong.is_empty(),
-        "level {level} writes these in another way than the folders that users have hold them:\n{wrong}\
-         A form that was released stays. Give the new one a version of its own: core/state/src/format.rs says how."
+        "level {level} encodes these differently from existing data directories:\n{wrong}\
+         A released encoding must not change. Give the new one its own version: see core/state/src/format.rs."
     );
     assert!(
         golden.is_empty(),
-        "nothing writes these any more, and folders have them: {golden:?}"
+        "these have no sample any more, but existing data directories contain them: {golden:?}"
     );
     assert!(
         new.is_empty(),
-        "{} has no line for what level {level} writes in another way than the one before it. \
-         If the level was released, that is a break: core/state/src/format.rs says what to do. If not, add:\n{new}",
+        "{} lacks lines for encodings that are new or changed at level {level}. \
+         If the level was released, this breaks compatibility: see core/state/src/format.rs. If not, add:\n{new}",
         path.display()
     );
     written

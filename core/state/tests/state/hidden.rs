@@ -1,4 +1,4 @@
-//! What users have hidden for themselves.
+//! Messages that users have hidden for themselves.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use throng_state::{Command, Reply, query};
 
 use crate::support::*;
 
-/// A user hides messages of a channel.
+/// Hides messages of a channel for one user.
 pub fn hide(number: u64, channel: u64, epoch: u32, seqs: &[u64]) -> Command {
     Command::Session(SessionCommand::Hide {
         app: app(),
@@ -24,7 +24,7 @@ pub fn hide(number: u64, channel: u64, epoch: u32, seqs: &[u64]) -> Command {
     })
 }
 
-/// What a user has hidden, read in pages of this many.
+/// A user's hidden messages, read in pages of `limit`.
 fn hidden(shard: &MapView, number: u64, channel: u64, epoch: u32, limit: usize) -> Vec<u64> {
     let (channel, epoch) = (ChannelNumber(channel), Epoch(epoch));
     let (mut all, mut after) = (Vec::new(), Seq(0));
@@ -53,7 +53,7 @@ fn what_a_user_hides_is_hidden_once_and_from_nobody_else() {
     unchanged(&mut shard, &hide(2, 1, 1, &[1_024]), &Reply::Done);
     assert_eq!(shard.reply(&hide(2, 1, 1, &[4, 5_000])), Reply::Done);
     assert_eq!(hidden(&shard, 2, 1, 1, 300), [3, 4, 1_023, 1_024, 5_000]);
-    // Not from others, not in other channels, and not in a log that was made anew.
+    // Other users, other channels and other epochs are not affected.
     for (number, channel, epoch) in [(3, 1, 1), (2, 2, 1), (2, 1, 2)] {
         assert_eq!(hidden(&shard, number, channel, epoch, 300), [0; 0]);
     }
@@ -76,7 +76,7 @@ fn of_very_many_the_newest_are_told_for_counts_and_for_the_last_message() {
         let numbers = |seqs: Vec<Seq>| seqs.into_iter().map(|seq| seq.0).collect::<Vec<_>>();
         (numbers(read.hidden), numbers(read.hidden_last))
     };
-    // They lie in two blocks.
+    // The hidden messages span two blocks.
     let last: Vec<u64> = (1_000..1_100).collect();
     assert_eq!(read(300), (seqs, last.clone()));
     assert_eq!(read(5), ((1_095..1_100).collect(), last.clone()));
@@ -92,14 +92,14 @@ fn the_oldest_blocks_are_let_go_of_and_those_being_hidden_are_not() {
     shard.reply(&hide(2, 1, 2, &[place(4), place(5)]));
     shard.reply(&hide(2, 2, 1, &[place(0)]));
     assert_eq!(hidden(&shard, 2, 1, 1, 300), [place(9)]);
-    // The log from before is the oldest, whatever its places are.
+    // Blocks of an earlier epoch are evicted first, regardless of their positions.
     shard.reply(&hide(2, 1, 2, &[place(6)]));
     assert_eq!(hidden(&shard, 2, 1, 1, 300), [0; 0]);
     assert_eq!(hidden(&shard, 2, 1, 2, 300), [place(4), place(5), place(6)]);
-    // One that is older than all others takes the place of the next.
+    // A new block is stored even if it is the oldest. The next oldest is evicted instead.
     shard.reply(&hide(2, 1, 2, &[place(1)]));
     assert_eq!(hidden(&shard, 2, 1, 2, 300), [place(1), place(5), place(6)]);
-    // More in a block that is there takes no room, and neither does another channel.
+    // Hiding more in an existing block evicts nothing, and other channels have their own limit.
     shard.reply(&hide(2, 1, 2, &[place(5) + 1]));
     assert_eq!(
         hidden(&shard, 2, 1, 2, 300),

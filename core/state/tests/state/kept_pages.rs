@@ -1,4 +1,4 @@
-//! Pages that an edge makes of what it keeps, beside those that the shard reads at the moment at which it was asked about them.
+//! Differential test of the history cache: a page assembled from cache entries equals the shard's page at the time of revalidation.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +20,10 @@ use crate::support::*;
 const C: ChannelNumber = ChannelNumber(1);
 const ANN: u64 = 1;
 const BOB: u64 = 2;
-/// Rounds after which a page is there: an edge has three, and here each of three things that happen meanwhile may cost another.
+/// The most revalidation rounds per page. An edge allows three, and each of up to three concurrent writes may cost another.
 const ROUNDS: usize = 6;
 
-/// What happens to the log.
+/// A write to the log.
 #[derive(Debug, Clone)]
 enum Write {
     Message { bytes: usize, for_bob: bool },
@@ -31,7 +31,7 @@ enum Write {
     Sweep,
 }
 
-/// What somebody wants to read, and what happens while it is brought.
+/// A page request, and the writes that happen while it is served.
 #[derive(Debug, Clone)]
 struct Read {
     anchor: Anchor,
@@ -45,13 +45,13 @@ struct Read {
 enum Step {
     Write(Write),
     Read(Read),
-    /// A copy is made of the shard,
+    /// Backs up the shard.
     Copy,
-    /// and takes its place.
+    /// Restores the shard from the last backup.
     PutBack,
 }
 
-/// A shard with one log, and what an edge keeps of it.
+/// A shard with one log, and an edge's cache of it.
 struct Log {
     shard: MapView,
     kept: BTreeMap<Unit, Kept>,
@@ -98,7 +98,7 @@ impl Log {
                     1 => Change::Recall,
                     _ => expand(&[("k", "v")], &[]),
                 };
-                // A change of what is no message is refused, which changes nothing.
+                // A change whose target is not a message is refused and has no effect.
                 let change = ChangeMessage {
                     first_attempt_ms: self.now_ms,
                     proposed_ms: self.now_ms,
@@ -110,7 +110,7 @@ impl Log {
         }
     }
 
-    /// Makes a page of what is kept, as an edge does.
+    /// Assembles a page from the cache as an edge does, and compares it with the shard's page.
     fn read(&mut self, read: &Read) {
         let (mut beside, mut meanwhile) = (Vec::<Block>::new(), read.meanwhile.iter());
         for round in 0..ROUNDS {
@@ -134,7 +134,7 @@ impl Log {
                 }
             }
         }
-        panic!("no page comes of {read:?}");
+        panic!("revalidation does not converge for {read:?}");
     }
 
     fn make(&mut self, read: &Read, place: &PagePlace, asked_again: bool) -> Result<Page, Vec<Block>> {
@@ -154,7 +154,7 @@ impl Log {
         Ok(cut.page())
     }
 
-    /// A piece as it was when the place was confirmed; `None` for one that is too large.
+    /// A cache entry that is valid for `place`; `None` if the unit is too large. `Err` has the blocks to include in a new revalidation.
     fn find(&mut self, unit: Unit, place: &PagePlace, asked_again: bool) -> Result<Option<Kept>, Vec<Block>> {
         let mut shorter = None;
         if let Some(kept) = self.kept.get(&unit) {
@@ -170,7 +170,7 @@ impl Log {
         let longer = shorter.and_then(|shorter| shorter.with(self.stretch(shorter.rest(unit)), unit));
         let found = longer.unwrap_or_else(|| self.bring(unit));
         let again = Kept::from_bytes(&found.to_bytes());
-        assert_eq!(again.as_ref(), Some(&found), "it is on disk as it was");
+        assert_eq!(again.as_ref(), Some(&found), "the encoding round-trips");
         self.kept.insert(unit, found.clone());
         match found.worth(unit, place) {
             Worth::Holds => Ok(Some(found)),
@@ -180,7 +180,7 @@ impl Log {
         }
     }
 
-    /// Reads a piece, and the block after it too if neither is kept.
+    /// Reads a unit from the shard. For a whole block, also prefetches the next block unless it is cached.
     fn bring(&mut self, unit: Unit) -> Kept {
         let next = Unit::of_block(C, unit.epoch, unit.end());
         if unit == Unit::of_block(C, unit.epoch, unit.first) && !self.kept.contains_key(&next) {
@@ -196,7 +196,7 @@ impl Log {
         found.present()
     }
 
-    /// Puts the shard back to an earlier state. No edge runs meanwhile: it has only what was on disk, which is whole blocks.
+    /// Restores the shard to an earlier state. The edge restarts too, so it keeps only its disk cache, which has whole blocks.
     fn put_back(&mut self, earlier: MapView) {
         self.shard = earlier;
         self.kept
@@ -204,7 +204,7 @@ impl Log {
     }
 }
 
-/// A reader gets the same from both. Of what is for others an edge withholds all but that it is there.
+/// Both pages must look the same to the reader. Of entries targeted at others, only the placeholder's fields are compared.
 fn assert_same(made: &Page, read: &Page, reader: Option<UserNumber>) {
     let seen = |entry: &Entry| match reader.is_none_or(|reader| entry.is_for(reader)) {
         true => Ok(entry.clone()),

@@ -1,4 +1,4 @@
-//! Limits that a group has of its own: who is judged by them, and from when on.
+//! Per-group limits: the requests that they apply to, and when a change takes effect.
 
 use throng_protocol::code::Code;
 use throng_protocol::model::GroupLimits;
@@ -44,7 +44,7 @@ fn what_is_over_a_limit_of_its_group_is_refused() {
     assert_eq!(
         shard.reply(&append(&within(small, message(1, 1, "1234")))),
         appended(1, stamp(1), false),
-        "what was refused has used no key"
+        "a refusal does not use up the idempotency key"
     );
     let mut changing = |id, becomes| {
         let mut asked = change(1, id, 1, becomes);
@@ -65,7 +65,7 @@ fn a_limit_is_for_what_is_new_and_the_apps_own_messages_have_none() {
     shard.reply(&append(&long));
     let again = within(limits(4, 0), long);
     assert_eq!(shard.reply(&append(&again)), appended(1, stamp(1), true));
-    // Two keys from before the limit become one, which is still more than it allows.
+    // Removing a key is allowed even if the message stays over the lowered limit.
     shard.reply(&command(&change(1, 2, 1, expand(&[("a", "1"), ("b", "1")], &[]))));
     let mut fewer = change(1, 3, 1, expand(&[], &["a"]));
     fewer.claims.limits = Some(limits(4, 0));

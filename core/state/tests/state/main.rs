@@ -1,5 +1,5 @@
-//! What each command does to each plane, as lists of effects, and the promises over sequences of
-//! commands, against naive models.
+//! Tests of the state machines: the exact effects of each command on each plane, and invariants over sequences of
+//! commands, checked against simple reference models.
 
 mod access;
 mod access_history;

@@ -1,4 +1,4 @@
-//! What members decide about channels who have the permission `manage`.
+//! Channel administration by members with the permission `manage`.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, UserNumber};
@@ -13,7 +13,7 @@ use crate::support::*;
 const BOB: u64 = 2;
 const EVE: u64 = 3;
 
-/// Group `g` of user 1 with members 2 and 3, of whom 2 may manage, and the channels `open` and `closed`, which only 3 gets into.
+/// Group `g` of user 1 with members 2, who has `manage`, and 3. Channel `open` is public, and `closed` admits only user 3.
 fn town() -> MapView {
     let mut shard = MapView::new(Plane::Management);
     shard.reply(&create_group("g", 1));
@@ -26,7 +26,7 @@ fn town() -> MapView {
     shard
 }
 
-/// The same decision, asked for by a member.
+/// The same command, issued by a member instead of the app.
 fn of_member(number: u64, command: Command) -> Command {
     let Command::Management(mut command) = command else {
         panic!("{command:?}")
@@ -41,7 +41,7 @@ fn of_member(number: u64, command: Command) -> Command {
     Command::Management(command)
 }
 
-/// Every decision about a channel.
+/// One command of each kind that administers a channel.
 fn decisions(name: &str) -> [Command; 6] {
     [
         archive(name, true),
@@ -82,7 +82,7 @@ fn a_channel_that_is_closed_to_a_member_is_as_none() {
     let too_few = last_entries(1);
     let asked = |name| {
         let mut asked = decisions(name).to_vec();
-        // What is wrong with a decision says nothing about the channel either.
+        // An invalid command must not reveal that the channel exists either.
         asked.extend([
             set_retention(name, too_few),
             put_out(name, EVE),

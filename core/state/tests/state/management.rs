@@ -417,7 +417,7 @@ fn many_users_join_in_one_step_or_none_does() {
     let mut shard = management();
     refused(&mut shard, &join_all("g", &[1, 2]), Code::GroupUnknown);
     shard.reply(&create_group("g", 1));
-    // One is a member, and one is named twice.
+    // User 1 is already a member, and user 3 is listed twice.
     let reply = shard.reply(&join_all("g", &[3, 1, 2, 3]));
     assert_eq!(reply, Reply::Joined { joined: 2 });
     let info = query::group_info(&shard, &app(), &group("g")).unwrap().unwrap();

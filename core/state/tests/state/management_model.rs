@@ -63,17 +63,17 @@ struct Group {
     channels: BTreeMap<&'static str, ChannelNumber>,
     /// The last fence of each user, and until when the user is muted.
     fenced: BTreeMap<u64, (u64, u64)>,
-    /// The version that answers a kick again, for users kicked and not back.
+    /// The version that a retried kick returns, for kicked users who have not rejoined.
     kicked: BTreeMap<u64, u64>,
     /// The version that last changed a user's mute.
     muted: BTreeMap<u64, u64>,
-    /// All fences that the message shard must come to know, ascending.
+    /// All fences of the group, ascending by version.
     fences: Vec<Fence>,
     /// The version of the last fence before the group's first channel.
     floor: u64,
 }
 
-/// A management shard, a meta shard to lease from, a message shard to tell, and what they must hold.
+/// A management shard, the meta shard that leases it user numbers, the message shard that its outbox feeds, and the model.
 struct World {
     management: MapView,
     meta: MapView,
@@ -316,7 +316,7 @@ impl World {
         Ok(())
     }
 
-    /// The group if `by` may take a right from `user` in it.
+    /// The group, if `by` may kick or mute `user` in it.
     fn permitted(&mut self, name: &str, user: u64, by: Option<u64>) -> Result<&mut Group, Code> {
         let group = self.groups.get_mut(name).ok_or(Code::GroupUnknown)?;
         if by.is_some_and(|by| !group.members.contains_key(&by)) {
@@ -328,7 +328,7 @@ impl World {
         Ok(group)
     }
 
-    /// The message shard knows the fences of each group with channels, all of them and in order.
+    /// Checks that the message shard has all fences above the floor, in order, for each group with channels.
     fn check_fences(&self) -> Result<(), TestCaseError> {
         for group in self.groups.values() {
             let Some(number) = group.channels.values().next() else {
@@ -379,7 +379,7 @@ impl World {
         Ok(())
     }
 
-    /// Sends what is pending, each record several times, as a leader that lost an answer does.
+    /// Delivers each pending outbox record several times, as a leader does after lost replies.
     fn send(&mut self, times: usize, limit: usize) -> Result<(), TestCaseError> {
         let pending = query::outbox_pending(&self.management, MESSAGE, 0, limit).expect("readable");
         for _ in 0..times {
@@ -391,7 +391,7 @@ impl World {
         Ok(())
     }
 
-    /// What the records say is what the model says.
+    /// Checks the management shard's records against the model.
     fn check(&self) -> Result<(), TestCaseError> {
         for (name, model) in &self.groups {
             let id = group(name);
@@ -436,7 +436,7 @@ impl World {
 }
 
 impl Group {
-    /// The fence of the current version.
+    /// Records a fence at the current version.
     fn fence(&mut self, user: u64, kind: FenceKind) {
         let version = self.version;
         self.fenced.entry(user).or_default().0 = version;
@@ -448,7 +448,7 @@ impl Group {
     }
 }
 
-/// The version of a fence, and whether the command made it.
+/// The version in a `Fenced` reply, and whether the command changed anything.
 fn fenced(reply: &Reply) -> Option<(u64, bool)> {
     match reply {
         Reply::Fenced { version, changed, .. } => Some((*version, *changed)),

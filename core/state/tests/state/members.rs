@@ -213,7 +213,7 @@ fn stored<R: Record>(shard: &MapView, key: &keys::Key) -> R {
 }
 
 /// A group whose records are written directly, which is much faster than joins. Every 4th member has the role `staff`, and every 10th is
-/// in the user group `crew`: `den` lists both, and also every 25th member. `attic` lists the creator and a role that nobody has.
+/// in the user group `crew`: `den` lists both, and also every 25th member. `attic` lists the creator and a role that no member has.
 pub fn large(members: u64) -> MapView {
     let (mut shard, app, g) = (town(1), &app(), &group("g"));
     let commands = [

@@ -1,4 +1,4 @@
-//! Which groups a user is in.
+//! The index of each user's groups.
 
 use throng_protocol::ids::{GroupId, UserNumber};
 use throng_protocol::model::{AccessChange, Level};
@@ -17,7 +17,7 @@ fn raise() -> Command {
     Command::Raise { level }
 }
 
-/// The names of a user's groups, read in pages of this many; `None` until they are known.
+/// The names of a user's groups, read in pages of `limit`; `None` until the index is complete.
 fn groups(shard: &MapView, number: u64, limit: usize) -> Option<Vec<String>> {
     let (mut all, mut after) = (Vec::new(), None::<GroupId>);
     loop {
@@ -67,7 +67,7 @@ fn a_user_is_told_every_group_of_theirs_and_no_other() {
     assert_eq!(groups(&management, 2, 9).expect("known"), ["crew", "town"]);
     assert_eq!(groups(&management, 3, 9).expect("known"), ["crew"]);
     assert!(groups(&management, 4, 9).expect("known").is_empty());
-    // A number is no prefix of another, and an app not of another.
+    // The key range of user 256 must not overlap that of user 1.
     assert!(groups(&management, 256, 9).expect("known").is_empty());
 
     management.reply(&leave("town", 2));
@@ -102,7 +102,7 @@ fn members_from_before_are_recorded_in_steps_and_nobody_is_told_a_part() {
     assert!(!query::is_doomed(&management, Plane::Management).expect("readable"));
     assert_eq!(groups(&management, 1, 9), None);
     management.reply(&raise());
-    // Whoever comes and goes in between is neither lost nor found again.
+    // The backfill must neither miss a concurrent join nor revive a concurrent leave.
     let mut steps = 0;
     while query::is_doomed(&management, Plane::Management).expect("readable") {
         assert_eq!(groups(&management, 4_000, 9), None);

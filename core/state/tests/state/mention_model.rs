@@ -1,4 +1,4 @@
-//! The mentions of members, read over all shards, against a list of everything that has happened.
+//! Model test of members' mentions, merged across all shards, against a list of all messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use crate::support::*;
 const USERS: u64 = 4;
 const LOGS: [ShardId; 2] = [ShardId(101), ShardId(102)];
 const ROLES: [&str; 2] = ["helper", "judge"];
-/// A user group; lists of what a member has hold it after the roles.
+/// The only user group. In lists of role flags, its flag follows those of [`ROLES`].
 const STAFF: &str = "staff";
 
 #[derive(Debug, Clone)]
@@ -30,17 +30,17 @@ enum Step {
     Assign(u64, Vec<bool>),
     Send {
         sender: u64,
-        /// By the grant that was made for the sender's last message.
+        /// Reuse the grant of the sender's last message, which may be stale.
         old: bool,
         log: usize,
         all: bool,
         roles: Vec<bool>,
         users: Vec<u64>,
-        /// The leader knows of session shards.
+        /// The leader knows the session shards of the named users.
         sessions: bool,
     },
     Recall(usize),
-    /// A message mentions others from now on.
+    /// An edit that replaces a message's mentions.
     Modify {
         which: usize,
         all: bool,
@@ -48,7 +48,7 @@ enum Step {
         users: Vec<u64>,
         sessions: bool,
     },
-    /// One record of an outbox is handed over; its acknowledgement may be lost.
+    /// Delivers one outbox record. Its acknowledgement may be lost.
     Carry {
         from: usize,
         to: usize,
@@ -86,7 +86,7 @@ fn step() -> impl Strategy<Value = Step> {
             |(which, all, roles, users, sessions)| Step::Modify {
                 which,
                 all,
-                // Most name users alone.
+                // Most edits mention no role or user group.
                 roles: if sessions { vec![false; roles.len()] } else { roles },
                 users,
                 sessions,
@@ -97,10 +97,10 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Where a message is.
+/// The channel and position of a message.
 type MessagePlace = (ChannelNumber, Position);
 
-/// A message as it happened.
+/// A sent message. `at` is the step that last set its mentions.
 #[derive(Debug)]
 struct ModelMessage {
     at: usize,
@@ -108,11 +108,11 @@ struct ModelMessage {
     sender: u64,
     mentions: Mentions,
     recalled: bool,
-    /// It has mentioned others: it may be told again, and news of that may be on its way.
+    /// An edit has changed its mentions. It may be reported again, and the update may still be in an outbox.
     modified: bool,
 }
 
-/// Whom a message mentions, with the session shards if its leader knows them.
+/// A message's mentions. With `sessions`, they include the session shards of the named users.
 fn mentioned(all: bool, roles: Vec<bool>, users: Vec<u64>, sessions: bool) -> KeptMentions {
     let staff = roles[ROLES.len()].then(|| user_group(STAFF));
     let named = ROLES.iter().zip(roles).filter(|(_, named)| *named);
@@ -135,16 +135,16 @@ fn mentioned(all: bool, roles: Vec<bool>, users: Vec<u64>, sessions: bool) -> Ke
 
 struct World {
     shards: BTreeMap<ShardId, MapView>,
-    /// Counts what has happened.
+    /// A logical clock: the number of steps so far.
     now: usize,
-    /// Members, and when they came.
+    /// The step at which each member joined.
     members: BTreeMap<u64, usize>,
-    /// Roles of members, and last their user group, and since when they have them.
+    /// The step at which a member got a role, by member and index in [`ROLES`]. The index after the last role is the user group.
     roles: BTreeMap<(u64, usize), usize>,
     said: Vec<ModelMessage>,
-    /// What senders have sent by last.
+    /// The grant that each sender used last.
     grants: BTreeMap<u64, GrantClaims>,
-    /// What each user has read so far.
+    /// Each user's cursor in their mentions.
     cursors: BTreeMap<u64, String>,
     seen: BTreeMap<u64, BTreeSet<MessagePlace>>,
 }
@@ -190,7 +190,7 @@ impl World {
         self.shards.get_mut(&shard).expect("there")
     }
 
-    /// Hands one record over; whether there was one.
+    /// Delivers one outbox record. Returns whether there was one.
     fn carry(&mut self, source: ShardId, target: ShardId, acked: bool) -> bool {
         let pending = query::outbox_pending(&self.shards[&source], target, 0, 1).expect("readable");
         let Some(record) = pending.into_iter().next() else {
@@ -214,7 +214,7 @@ impl World {
         true
     }
 
-    /// The grant of a member, as management gives it now.
+    /// A fresh grant of a member, with all permissions.
     fn grant(&self, number: u64) -> Option<GrantClaims> {
         Some(GrantClaims {
             limits: None,
@@ -301,7 +301,7 @@ impl World {
             return;
         };
         self.grants.insert(sender, claims.clone());
-        // Asked for by whoever forwards it; the sender's grant may be from long ago.
+        // The forwarding node looks up the current version, because the sender's grant may be much older.
         mentions.found.as_of = self.version();
         let id = self.now as u64;
         let number = ChannelNumber(u64::from(MANAGEMENT.0) << 40 | (log as u64 + 1));
@@ -313,7 +313,7 @@ impl World {
             proposed_ms,
             ..mentioning(sender, id, mentions.clone())
         };
-        // A fence that has not arrived yet holds the message up.
+        // The send is refused if its grant is stale, or names a fence that has not arrived yet.
         if let Reply::Appended { epoch, seq, .. } = self.shard(LOGS[log]).reply(&append(&message)) {
             self.said.push(ModelMessage {
                 at: self.now,
@@ -355,13 +355,13 @@ impl World {
         self.change(place, KeptChange { said: change, found });
     }
 
-    /// The version that the group has come to.
+    /// The group's current version.
     fn version(&self) -> u64 {
         let extent = query::extent(&self.shards[&MANAGEMENT], &app(), &group("g")).expect("readable");
-        extent.expect("there is the group").version
+        extent.expect("the group exists").version
     }
 
-    /// Has the app itself change a message.
+    /// Changes a message as the app.
     fn change(&mut self, (channel, target): MessagePlace, change: KeptChange) {
         let log = LOGS[(channel.0 & 0xff) as usize - 1];
         let app_itself = GrantClaims {
@@ -381,7 +381,7 @@ impl World {
         );
     }
 
-    /// What a list of everything says now.
+    /// The messages that currently mention `reader`, according to the model.
     fn expected(&self, reader: u64) -> BTreeSet<MessagePlace> {
         let Some(since) = self.members.get(&reader) else {
             return BTreeSet::new();
@@ -403,7 +403,7 @@ impl World {
         self.said.iter().filter(means).map(|said| said.place).collect()
     }
 
-    /// A page as an edge puts it together.
+    /// A page of mentions, merged from the shards' replies as an edge does.
     fn page(&self, claims: &GrantClaims, text: &str, limit: u32) -> Digest {
         let sources = [LOGS[0], LOGS[1], session_of(claims.number.0)];
         let cursor = Cursor::open(text, &sources, false).expect("a cursor");
@@ -416,7 +416,7 @@ impl World {
             };
             let found = match plane(ask.shard) {
                 Plane::Session => query::inbox_mentions(shard, claims, &wanted),
-                // As long as a fence is on its way the shard does not answer.
+                // A shard that lacks the fence named in the grant does not answer.
                 _ => match query::right_to_read(shard, claims).expect("readable") {
                     Right::Held => query::mentions(shard, claims, &wanted),
                     _ => return (ask.shard, None),
@@ -428,7 +428,7 @@ impl World {
         cursor.merge(answers, limit)
     }
 
-    /// Reads the next page of what a user has not read; whether there is more.
+    /// Reads and checks a user's next page of mentions. Returns whether there is more.
     fn read_on(&mut self, reader: u64, limit: u32) -> bool {
         let Some(claims) = self.grant(reader) else {
             return false;
@@ -440,7 +440,7 @@ impl World {
         for mention in &digest.mentions {
             let place = (mention.number, mention.position);
             let changed = |said: &ModelMessage| said.place == place && (said.recalled || said.modified);
-            // News of a change may be on its way to the inbox.
+            // The update for a recall or edit may not have reached the inbox yet.
             let changed = self.said.iter().any(changed);
             assert!(
                 expected.contains(&place) || changed,
@@ -448,14 +448,14 @@ impl World {
             );
             assert!(
                 seen.insert(place) || changed,
-                "{place:?} was told to {reader} twice"
+                "{place:?} was reported to {reader} twice"
             );
         }
         self.cursors.insert(reader, digest.next);
         digest.more
     }
 
-    /// Hands everything over that waits.
+    /// Drains all outboxes.
     fn settle(&mut self) {
         for source in [MANAGEMENT, LOGS[0], LOGS[1]] {
             for target in LOGS.into_iter().chain(SESSIONS) {
@@ -482,7 +482,7 @@ proptest! {
                 let digest = world.page(&claims, &text, 3);
                 prop_assert_eq!(digest.missing, 0);
                 for mention in &digest.mentions {
-                    prop_assert!(found.insert((mention.number, mention.position)), "told twice");
+                    prop_assert!(found.insert((mention.number, mention.position)), "reported twice");
                 }
                 text = digest.next;
                 if !digest.more {
@@ -491,7 +491,7 @@ proptest! {
             }
             prop_assert_eq!(found, world.expected(reader), "user {}", reader);
         }
-        // Who was there all the time and read on now and then has missed nothing that is for everybody or by name.
+        // User 1 was always a member and has read incrementally. No mention by name or of everyone may be missed.
         while world.read_on(1, 3) {}
         while world.read_on(1, 3) {}
         let seen = world.seen.remove(&1).unwrap_or_default();

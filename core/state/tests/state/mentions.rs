@@ -1,4 +1,4 @@
-//! Where mentions are kept: one record for a message that means many, an inbox for who is named.
+//! Storage of mentions: one record on the message shard for a mention of many users, and an inbox record for each named user.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserNumber};
@@ -23,7 +23,7 @@ pub fn session_of(number: u64) -> ShardId {
     SESSIONS[number as usize % 2]
 }
 
-/// A message of a user that mentions others by name, with their session shards as its leader knows them.
+/// A message that mentions users by name, with their session shards filled in as by a leader.
 pub fn naming(sender: u64, id: u64, users: &[u64]) -> AppendMessage {
     let said = mentions_of(false, &[], users);
     let found = Found {
@@ -33,7 +33,7 @@ pub fn naming(sender: u64, id: u64, users: &[u64]) -> AppendMessage {
     mentioning(sender, id, KeptMentions { said, found })
 }
 
-/// A message of a user who may mention everybody.
+/// A message with these mentions, from a sender with all permissions.
 pub fn mentioning(sender: u64, id: u64, mentions: KeptMentions) -> AppendMessage {
     let mut message = message(sender, id, "look here");
     message.claims.permissions = Permissions::ALL;
@@ -65,12 +65,12 @@ fn places(mentions: Vec<(u64, Mention)>) -> Vec<u64> {
     mentions.iter().map(|(_, m)| m.position.seq.0).collect()
 }
 
-/// Where a message shard knows a user to be mentioned.
+/// The `seq`s of a user's mentions on a message shard, newest first.
 pub fn places_known(shard: &MapView, number: u64) -> Vec<u64> {
     places(query::mentions(shard, &reader(number), &WHOLE).present().mentions)
 }
 
-/// Where a session shard does.
+/// The `seq`s of a user's mentions in their inbox on a session shard, newest first.
 fn told(shard: &MapView, number: u64) -> Vec<u64> {
     let found = query::inbox_mentions(shard, &reader(number), &WHOLE);
     places(found.present().mentions)
@@ -81,7 +81,7 @@ fn recall(target: u64, change: Change) -> Command {
     command(&moderation(id, target, change.into()))
 }
 
-/// Hands what waits for a session shard over to it.
+/// Delivers the pending outbox records to a session shard, each twice.
 fn carry(from: &MapView, target: ShardId, to: &mut MapView) {
     let after = query::inbox_position(to, MESSAGE).expect("readable");
     for pending in query::outbox_pending(from, target, after, 100).expect("readable") {
@@ -91,7 +91,7 @@ fn carry(from: &MapView, target: ShardId, to: &mut MapView) {
     }
 }
 
-/// What a session shard is told of two messages that name a user, and of the recall of one.
+/// The commands that a session shard receives for two messages that name a user, and for the recall of one.
 pub fn session_commands() -> Vec<Command> {
     let mut shard = message_shard(1);
     shard.reply(&append(&naming(1, 1, &[2])));
@@ -111,7 +111,7 @@ fn a_message_for_all_is_one_more_record_and_tells_nobody() {
     assert_eq!(effects.len(), plain.len() + 1);
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::Outbox(_))));
     assert_eq!(places_known(&shard, 2), [2]);
-    assert_eq!(places_known(&shard, 1), [0; 0], "nobody is told what they said");
+    assert_eq!(places_known(&shard, 1), [0; 0], "the sender is not mentioned");
 }
 
 #[test]
@@ -162,9 +162,9 @@ fn no_message_waits_for_a_session_shard_and_no_mention_is_lost_for_one() {
         (vec![2, 1], vec![2, 1])
     );
     assert_eq!(places_known(&shard, 4), [0; 0]);
-    // Neither is in an inbox as well.
+    // Neither message was also sent to an inbox.
     assert_eq!(query::outboxes(&shard, 10).expect("readable").len(), 1);
-    // A recall does not wait either.
+    // The full outbox does not block a recall either.
     applies_change(&mut shard, &recall(2, Change::Recall));
     assert_eq!(places_known(&shard, 3), [1]);
 }
@@ -187,13 +187,13 @@ fn nothing_mentions_anybody_once_it_is_taken_back() {
     }
     carry(&shard, session_of(2), &mut session);
     assert_eq!((places_known(&shard, 2), told(&session, 2)), (vec![], vec![3]));
-    // What was recalled may be deleted as well: there is nothing to forget any more.
+    // Deleting the recalled message succeeds, although its mention is already gone.
     applies_change(&mut shard, &recall(2, Change::Delete));
     carry(&shard, session_of(2), &mut session);
     assert_eq!(told(&session, 2), [3]);
 }
 
-/// A modification by which a message mentions others, whose inboxes are told.
+/// An edit that replaces the mentions of a message.
 fn mention_instead(target: u64, id: u64, mentions: KeptMentions) -> Command {
     let said = Change::Modify {
         body: "look there".into(),
@@ -215,7 +215,7 @@ fn a_modification_changes_whom_a_message_mentions() {
     shard.reply(&append(&naming(1, 1, &[2, 4])));
     shard.reply(&append(&naming(1, 2, &[2])));
     for (id, mentions, expected) in [
-        // One goes, one stays and finds it among the newest, one comes.
+        // User 2 is removed, user 4 stays, and user 6 is added.
         (11, named(&[4, 6]), [vec![2], vec![1], vec![1]]),
         (12, to_all(), [vec![1, 2], vec![1], vec![1]]),
         (13, named(&[2]), [vec![1, 2], vec![], vec![]]),
@@ -226,12 +226,12 @@ fn a_modification_changes_whom_a_message_mentions() {
         carry(&shard, session_of(2), &mut session);
         assert_eq!(known(&shard, &session), expected, "{id}");
     }
-    // Nothing is said of it any more when it mentions nobody.
+    // A message whose mentions were all removed has no options left.
     shard.reply(&mention_instead(1, 16, KeptMentions::default()));
     assert_eq!(shown(&shard)[0].qualities, None);
     shard.reply(&mention_instead(1, 17, to_all()));
     carry(&shard, session_of(2), &mut session);
-    // What is taken back mentions nobody, however often that has changed.
+    // A recall removes the mentions, no matter how often they were edited.
     shard.reply(&recall(1, Change::Recall));
     carry(&shard, session_of(2), &mut session);
     assert_eq!(known(&shard, &session), [vec![2], vec![], vec![]]);
@@ -246,14 +246,14 @@ fn a_modification_waits_while_whoever_was_mentioned_cannot_be_told() {
         let modification = mention_instead(1, 2, mentions);
         refused(&mut shard, &modification, Code::Unavailable);
     }
-    // A recall does not.
+    // A recall succeeds despite the full outbox.
     applies_change(&mut shard, &recall(1, Change::Recall));
 }
 
 #[test]
 fn a_modification_that_mentions_the_same_tells_nobody_again() {
     let mut shard = message_shard(1);
-    // In another order, and one of them twice.
+    // The same users, in another order and with a duplicate.
     let mentions = naming(1, 0, &[4, 2, 4]).qualities.expect("some").mentions();
     shard.reply(&append(&naming(1, 1, &[2, 4])));
     let (_, effects) = shard.run(&mention_instead(1, 2, mentions));
@@ -292,7 +292,7 @@ fn an_inbox_keeps_the_newest_and_that_of_another_group_stays() {
     else {
         panic!("{pending:?}")
     };
-    // From another shard, of another group.
+    // A mention from another shard and group.
     let elsewhere = Delivery::Mention {
         app,
         group: group("other"),
@@ -318,7 +318,7 @@ fn an_inbox_keeps_the_newest_and_that_of_another_group_stays() {
     };
     let found = query::inbox_mentions(&session, &other, &WHOLE).present();
     assert_eq!(found.mentions.len(), 1);
-    // One that is gone already is taken back: the others stay, and there is room for one more.
+    // Recalling the evicted message 1 changes nothing. Recalling message 5 makes room for one more.
     shard.reply(&recall(1, Change::Recall));
     shard.reply(&recall(5, Change::Recall));
     shard.reply(&append(&naming(1, 7, &[2])));

@@ -1,5 +1,5 @@
-//! The message plane against a model without indexes, cursors or expiry: it keeps every entry and
-//! looks through all of them.
+//! Model test of the message plane. The model has no indexes or cursors and deletes nothing: it keeps every entry and
+//! searches them linearly.
 
 use proptest::prelude::*;
 use throng_protocol::cluster::{Anchor, Direction};
@@ -27,7 +27,7 @@ struct Kept {
 struct Model([Vec<Kept>; CHANNELS as usize]);
 
 impl Model {
-    /// What an append must be answered; appends if it must be.
+    /// The expected reply to an append. Stores the message if it is new and valid.
     fn append(&mut self, message: &AppendMessage) -> Result<Reply, Code> {
         let log = message
             .channel
@@ -66,7 +66,7 @@ impl Model {
     }
 }
 
-/// Runs a message through both and compares the answers.
+/// Applies a message to the shard and the model, and compares the replies.
 fn compare(shard: &mut MapView, model: &mut Model, message: &AppendMessage) -> Result<(), TestCaseError> {
     let expected = model.append(message);
     let (reply, effects) = shard.run(&append(message));
@@ -116,7 +116,7 @@ fn whole_log(shard: &MapView, channel: u64) -> Vec<throng_protocol::cluster::Ent
     }
 }
 
-/// The log holds what the model holds: dense, in order, each message once.
+/// Checks that each log matches the model: no gaps, the same order, and each message once.
 fn same_logs(shard: &MapView, model: &Model) -> Result<(), TestCaseError> {
     for channel in 1..=CHANNELS {
         let (entries, kept) = (whole_log(shard, channel), &model.0[channel as usize - 1]);
@@ -134,7 +134,7 @@ fn same_logs(shard: &MapView, model: &Model) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// Steps of the leader's clock, some of them over the edges of the window.
+/// Steps of the leader's clock, including some at the boundaries of the idempotency window.
 fn clock_step() -> impl Strategy<Value = i64> {
     let (window, slack) = (IDEMPOTENCY_WINDOW_MS as i64, CLOCK_SLACK_MS as i64);
     prop_oneof![
@@ -148,7 +148,7 @@ fn clock_step() -> impl Strategy<Value = i64> {
 }
 
 prop_compose! {
-    /// Any message at all: keys collide, bodies differ, first attempts lie anywhere.
+    /// An arbitrary message: keys collide, bodies differ, and first attempts may be too old or in the future.
     fn any_append()(
         channel in 0..=CHANNELS + 1,
         sender in 1..4_u64,

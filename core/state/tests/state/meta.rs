@@ -96,7 +96,7 @@ fn keys_of_the_server_api_come_and_go_one_by_one() {
     unchanged(&mut shard, &remove_api_key("one"), &Reply::Done);
     assert_eq!(shard.reply(&add_api_key("one", 3)), Reply::Done);
     assert_eq!(held(&shard), ["two", "one"]);
-    // The keys of tokens are others.
+    // Replacing the token keys does not affect the API keys.
     shard.reply(&put_app(vec![app_key("a", 32)]));
     assert_eq!(held(&shard).len(), 2);
     for kid in ["", "a.b", "ä", &"x".repeat(65)] {

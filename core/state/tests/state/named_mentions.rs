@@ -1,4 +1,4 @@
-//! Counts of mentions by name, for messages that also mention everybody. The model in `unread` covers edits, recalls and retention.
+//! Counts of mentions by name, for messages that also mention everyone. The model in `unread` covers edits, recalls and retention.
 
 use throng_protocol::model::{Permissions, Qualities};
 use throng_state::limits::MIXED_MENTIONS_COUNTED_MAX;
@@ -8,7 +8,7 @@ use throng_state::{Command, query};
 use crate::support::*;
 use crate::unread::{C, ask};
 
-/// A message of user 1 that mentions everybody and some users.
+/// A message of user 1 that mentions everyone and some users.
 fn announcement(id: u64, users: &[u64]) -> Command {
     let mut message = message(1, id, "hi");
     message.claims.permissions = Permissions::ALL;

@@ -1,4 +1,4 @@
-//! Lists of channels that are kept current by news, against counts of the shard.
+//! Channel lists that are kept current by list updates, compared with the shard's own counts.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -18,7 +18,7 @@ use crate::unread::{Both, C, Step, USERS, any_step, ask};
 
 const NOW_S: u64 = NOW / 1_000;
 
-/// The row of a list, as an edge makes it.
+/// Builds a channel list row as an edge does.
 fn row(found: ChannelUnread, read: u64) -> ListRow {
     let position = at_seq(read);
     ListRow {
@@ -66,7 +66,7 @@ enum Form {
     Summary,
 }
 
-/// A user who has read up to a place, and the user's list.
+/// A user with a read position and a channel list.
 struct Reader {
     number: u64,
     read: u64,
@@ -77,7 +77,7 @@ struct Reader {
 }
 
 impl Reader {
-    /// What the shard says now.
+    /// The row that a fresh query of the shard returns.
     fn told(&self, both: &Both) -> ListRow {
         row(self.counted(both), self.read)
     }
@@ -141,7 +141,7 @@ impl Reader {
             now_s: NOW_S,
             shard: ShardId(1),
             index: both.shard.index,
-            rows: unpack_update(&packed, NOW_S, personal).expect("what was packed"),
+            rows: unpack_update(&packed, NOW_S, personal).expect("it round-trips"),
             personal,
         };
         let mut refresh = Refresh::default();
@@ -178,7 +178,7 @@ proptest! {
             if !is_told {
                 continue;
             }
-            // Some of it was told before.
+            // Every third update overlaps the previous one.
             let from = if number % 3 == 0 { since.saturating_sub(2) } else { since };
             since = both.shard.index;
             let update = update(&both, from);
@@ -187,7 +187,7 @@ proptest! {
                 let held = reader.list.get(&group("g"), &info(C.0).channel).expect("it is in the list");
                 prop_assert_eq!(held, &reader.told(&both), "user {}", reader.number);
                 prop_assert_eq!(reader.named, reader.counted(&both).named, "user {}", reader.number);
-                // Now and then a user reads on, and asks.
+                // Occasionally a user reads further and refreshes the list.
                 if number % 7 == reader.number as usize {
                     reader.read = reader.read.max(reads[reader.number as usize - 1].min(both.log.len() as u64));
                     reader.refresh(&both);

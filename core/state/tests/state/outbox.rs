@@ -1,4 +1,4 @@
-//! Outbox and inbox: what a management shard tells a message shard, once and in order.
+//! The transactional outbox: records from a management shard take effect on a message shard once and in order.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;

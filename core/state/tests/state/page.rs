@@ -143,7 +143,7 @@ fn pages_follow_each_other_over_the_whole_log_in_both_directions() {
 #[test]
 fn an_anchor_by_time_stamp_is_the_place_between_two_entries() {
     let mut shard = message_shard(2);
-    // Two that share a millisecond, a gap, and a leader whose clock went back.
+    // Two messages in one millisecond, a gap, and a leader whose clock went back.
     for (id, ms) in [(1, 10), (2, 10), (3, 25), (4, 20), (5, 40)] {
         shard.reply(&append(&at(NOW + ms, message(1, id, "x"))));
     }
@@ -167,7 +167,7 @@ fn an_anchor_by_time_stamp_is_the_place_between_two_entries() {
             );
         }
     }
-    // In an empty log every time stamp is the same place.
+    // In an empty log, every timestamp maps to the start.
     let empty = ChannelNumber(2);
     for direction in [After, Before] {
         let wanted = entries_at(Anchor::Ts(Ts(7)), direction, 10, BYTES);

@@ -1,4 +1,4 @@
-//! What messages are beside their bodies: how that is judged, kept, counted and taken away.
+//! Message options (`qualities`): their validation, storage, effect on counts, and removal.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq, ShardId, UserNumber};
@@ -83,7 +83,7 @@ fn whoever_mentions_more_than_single_users_needs_a_permission() {
     may.claims.permissions = may.claims.permissions.with(Permissions::MENTION_ALL);
     assert_eq!(shard.reply(&append(&may)), appended(2, stamp(2), false));
     let shown = shown(&shard)[1].qualities.clone().unwrap();
-    // It is for whoever was there when the grant was made.
+    // The mention applies to the members as of the grant's version.
     assert!(shown.said.mentions.are_of(&all));
     assert_eq!(shown.found.as_of, 1);
 }
@@ -171,7 +171,7 @@ fn only_messages_that_are_there_are_quoted_in_their_own_channel() {
         refused(&mut shard, &quote(id, epoch, seq), Code::TargetUnknown);
     }
     assert_eq!(shard.reply(&quote(7, 1, 1)), appended(3, stamp(3), false));
-    // A quote of a quote, and one of itself, which is not there before it is.
+    // A quote can be quoted. A message cannot quote itself, because it does not exist yet.
     assert_eq!(shard.reply(&quote(8, 1, 3)), appended(4, stamp(4), false));
     refused(&mut shard, &quote(9, 1, 5), Code::TargetUnknown);
 }
@@ -194,7 +194,7 @@ fn a_quote_of_a_channel_that_is_gone_is_taken_from_a_repeat_alone() {
         })
     };
     assert_eq!(shard.reply(&quoting(1, 9, 1)), appended(1, stamp(1), false));
-    // The edge finds no such channel any more, and leaves it to the key.
+    // The edge no longer finds the quoted channel and sends number 0. Only a retry is accepted then.
     assert_eq!(shard.reply(&quoting(1, 0, 1)), appended(1, stamp(1), true));
     refused(&mut shard, &quoting(1, 0, 2), Code::IdempotencyConflict);
     refused(&mut shard, &quoting(2, 0, 1), Code::TargetUnknown);
@@ -241,7 +241,7 @@ fn a_change_to_a_message_for_as_many_as_allowed_names_no_more_than_these() {
     let like = crate::changes::expand(&[("like", "1")], &[]);
     shard.reply(&command(&change(2, 2, 1, like)));
     let entries = shown(&shard);
-    let of_change = entries[1].qualities.as_deref().expect("it is for some too");
+    let of_change = entries[1].qualities.as_deref().expect("the change is targeted too");
     assert_eq!(of_change.check(), Ok(()), "a frame with it is refused otherwise");
     assert!(entries[1].is_for(UserNumber(1)) && !entries[1].is_for(UserNumber(999)));
 }
@@ -251,7 +251,7 @@ fn the_first_reason_to_refuse_a_message_is_given() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "one")));
     take(&mut shard, archive_told(CHANNEL, true, 3));
-    // Everything is wrong with it; each reason that is given is mended.
+    // The message starts with every fault. Each step fixes the one just reported.
     let mut send = with(1, quoting(at_seq(99)));
     send.body = vec![0; BODY_BYTES_MAX + 1].into();
     send.first_attempt_ms = 1;

@@ -1,5 +1,5 @@
-//! Quotes across channels: what whoever follows the quoting channel holds of originals becomes what they are,
-//! whatever happened in which order, with every outbox record sent more than once.
+//! Cross-channel quotes: a client of the quoting channel converges on the current state of the originals,
+//! for any order of events and with every outbox record delivered twice.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -73,7 +73,7 @@ impl Shards {
         self.views[shard_of(channel)].reply(&command(&change))
     }
 
-    /// Sends at most `count` records of each outbox, each one twice, and acknowledges them. Whether there were any.
+    /// Delivers up to `count` records of each outbox twice, and acknowledges them. Returns whether there were any.
     fn pump(&mut self, count: usize) -> bool {
         let mut any = false;
         for (source, target) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
@@ -125,7 +125,7 @@ fn quote(of: u64, seq: u64) -> KeptQuote {
     }
 }
 
-/// An entry as an edge tells clients of it, as far as it matters here.
+/// A simplified version of an edge's conversion to client entries.
 fn client_entry(entry: &Entry) -> message::Entry {
     message::Entry {
         seq: entry.seq,
@@ -146,7 +146,7 @@ fn client_entry(entry: &Entry) -> message::Entry {
     }
 }
 
-/// A client that follows one channel, and reads the originals of its quotes when it likes.
+/// A client that follows one channel, and fetches the originals of its quotes at arbitrary times.
 struct Follower {
     channel: u64,
     last: Seq,
@@ -206,7 +206,7 @@ proptest! {
         let mut shards = Shards::new();
         let mut follower = Follower { channel: 3, last: Seq(0), originals: Originals::default() };
         for step in steps {
-            // What cannot be done is refused and changes nothing.
+            // Invalid steps are refused and have no effect.
             match step {
                 Step::Message(channel) => drop(shards.message(channel, KeptQualities::default())),
                 Step::Quote { channel, of, seq } => drop(shards.quote(channel, (of, seq))),
@@ -222,7 +222,7 @@ proptest! {
         }
         while shards.pump(usize::MAX) {}
         follower.follow(&shards);
-        // A page that leaves something out at its end is followed by an empty one.
+        // If a page omits the last requested entries, the client needs a further, empty page.
         for _ in 0..3 {
             follower.read(&shards);
         }
@@ -233,7 +233,7 @@ proptest! {
             let now = shards.read(quote.number, &[quote.position.seq]).pop();
             match follower.originals.get(quote.number, EPOCH, quote.position.seq) {
                 Original::Message(held) => prop_assert_eq!(Some(&**held), now.as_ref()),
-                // It was no message when it was read: one that is not there yet cannot be quoted in earnest.
+                // The original was not a message when it was read. A real client would not quote a position that does not exist yet.
                 Original::Gone => {}
                 Original::NotRead => prop_assert!(false, "{:?} was not read", quote),
             }
@@ -241,7 +241,7 @@ proptest! {
     }
 }
 
-/// That a message was changed, as its shard tells one with channels that quote it.
+/// The outbox record that notifies a shard with quoting channels that an original has changed.
 pub fn quoted() -> Delivery {
     Delivery::Quoted {
         app: app(),
@@ -288,7 +288,7 @@ fn a_shard_that_is_away_delays_news_and_no_quote() {
     let mut shards = Shards::new();
     shards.message(1, KeptQualities::default());
     shards.change(1, 1, Change::Recall);
-    // Nothing is sent between the shards.
+    // The quote is accepted before any outbox record is delivered.
     assert!(matches!(shards.quote(3, (1, 1)), Reply::Appended { .. }));
     assert_eq!(shards.log(3, Seq(0)).len(), 1);
     while shards.pump(1) {}
@@ -296,7 +296,7 @@ fn a_shard_that_is_away_delays_news_and_no_quote() {
     assert_eq!(
         (told.len(), told[0].version),
         (1, Seq(2)),
-        "what had changed before is told"
+        "the earlier recall is reported"
     );
 }
 
@@ -304,7 +304,7 @@ fn a_shard_that_is_away_delays_news_and_no_quote() {
 fn what_is_no_message_of_the_group_is_not_noted() {
     let mut shards = Shards::new();
     shards.message(1, KeptQualities::default());
-    // Entry 2 is no message.
+    // Entry 2 is an edit, not a message.
     shards.change(1, 1, modify(""));
     let quotes = |number, group_name: &str, epoch, seq| {
         let delivery = Delivery::Quotes {
@@ -323,8 +323,8 @@ fn what_is_no_message_of_the_group_is_not_noted() {
         );
     }
     shards.change(1, 1, Change::Recall);
-    assert!(!shards.pump(1), "nobody is to be told");
-    // A channel hears of it once it has quoted the message in earnest.
+    assert!(!shards.pump(1), "no channel is registered");
+    // A valid quote does register the channel, which is then notified of the recall.
     assert_eq!(shards.views[0].reply(&quotes(4, "g", 1, 1)), Reply::Done);
     assert!(shards.pump(1));
 }
@@ -349,15 +349,15 @@ fn only_so_many_channels_are_told() {
     shard.reply(&command(&recall));
     let pending = query::outbox_pending(&shard, id_of(1), 0, 100).unwrap();
     let [record] = &pending[..] else {
-        panic!("one record tells the shard: {pending:?}");
+        panic!("expected one record: {pending:?}");
     };
     let Delivery::Quoted { channels, .. } = &record.delivery else {
-        panic!("not that: {record:?}");
+        panic!("unexpected {record:?}");
     };
     assert_eq!(channels.len(), QUOTED_CHANNELS_MAX);
 }
 
-/// The channels that are told of changes to message 1 of channel 1.
+/// The number of channels registered for changes to message 1 of channel 1.
 fn told(shards: &Shards) -> usize {
     let (from, to) = keys::quoted_by(ChannelNumber(1), Seq(1));
     shards.views[0]
@@ -390,14 +390,14 @@ fn a_channel_hears_of_a_message_until_it_or_its_last_quote_is_gone() {
     while deleted.pump(100) {}
     assert_eq!(told(&deleted), 0);
 
-    // Also when the last one was taken back before.
+    // Retention ends the registration too, even if the last quote was recalled before.
     let mut retained = quoting();
     retained.change(3, 2, Change::Recall);
     let hole = retained.log(3, Seq(1)).swap_remove(0);
     assert_eq!(
         (hole.hole, hole.qualities),
         (Hole::Recalled, None),
-        "nothing of it is told"
+        "the quote is not shown"
     );
     for (kept, channels) in [(3, 1), (2, 0)] {
         let retention = last_entries(kept);
@@ -409,7 +409,7 @@ fn a_channel_hears_of_a_message_until_it_or_its_last_quote_is_gone() {
         while retained.pump(100) {}
         assert_eq!(told(&retained), channels, "{kept} are kept");
     }
-    // Whoever quotes it again hears of it again.
+    // A new quote registers the channel again.
     retained.quote(3, (1, 1));
     while retained.pump(100) {}
     assert_eq!(told(&retained), 1);
@@ -440,7 +440,7 @@ fn news_of_a_quoted_message_push_none_out_of_a_channel_that_keeps_so_many() {
     };
     let (message, news) = (EntryKind::Message, EntryKind::Quoted);
     assert_eq!(kept(&shards), [message, message, news, news, news, news, news]);
-    // They go with what they stand after.
+    // The notices are removed together with the message before them.
     for _ in 0..2 {
         shards.message(3, KeptQualities::default());
     }

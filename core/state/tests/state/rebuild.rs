@@ -1,4 +1,4 @@
-//! A cluster of which one node is left, whose shards have lost different last commands.
+//! Disaster recovery from a single node, whose shards have each lost a different suffix of their logs.
 
 use throng_protocol::ids::{ChannelNumber, Epoch, NodeId, Seq, ShardId, UserNumber};
 use throng_protocol::model::AccessChange;
@@ -15,7 +15,7 @@ use throng_state::{Command, Effect, Reply, keys, query};
 
 use crate::support::*;
 
-/// Tells the message shard what the management shard has for it from a number on; returns the last one.
+/// Delivers the management shard's outbox records from number `from` on. Returns the last number.
 fn tell(management: &MapView, message: &mut MapView, from: u64) -> u64 {
     for number in from.. {
         let key = keys::outgoing(MESSAGE, number);
@@ -71,10 +71,10 @@ fn recover(shards: &mut [(ShardId, &mut MapView)], recovery: &Recovery) -> Resul
     Ok(rebuild)
 }
 
-/// The management shard of the map of these tests.
+/// The management shard in the cluster map of these tests.
 const IN_MAP: ShardId = ShardId(1);
 
-/// A backup with a group, and without users' numbers and channels.
+/// A backup with one group, and with no leased user numbers or channels.
 #[derive(Clone)]
 struct Backup {
     meta: MapView,
@@ -225,7 +225,7 @@ fn a_log_that_awaits_deletion_gets_a_lower_epoch_than_a_successor_of_its_name() 
 #[test]
 fn whatever_either_shard_has_lost_what_is_told_afterwards_holds() {
     let mut meta = MapView::new(Plane::Meta);
-    // The map must list the management shard: its channel counter is restarted by that.
+    // The map must list the management shard, or the recovery would not advance its channel counter.
     meta.run(&Command::Meta(MetaCommand::Bootstrap {
         map: ClusterMap::initial(cluster_map(1).nodes, (MANAGEMENT.0, 2, 0), 1),
         cluster_key: ClusterKey {
@@ -245,7 +245,7 @@ fn whatever_either_shard_has_lost_what_is_told_afterwards_holds() {
     let told = tell(&management, &mut message, first + 1);
     management.run(&acked(told));
 
-    // One of them is as it was before the second channel.
+    // Neither shard, or one of them, has lost the second channel.
     let (older_management, older_message) = before;
     for (mut management, mut message) in [
         (management.clone(), message.clone()),

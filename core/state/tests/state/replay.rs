@@ -13,7 +13,7 @@ use throng_state::{Command, View};
 
 use crate::support::*;
 
-/// A command of a plane, from a few numbers.
+/// Derives a command for a plane from a few random numbers.
 fn command(plane: Plane, (kind, a, b, c): (u8, u64, u64, u64)) -> Command {
     let name = ["g", "h"][(a % 2) as usize];
     let fence_kind = [FenceKind::Kick, FenceKind::Left, FenceKind::Mute][(c % 3) as usize];
@@ -57,7 +57,7 @@ fn log(plane: Plane) -> impl Strategy<Value = (Plane, Vec<Command>)> {
     })
 }
 
-/// A new shard with what another one's records are, read as a snapshot is.
+/// A new shard with a copy of another's records, scanned in chunks as for a snapshot.
 fn restored(from: &MapView) -> MapView {
     let mut to = MapView::new(from.plane);
     (to.index, to.bounds) = (from.index, from.bounds);

@@ -1,4 +1,4 @@
-//! Retention: what the management shard decides, what sweeps of the message shard remove, and what outlives it.
+//! Retention: the management command, the records that retention passes (sweeps) remove, and those that outlive an entry.
 
 use throng_protocol::cluster::{Anchor, Direction, Page};
 use throng_protocol::code::Code;
@@ -27,7 +27,7 @@ fn keep(max_age_ms: Option<u64>, max_entries: Option<u64>) -> Retention {
     }
 }
 
-/// Channel 1 with `count` messages a millisecond apart, of which the last `kept` are to be kept.
+/// Channel 1 with `count` messages a millisecond apart, and a policy that keeps the last `kept`.
 fn shard(count: u64, kept: u64) -> MapView {
     let mut shard = message_shard(1);
     for id in 1..=count {
@@ -46,7 +46,7 @@ fn seqs(page: &Page) -> Vec<u64> {
     page.entries.iter().map(|entry| entry.seq.0).collect()
 }
 
-/// Records of a table.
+/// The number of records in the table with this key tag.
 fn count(shard: &MapView, tag: u8) -> usize {
     shard
         .records
@@ -119,7 +119,7 @@ fn a_shard_whose_channels_keep_everything_has_nothing_to_sweep() {
         query::sweeps_due(&shard, ChannelNumber(0), far, 9).expect("readable"),
         (vec![], None)
     );
-    // Nor does one that nobody asked for do anything.
+    // A sweep that is not due has no effect either.
     let sweep = throng_state::command::MessageCommand::Sweep {
         channels: vec![C, ChannelNumber(77)],
         proposed_ms: far,
@@ -180,7 +180,7 @@ fn a_retry_is_recognised_for_the_whole_window_however_short_the_retention() {
     shard.reply(&command(&change(1, 7, 3, modify("better"))));
     swept(&mut shard, NOW + 60_000);
     let entry_tag = keys::entry(C, Seq(1))[0];
-    assert_eq!(count(&shard, entry_tag), 4, "stubs");
+    assert_eq!(count(&shard, entry_tag), 4, "tombstones");
     assert!(!has_text(&shard, "text"));
     let mut retry = at(NOW + 1, message(1, 1, "text"));
     retry.proposed_ms = NOW + IDEMPOTENCY_WINDOW_MS;
@@ -200,7 +200,7 @@ fn a_retry_is_recognised_for_the_whole_window_however_short_the_retention() {
         ),
         "{repeated:?}"
     );
-    // After the window it is too old, and nothing is left of what was removed.
+    // After the idempotency window, the tombstones and keys are removed, and the retry is too old.
     let late = NOW + SENT_VALID_MS + 10;
     assert!(!swept(&mut shard, late).is_empty());
     for table in [
@@ -211,7 +211,7 @@ fn a_retry_is_recognised_for_the_whole_window_however_short_the_retention() {
     }
     retry.proposed_ms = late;
     refused(&mut shard, &append(&retry), Code::RetryTooOld);
-    // Also by a leader whose clock is behind the one that swept.
+    // A leader whose clock is behind that of the sweep refuses it too.
     retry.proposed_ms = NOW + 2;
     refused(&mut shard, &append(&retry), Code::RetryTooOld);
 }
@@ -262,7 +262,7 @@ fn what_stands_beside_a_message_goes_with_it_a_bounded_part_at_a_time() {
         let mut sent = message(1, id, "text");
         sent.expansion.clone_from(&full);
         shard.reply(&append(&sent));
-        // As if many had set keys, and many channels quoted it.
+        // Simulate many extension keys and many quoting channels.
         for key in 20..EXPANSION_KEYS_MAX {
             let record = ExpansionRecord {
                 value: "v".to_owned(),
@@ -303,7 +303,7 @@ fn a_large_backlog_goes_in_bounded_parts_and_busy_channels_do_not_hold_others_up
     let sweeps = swept(&mut shard, NOW);
     assert_eq!(sweeps.len(), 3);
     assert_eq!(seqs(&page(&shard, 0, Direction::After)).len(), 5);
-    // Without stubs when their time has come, and then without the mark that there is something to look at.
+    // Even with retention off, a later sweep removes the expired tombstones and the mark that schedules the channel.
     take(&mut shard, retention_told(C, Retention::FOREVER, 10));
     assert_eq!(swept(&mut shard, NOW).len(), 0);
     assert!(!swept(&mut shard, NOW + SENT_VALID_MS + HOUR_MS).is_empty());

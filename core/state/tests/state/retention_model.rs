@@ -1,5 +1,5 @@
-//! Retention against a model that keeps everything and works out what is gone: whatever is written, changed, removed
-//! and tried again in between.
+//! Model test of retention. The model keeps all entries and computes the removed prefix, under any mix of sends, changes,
+//! sweeps and retries.
 
 use proptest::prelude::*;
 use throng_protocol::cluster::{Anchor, Direction};
@@ -22,12 +22,12 @@ const HOUR_MS: u64 = 3_600_000;
 #[derive(Debug, Clone)]
 enum Step {
     Send,
-    /// Changes the message at this place, counted from the end of the log.
+    /// Changes the entry that lies `back` entries before the head.
     Change {
         back: u64,
         expand: bool,
     },
-    /// Tries an earlier message or change once more, with the same key.
+    /// Retries an earlier message or change with the same idempotency key.
     Again(prop::sample::Index),
     Keep(Option<u64>, Option<u64>, Option<u64>),
     Wait(u64),
@@ -47,12 +47,12 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// An entry that was written.
+/// An entry of the model's log.
 #[derive(Debug, Clone)]
 struct Written {
     ts: Ts,
     first_attempt_ms: u64,
-    /// 0 for a message.
+    /// The message that it changes; 0 for a message.
     target: u64,
     command: Command,
 }
@@ -62,7 +62,7 @@ struct World {
     now_ms: u64,
     ids: u64,
     log: Vec<Written>,
-    /// Entries up to here are gone.
+    /// Retention has removed the entries up to here.
     gone: u64,
     retention: Retention,
     commands: Vec<Command>,
@@ -146,7 +146,7 @@ impl World {
         }
     }
 
-    /// The bytes of each message's body as it is now; 0 for a change.
+    /// The current body size of each message; 0 for a change.
     fn sizes(&self) -> Vec<u64> {
         let mut sizes = vec![0; self.log.len()];
         for (place, written) in self.log.iter().enumerate() {
@@ -166,7 +166,7 @@ impl World {
         sizes
     }
 
-    /// Writes something new; a change only if its target is a message that is there.
+    /// Appends a message or change. A change must succeed exactly if its target is a retained message.
     fn write(&mut self, command: Command, target: u64) -> Result<(), TestCaseError> {
         let is_change = matches!(&command, Command::Message(MessageCommand::Change(_)));
         let there = target > self.gone && self.log.get(target as usize - 1).is_some_and(|w| w.target == 0);
@@ -202,7 +202,7 @@ impl World {
         Ok(())
     }
 
-    /// A retry is answered with the first answer, or too old; never written again.
+    /// A retry gets the original ack or is refused as too old. It is never stored again.
     fn again(&mut self, place: usize) -> Result<(), TestCaseError> {
         let written = self.log[place].clone();
         let mut command = written.command.clone();
@@ -238,7 +238,7 @@ impl World {
         Ok(())
     }
 
-    /// Readers find what the model says is there, and are told what is not.
+    /// Checks that a page has exactly the retained entries, and reports where they begin.
     fn check(&self) -> Result<(), TestCaseError> {
         let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 300, usize::MAX);
         let page = query::page(&self.shard, C, &wanted).present();
@@ -266,7 +266,7 @@ impl World {
         Ok(())
     }
 
-    /// After a sweep nothing is left of what is gone but stubs, and those no longer than they are needed.
+    /// After a sweep, removed entries leave only tombstones, and only until their idempotency keys expire.
     fn nothing_left(&self) -> Result<(), TestCaseError> {
         for (key, value) in &self.shard.records {
             let of = |seq: &u64| {

@@ -1,4 +1,4 @@
-//! Fences on the message plane: which grants they end, where they lie, and what folding leaves.
+//! Fences on the message plane: the grants that they revoke, their records, and folding into the floor.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, Seq, Ts, UserNumber};
@@ -15,7 +15,7 @@ use throng_state::{Command, Effect, Reply, keys};
 use crate::support::*;
 use FenceKind::{Kick, Left, Mute};
 
-/// A message of a user whose grant was made at `version`, after the user's fence `fenced`.
+/// A message whose grant was issued at `version`, and names `fenced` as the user's last fence.
 fn granted(sender: u64, id: u64, version: u64, fenced: u64) -> AppendMessage {
     let message = message(sender, id, "x");
     AppendMessage {
@@ -32,7 +32,7 @@ fn send(shard: &mut MapView, message: &AppendMessage) -> Reply {
     shard.reply(&append(message))
 }
 
-/// Whether a grant of user 2 made at `version` sends.
+/// Whether user 2 can send with such a grant.
 fn sends(shard: &MapView, version: u64, fenced: u64) -> bool {
     let mut shard = shard.clone();
     match send(&mut shard, &granted(2, 99, version, fenced)) {
@@ -126,7 +126,7 @@ fn every_fence_ends_older_grants_of_its_user_alone() {
             send(&mut shard, &granted(3, 1, 4, 0)),
             appended(1, Ts::from_millis(NOW), false)
         );
-        // A user of the same number in another app is another user.
+        // The fence does not apply to the same number in another app: that grant is forbidden here, not stale.
         let mut elsewhere = granted(2, 2, 4, 0);
         elsewhere.claims.app = AppId::new("other").unwrap();
         refused(&mut shard, &append(&elsewhere), Code::Forbidden);
@@ -167,7 +167,7 @@ fn a_readmitted_user_waits_for_the_fence_behind_which_the_message_must_lie() {
     assert_eq!(reads(&shard, 7, 5), Right::Early);
     take(&mut shard, fence(5, 2, Kick));
     appends(&mut shard, &back);
-    // Kicked and back twice: the first fence is not the last.
+    // Two more removals and rejoins. The grant must wait for the last fence, not just for any.
     take(&mut shard, fence(8, 2, Kick));
     unchanged(&mut shard, &append(&granted(2, 2, 7, 5)), &Reply::GrantStale);
     refused(&mut shard, &append(&granted(2, 2, 11, 10)), Code::Unavailable);
@@ -191,7 +191,7 @@ fn a_mute_ends_by_the_time_stamp_of_the_entry() {
         send(&mut shard, &muted(1, NOW + 10, NOW + 10)),
         appended(1, ts, false)
     );
-    // The channel's time stands still while a leader's clock is behind: the stamp counts.
+    // The leader's clock goes back but the channel's timestamps do not, so the mute stays over.
     assert_eq!(
         send(&mut shard, &muted(2, NOW, NOW + 10)),
         appended(2, Ts(ts.0 + 1), false)
@@ -225,7 +225,7 @@ fn a_floor_voids_the_grants_below_it_whatever_user_they_are_of() {
     assert_eq!(ends(&shard), Some(record.clone()));
     assert!(!sends(&shard, 5, 0) && sends(&shard, 6, 6));
     assert_eq!(reads(&shard, 5, 0), Right::Stale);
-    // It is raised by no channel that comes later, and a fence below it is not news.
+    // A later channel does not change the floor, and a fence at the floor is ignored.
     take(&mut shard, open_channel(info(2), 0));
     take(&mut shard, fence(6, 2, Kick));
     assert_eq!(ends(&shard), Some(record));
@@ -268,7 +268,7 @@ fn the_oldest_fences_fold_into_the_floor_and_leave_no_records() {
             .map(|last| last.ended)
     };
     assert_eq!((last_of(2), last_of(3), last_of(4)), (Some(9), None, Some(12)));
-    // The floor stands for what was folded.
+    // The floor rejects the grants that the folded fences would have rejected.
     assert!(!sends(&shard, 6, 5) && !sends(&shard, 8, 5) && sends(&shard, 9, 9));
     assert_eq!(send(&mut shard.clone(), &granted(3, 1, 6, 0)), Reply::GrantStale);
     appends(&mut shard, &granted(3, 1, 7, 7));

@@ -1,4 +1,4 @@
-//! Roles: what members may do by them, what shards are told when permissions shrink, and what is refused.
+//! Roles: the permissions that they give, the outbox records when permissions shrink, and refusals.
 
 use throng_protocol::cluster::{MEMBER_ROLES_MAX, ROLES_MAX, RoleInfo};
 use throng_protocol::code::Code;
@@ -44,7 +44,7 @@ fn told(shard: &MapView) -> Vec<Delivery> {
     all
 }
 
-/// A change that is made: how many shards are told of it.
+/// Runs a command that must raise the group's version by one. Returns the number of outbox records that it sent.
 fn changed(shard: &mut MapView, command: &throng_state::Command) -> usize {
     let before = group_version(shard);
     match shard.reply(command) {
@@ -61,7 +61,7 @@ fn changed(shard: &mut MapView, command: &throng_state::Command) -> usize {
     }
 }
 
-/// Asked for again: nothing changes, and the answer waits for what the first one waits for.
+/// Runs a retry, which must have no effects and return the version `waits_for`, so that it waits for the same outbox records.
 fn asked_again(shard: &mut MapView, command: &throng_state::Command, waits_for: u64) {
     let (reply, effects) = shard.run(command);
     let expected = fenced(waits_for, false, &[]);
@@ -87,7 +87,7 @@ fn a_member_has_what_everyone_has_and_what_the_members_roles_add() {
     let helper = Permissions::EVERYONE.with(Permissions::MUTE);
     assert_eq!(permissions(&shard, 2), helper.with(Permissions::RECALL_OTHERS));
     assert_eq!(permissions(&shard, 3), helper);
-    // What grows tells no shard: older grants do no harm.
+    // Added permissions need no outbox record, because older grants allow less.
     assert_eq!(
         changed(
             &mut shard,
@@ -116,8 +116,8 @@ fn what_a_role_loses_every_shard_with_channels_is_told() {
     assert_eq!(told(&shard), [rights_lost(made)]);
     asked_again(&mut shard, &lost, made);
     let pending = query::fence_waits(&shard, &app(), &group("g"), made).expect("readable");
-    assert_eq!(pending.len(), 1, "an answer that is asked for again waits for it");
-    // And what adds to the role meanwhile does so too: its answer says what the role is, and nothing else.
+    assert_eq!(pending.len(), 1, "a retry waits for the record");
+    // A later gain also waits for the pending loss, so that its reply means that the whole role is in force.
     let grown = group_version(&shard) + 1;
     assert_eq!(
         changed(
@@ -158,10 +158,10 @@ fn what_one_member_loses_is_a_fence_of_that_member() {
     assert_eq!(fenced_at(&shard, 2), made);
     assert_eq!(fenced_at(&shard, 3), 0);
     asked_again(&mut shard, &assign(2, &["mirror"]), made);
-    // Nothing is lost with a role that adds nothing.
+    // Unassigning a role that added no permission needs no fence.
     assert_eq!(changed(&mut shard, &assign(2, &[])), 0);
     asked_again(&mut shard, &assign(2, &[]), made);
-    // The creator keeps every right, whatever the roles.
+    // The creator keeps all permissions, regardless of roles.
     shard.reply(&assign(1, &["helper"]));
     assert_eq!(changed(&mut shard, &assign(1, &[])), 0);
     assert_eq!(permissions(&shard, 1), Permissions::ALL);
@@ -219,12 +219,12 @@ fn who_has_the_permission_kicks_and_mutes_who_has_it_not() {
         refused(&mut shard, &command(4, Some(2)), Code::Forbidden);
         refused(&mut shard, &command(2, Some(2)), Code::Forbidden);
         assert_eq!(changed(&mut shard, &command(3, Some(2))), 1);
-        // A permission is a member's: who has left acts no more.
+        // Permissions end with the membership.
         shard.reply(&leave("g", 2));
         shard.reply(&join("g", 3));
         shard.reply(&put_role("everyone", permission));
         refused(&mut shard, &command(3, Some(2)), Code::NotMember);
-        // The creator's as well.
+        // The same holds for the creator.
         shard.reply(&put_role("everyone", Permissions::EVERYONE));
         shard.reply(&leave("g", 1));
         refused(&mut shard, &command(3, Some(1)), Code::NotMember);
@@ -236,7 +236,7 @@ fn channels_are_created_by_who_may() {
     let mut shard = members();
     shard.reply(&put_role("everyone", Permissions::SEND));
     refused(&mut shard, &create_channel("g", "new", 2), Code::Forbidden);
-    // One there is already is found by every member still.
+    // Any member can still look up an existing channel this way.
     assert!(!creates(&mut shard, &create_channel("g", "c2", 2)));
     shard.reply(&put_role("architect", Permissions::CREATE_CHANNELS));
     shard.reply(&assign(2, &["architect"]));
@@ -261,7 +261,7 @@ fn what_cannot_be_is_refused_and_changes_nothing() {
     let many: Vec<&str> = names[..=MEMBER_ROLES_MAX].iter().map(String::as_str).collect();
     refused(&mut shard, &assign(2, &many), Code::InvalidField);
     assert_eq!(changed(&mut shard, &assign(2, &many[1..])), 0);
-    // Everyone's is not counted among the roles.
+    // The role `everyone` does not count towards the limit.
     shard.reply(&put_role(&names[ROLES_MAX - 1], Permissions::NONE));
     refused(
         &mut shard,
@@ -277,7 +277,7 @@ fn what_cannot_be_is_refused_and_changes_nothing() {
     assert_eq!(
         changed(&mut shard, &put_role(&names[0], Permissions::MUTE)),
         0,
-        "one there is"
+        "an existing role can be updated"
     );
 }
 
@@ -324,7 +324,7 @@ fn a_shard_that_hears_of_the_group_later_takes_no_grant_from_before_a_loss() {
     );
 }
 
-/// Whether a grant of this version acts, and whether it reads.
+/// Whether a grant of this version can send, and its right to read.
 fn worth(shard: &MapView, number: u64, version: u64) -> (bool, Right) {
     let mut message = message(number, version, "x");
     message.claims.version = version;
@@ -346,10 +346,10 @@ fn grants_from_before_a_loss_act_no_more_and_read_on() {
         assert_eq!(worth(&shard, number, 4), (false, Right::Held));
         assert_eq!(worth(&shard, number, 5), (true, Right::Held));
     }
-    // One that was overtaken lowers nothing.
+    // An older record does not lower the required version.
     take(&mut shard, rights_lost(3));
     assert_eq!(worth(&shard, 2, 4), (false, Right::Held));
-    // Other fences and what is folded of them leave it as it is.
+    // A fence for one member does not change the required version for others.
     take(&mut shard, fence(7, 2, FenceKind::Rights));
     assert!(!worth(&shard, 2, 6).0);
     assert_eq!(worth(&shard, 3, 6), (true, Right::Held));
@@ -367,7 +367,7 @@ fn who_may_not_send_is_refused_with_a_grant_that_is_new_enough() {
         shard.reply(&append(&message)),
         appended(1, Ts::from_millis(NOW), false)
     );
-    // What is in the log already is answered as it was.
+    // A retry of a stored message gets its ack, even without the permission.
     message.claims.permissions = Permissions::NONE;
     assert_eq!(
         shard.reply(&append(&message)),

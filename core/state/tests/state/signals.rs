@@ -1,4 +1,4 @@
-//! Who may signal: whoever may send, and nobody else.
+//! Authorization of signals: a user may signal exactly if they may send.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, UserNumber};
@@ -10,7 +10,7 @@ use crate::support::*;
 
 const CHANNEL: Option<ChannelNumber> = Some(ChannelNumber(1));
 
-/// The claims a member sends by.
+/// A member's default grant.
 fn claims(number: u64) -> GrantClaims {
     message(number, 1, "x").claims
 }
@@ -62,7 +62,7 @@ fn a_fence_ends_signals_of_its_user_and_is_named_to_those_of_others() {
     assert_eq!(judged(&shard, CHANNEL, &kicked), Err(Reply::GrantStale));
     assert_eq!(judged(&shard, None, &kicked), Err(Reply::GrantStale));
     assert_eq!(judged(&shard, CHANNEL, &other), Ok(version));
-    // The same where nobody follows the group: the shard may know nothing of it, and lets others signal then.
+    // The check for a group that no edge follows. The shard may know nothing of the group, and then allows the signal.
     let by_grant = |claims| query::signal_by_grant(&shard, claims, 1_000).expect("readable");
     assert_eq!(by_grant(&kicked), Err(Reply::GrantStale));
     let elsewhere = GrantClaims {

@@ -34,9 +34,9 @@ pub use self::shards::*;
 pub const MANAGEMENT: ShardId = ShardId(3);
 /// The message shard of these tests.
 pub const MESSAGE: ShardId = ShardId(101);
-/// A time of the leader's clock.
+/// The leader's clock, unless a test advances it.
 pub const NOW: u64 = 1_700_000_000_000;
-/// A feed of a first epoch that has sent nothing.
+/// The position of a feed that has sent nothing yet, in epoch 1.
 pub const FEED_START: FeedPosition = FeedPosition {
     epoch: Epoch(1),
     sent: Seq(0),
@@ -153,12 +153,12 @@ pub fn create_channel(group_name: &str, name: &str, number: u64) -> Command {
     create_channel_by(group_name, name, Some(number))
 }
 
-/// A channel that a member or the app itself wants.
+/// Creates a channel as a member, or with `None` as the app.
 pub fn create_channel_by(group_name: &str, name: &str, by: Option<u64>) -> Command {
     new_channel(group_name, name, by, MESSAGE, false)
 }
 
-/// A channel of group `g` on a message shard.
+/// Creates a channel of group `g` on a given message shard.
 pub fn create_channel_on(target: ShardId, name: &str, by: Option<u64>) -> Command {
     new_channel("g", name, by, target, false)
 }
@@ -204,12 +204,12 @@ pub fn leave(name: &str, number: u64) -> Command {
     })
 }
 
-/// A kick of a user by another, or by an operator.
+/// Kicks a user as another member, or with `None` as the app.
 pub fn kick(name: &str, number: u64, by: Option<u64>) -> Command {
     kick_since(name, number, by, None)
 }
 
-/// A kick out of one membership.
+/// Like [`kick`], but only if the membership began at version `since`.
 pub fn kick_since(name: &str, number: u64, by: Option<u64>, since: Option<u64>) -> Command {
     Command::Management(ManagementCommand::Kick {
         app: app(),
@@ -222,7 +222,7 @@ pub fn kick_since(name: &str, number: u64, by: Option<u64>, since: Option<u64>) 
     })
 }
 
-/// A mute of a user by another, or by an operator.
+/// Mutes a user as another member, or with `None` as the app.
 pub fn mute(name: &str, number: u64, until_ms: u64, by: Option<u64>) -> Command {
     Command::Management(ManagementCommand::Mute {
         app: app(),
@@ -235,7 +235,7 @@ pub fn mute(name: &str, number: u64, until_ms: u64, by: Option<u64>) -> Command 
     })
 }
 
-/// Archives a channel of group `g`, or opens it again.
+/// Archives or unarchives a channel of group `g`.
 pub fn archive(name: &str, archived: bool) -> Command {
     Command::Management(ManagementCommand::ArchiveChannel {
         app: app(),
@@ -246,7 +246,7 @@ pub fn archive(name: &str, archived: bool) -> Command {
     })
 }
 
-/// That a channel of group `g` was archived, as the management shard tells of it.
+/// The outbox record that archives or unarchives a channel of group `g`.
 pub fn archive_told(number: ChannelNumber, archived: bool, version: u64) -> Delivery {
     Delivery::Archive {
         app: app(),
@@ -257,7 +257,7 @@ pub fn archive_told(number: ChannelNumber, archived: bool, version: u64) -> Deli
     }
 }
 
-/// How long a channel of group `g` is to keep its entries.
+/// Sets the retention policy of a channel of group `g`.
 pub fn set_retention(name: &str, retention: Retention) -> Command {
     Command::Management(ManagementCommand::SetRetention(SetRetention {
         app: app(),
@@ -268,7 +268,7 @@ pub fn set_retention(name: &str, retention: Retention) -> Command {
     }))
 }
 
-/// How long a channel of group `g` keeps its entries, as the management shard tells of it.
+/// The outbox record that sets the retention policy of a channel of group `g`.
 pub fn retention_told(number: ChannelNumber, retention: Retention, version: u64) -> Delivery {
     Delivery::Retain {
         app: app(),
@@ -287,7 +287,7 @@ fn role_change(change: RoleChange) -> Command {
     })
 }
 
-/// A role of group `g` with these permissions.
+/// Creates or updates a role of group `g`.
 pub fn put_role(name: &str, permissions: Permissions) -> Command {
     role_change(RoleChange::Put {
         role: role(name),
@@ -302,7 +302,7 @@ pub fn remove_role(name: &str) -> Command {
     })
 }
 
-/// All roles of a member of group `g`.
+/// Replaces the roles of a member of group `g`.
 pub fn assign(number: u64, roles: &[&str]) -> Command {
     role_change(RoleChange::Assign {
         user: user(number),
@@ -312,7 +312,7 @@ pub fn assign(number: u64, roles: &[&str]) -> Command {
     })
 }
 
-/// A change of members or access at another time.
+/// Sets the proposal time of a join, an access change, or a role's assignment or removal.
 pub fn proposed_at(ms: u64, mut command: Command) -> Command {
     if let Command::Management(
         ManagementCommand::Join { proposed_ms, .. }
@@ -349,7 +349,7 @@ pub fn deliver(number: u64, info: ChannelInfo) -> Command {
     delivered(number, open_channel(info, 0))
 }
 
-/// The order to open the log of a public channel.
+/// The outbox record that opens the log of a public channel.
 pub fn open_channel(info: ChannelInfo, floor: u64) -> Delivery {
     Delivery::OpenChannel {
         private: 0,
@@ -359,12 +359,12 @@ pub fn open_channel(info: ChannelInfo, floor: u64) -> Delivery {
     }
 }
 
-/// An outbox record of the management shard.
+/// Delivers an outbox record from [`MANAGEMENT`] to a message shard.
 pub fn delivered(number: u64, delivery: Delivery) -> Command {
     delivered_from(MANAGEMENT, number, delivery)
 }
 
-/// An outbox record for a message shard.
+/// Delivers an outbox record to a message shard.
 pub fn delivered_from(source: ShardId, number: u64, delivery: Delivery) -> Command {
     Command::Message(MessageCommand::Deliver {
         source,
@@ -373,7 +373,7 @@ pub fn delivered_from(source: ShardId, number: u64, delivery: Delivery) -> Comma
     })
 }
 
-/// An outbox record for a session shard.
+/// Delivers an outbox record to a session shard.
 pub fn delivered_to_session(source: ShardId, number: u64, delivery: Delivery) -> Command {
     Command::Session(SessionCommand::Deliver {
         source,
@@ -382,7 +382,7 @@ pub fn delivered_to_session(source: ShardId, number: u64, delivery: Delivery) ->
     })
 }
 
-/// A fence of group `g` as the management shard tells of it.
+/// The outbox record of a fence in group `g`.
 pub fn fence(version: u64, number: u64, kind: FenceKind) -> Delivery {
     Delivery::Fence {
         app: app(),
@@ -397,7 +397,7 @@ pub fn fence(version: u64, number: u64, kind: FenceKind) -> Delivery {
     }
 }
 
-/// What a role of group `g` lost, as the management shard tells of it.
+/// The outbox record for a role's loss of permissions in group `g`.
 pub fn rights_lost(version: u64) -> Delivery {
     Delivery::Rights {
         app: app(),
@@ -417,7 +417,7 @@ pub fn user_group(name: &str) -> UserGroupId {
     UserGroupId::new(name).expect("valid")
 }
 
-/// A change of who gets into channels of group `g`.
+/// An access change in group `g`, made by the app.
 pub fn access(change: AccessChange) -> Command {
     Command::Management(ManagementCommand::Access {
         app: app(),
@@ -428,7 +428,7 @@ pub fn access(change: AccessChange) -> Command {
     })
 }
 
-/// Who gets into a channel of group `g` by what they belong to.
+/// Sets whether a channel of group `g` is private, and the roles and user groups on its access list.
 pub fn set_list(name: &str, private: bool, roles: &[&str], user_groups: &[&str]) -> Command {
     access(AccessChange::SetList {
         channel: channel(name),
@@ -438,7 +438,7 @@ pub fn set_list(name: &str, private: bool, roles: &[&str], user_groups: &[&str])
     })
 }
 
-/// Members on the access list of a channel of group `g`.
+/// Adds members to the access list of a channel of group `g`.
 pub fn let_in(name: &str, numbers: &[u64]) -> Command {
     access(AccessChange::LetIn {
         channel: channel(name),
@@ -446,7 +446,7 @@ pub fn let_in(name: &str, numbers: &[u64]) -> Command {
     })
 }
 
-/// A user off the access list of a channel of group `g`.
+/// Removes a user from the access list of a channel of group `g`.
 pub fn put_out(name: &str, number: u64) -> Command {
     access(AccessChange::PutOut {
         channel: channel(name),
@@ -455,14 +455,14 @@ pub fn put_out(name: &str, number: u64) -> Command {
     })
 }
 
-/// A user group of group `g`.
+/// Creates a user group in group `g`.
 pub fn put_user_group(name: &str) -> Command {
     access(AccessChange::PutUserGroup {
         user_group: user_group(name),
     })
 }
 
-/// Members of a user group of group `g`.
+/// Adds members to a user group of group `g`.
 pub fn fill(name: &str, numbers: &[u64]) -> Command {
     access(AccessChange::Fill {
         user_group: user_group(name),
@@ -470,7 +470,7 @@ pub fn fill(name: &str, numbers: &[u64]) -> Command {
     })
 }
 
-/// A member out of a user group of group `g`.
+/// Removes a member from a user group of group `g`.
 pub fn take_out(name: &str, number: u64) -> Command {
     access(AccessChange::TakeOut {
         user_group: user_group(name),
@@ -484,7 +484,7 @@ fn named(numbers: &[u64]) -> Vec<(UserId, UserNumber)> {
     numbers.iter().map(named).collect()
 }
 
-/// A channel that the app itself makes, private or not.
+/// Creates a private or public channel as the app.
 pub fn create_private(group_name: &str, name: &str, private: bool) -> Command {
     new_channel(group_name, name, None, MESSAGE, private)
 }

@@ -1,5 +1,5 @@
-//! What others learn of a message that is for some members: that there is an entry, and when it came, whatever is done to the
-//! message and however they ask.
+//! Confidentiality of targeted messages: non-recipients learn only that an entry exists and its time, across all
+//! changes and queries.
 
 use throng_protocol::cluster::{Anchor, Direction, Entry, Page};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
@@ -25,8 +25,8 @@ fn for_bob(id: u64, body: &str) -> AppendMessage {
     }
 }
 
-/// Every way in which a user may ask for changes and for messages: a page of the log, the messages at all its places, the changed
-/// ones, and the versions of its blocks.
+/// A user's results from each query: a page of the log, the messages at all positions, the changed messages,
+/// and the block versions.
 struct ReaderAnswers {
     log: Page,
     places: Page,
@@ -66,7 +66,7 @@ fn seqs(entries: &[Entry]) -> Vec<u64> {
     entries.iter().map(|entry| entry.seq.0).collect()
 }
 
-/// Whether all that is said of an entry is its place and its time.
+/// Whether an entry is a placeholder without sender or content.
 fn says_nothing(entry: &Entry) -> bool {
     let Entry {
         kind,
@@ -103,7 +103,7 @@ fn a_change_is_told_to_whom_the_message_is_for_and_to_nobody_else() {
         let mut shard = message_shard(1);
         shard.reply(&append(&message(ANN, 1, "for all")));
         shard.reply(&append(&for_bob(2, "for bob")));
-        // At 3, and known to everybody.
+        // Entry 3 is an edit that all members may see.
         shard.reply(&command(&change(ANN, 3, 1, modify("for all of you"))));
         let mut by_ann = change(ANN, 4, 2, what.clone());
         by_ann.claims.permissions = Permissions::ALL;
@@ -114,13 +114,13 @@ fn a_change_is_told_to_whom_the_message_is_for_and_to_nobody_else() {
             assert_eq!(told.changes.entries[1].version, Seq(4), "{what:?}");
             assert_eq!(told.versions, [(0, 4)], "{what:?}");
             assert_eq!(told.log.entries[3].target, Seq(2), "{what:?}");
-            assert_eq!(seqs(&told.places.entries), [1, 2], "changes are no messages");
+            assert_eq!(seqs(&told.places.entries), [1, 2], "changes are not messages");
         }
         let told = told(&shard, EVE);
         assert_eq!(seqs(&told.changes.entries), [1], "{what:?}");
         assert_eq!(told.versions, [(0, 3)], "{what:?}");
         assert_eq!(seqs(&told.log.entries), [1, 2, 3, 4]);
-        // That the fourth entry is a change is not to be told either.
+        // Omitting entry 4 would reveal that it is a change.
         assert_eq!(seqs(&told.places.entries), [1, 2, 4], "{what:?}");
         for entry in [
             &told.log.entries[1],

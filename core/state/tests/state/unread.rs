@@ -1,4 +1,4 @@
-//! What counts as unread, against a model that keeps every entry and counts anew each time.
+//! Unread counts, against a model that keeps every entry and recounts for each query.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -17,7 +17,7 @@ use crate::support::*;
 pub const C: ChannelNumber = ChannelNumber(1);
 pub const USERS: u64 = 4;
 
-/// An entry as the model has it.
+/// An entry of the model's log.
 #[derive(Debug, Clone)]
 pub struct Sent {
     /// 0 for a change.
@@ -34,12 +34,12 @@ pub enum Step {
         sender: u64,
         uncounted: bool,
         targets: Vec<u64>,
-        /// Whom it mentions by name; 0 for everybody.
+        /// The mentioned users; 0 for everyone.
         mentions: Vec<u64>,
     },
     Recall(prop::sample::Index),
     Delete(prop::sample::Index),
-    /// Whom it mentions from then on, if that changes.
+    /// An edit, optionally with new mentions.
     Modify(prop::sample::Index, Option<Vec<u64>>),
     Keep(u64),
 }
@@ -70,7 +70,7 @@ pub fn any_step() -> impl Strategy<Value = Step> {
     let send = (1..=USERS, prop::bool::weighted(0.2), targets, any_mentions());
     prop_oneof![
         6 => send.prop_map(|(sender, uncounted, targets, mentions)| {
-            // What is for some members mentions nobody else.
+            // A targeted message cannot mention everyone.
             let mentions = match targets.is_empty() {
                 true => mentions,
                 false => mentions.into_iter().filter(|user| *user > 0).collect(),
@@ -130,7 +130,7 @@ impl Both {
         self.first = self.log.len() + 1;
     }
 
-    /// Records one step of what was written before.
+    /// Runs one step of the backfill for messages from before the upgrade. Returns whether more remain.
     fn recount(&mut self) -> bool {
         let purge = Command::Message(MessageCommand::Purge);
         self.shard.reply(&purge) == (Reply::Purged { more: true })
@@ -227,7 +227,7 @@ impl Both {
             && !sent.removed
     }
 
-    /// What the shard says, with every fifth message hidden or none.
+    /// Checks the shard's counts and last message against the model. With `hides`, every fifth entry is hidden.
     fn judge(&self, reader: u64, after: usize, hides: bool) -> Result<(), TestCaseError> {
         let hidden = |place: &usize| hides && place.is_multiple_of(5);
         let places = after + 1..=self.log.len();
@@ -238,7 +238,7 @@ impl Both {
             let mentions = &self.log[**place - 1].mentions;
             mentions.contains(&0) || mentions.contains(&reader)
         });
-        // Cluster version 2 does not record the names beside a mention of everybody.
+        // Cluster version 2 does not record the names beside a mention of everyone.
         let is_exact = query::level(&self.shard).expect("readable") >= Level::THIRD;
         let named = expected.iter().filter(|place| {
             let mentions = &self.log[**place - 1].mentions;
@@ -333,7 +333,7 @@ proptest! {
                 both.judge(reader, after, after % 2 == 0)?;
             }
         }
-        // A member from before has nothing unread from before, wherever the user has read to.
+        // For a member from before the upgrade, earlier messages do not become unread.
         let claims = message(1, 1, "").claims;
         let from_before = UnreadAsk { again: false, ..ask(C, None) };
         let found = query::unread(&both.shard, &from_before, &claims, NOW).expect("readable");
@@ -377,7 +377,7 @@ fn the_last_message_is_found_behind_any_number_of_entries_for_others() {
     for shown in 0..seen.len() {
         assert_eq!(last(&both, &seen[shown..]), seen[..shown].last().copied());
     }
-    // Of more than 100 hidden entries only the last are known, and no hidden message may show.
+    // Only the last 100 hidden entries are known. Any earlier message might be hidden too, so none is returned.
     assert_eq!(last(&both, &Vec::from_iter(621..=720)), None);
 }
 
@@ -398,7 +398,7 @@ fn nothing_is_left_of_messages_that_a_channel_keeps_no_longer() {
         keys::mentioning(ChannelNumber(C.0 + 1), "", Seq(0)),
     );
     let left = |both: &Both| both.shard.records.range(from.clone()..to.clone()).count();
-    // One for each sender and each reader of a message for some, and one for whom each mentions but its sender.
+    // One record per message for its sender, one per other recipient of a targeted message, and one per mentioned user but the sender.
     assert_eq!(
         left(&both),
         200 + 100 / 4 * (2 + 2 + 3 + 3) + 300 / 4 * (1 + 1 + 2 + 2)
@@ -443,7 +443,7 @@ fn a_sweep_of_messages_for_many_is_bounded() {
         let (_, effects) = both.shard.run(&Command::Message(sweep));
         assert!(effects.len() < 1_100, "{}", effects.len());
         sweeps += 1;
-        assert!(sweeps < 20, "sweeps come to no end");
+        assert!(sweeps < 20, "sweeps do not terminate");
     }
     assert!(sweeps > 5, "{sweeps}");
 }
@@ -466,7 +466,7 @@ fn a_count_begins_at_a_moment_where_nothing_was_read() {
         let position = position.map(|(epoch, seq)| in_epoch(epoch, seq));
         let ask = UnreadAsk {
             since_ms,
-            // Of another log.
+            // Hidden messages of another epoch are ignored.
             hidden_epoch: Epoch(2),
             hidden: vec![Seq(10)],
             ..ask(channel, position)
@@ -484,14 +484,14 @@ fn a_count_begins_at_a_moment_where_nothing_was_read() {
     ] {
         assert_eq!(unread(C, None, since), Some(count), "{since}");
     }
-    // A clock that was days ahead when the user came hides nothing.
+    // A join time from a clock that was days ahead is ignored.
     assert_eq!(unread(C, None, NOW + 300_000_000), Some(10));
     assert_eq!(unread(C, Some((1, 7)), NOW + 300_000_000), Some(3));
-    // Who came back has read nothing since; who read on since coming back, up to there.
+    // Counting starts at the later of the join time and the read position.
     assert_eq!(unread(C, Some((1, 2)), NOW + 4_500), Some(5));
     assert_eq!(unread(C, Some((1, 7)), NOW + 4_500), Some(3));
     assert_eq!(unread(C, Some((1, 99)), 0), Some(0));
-    // Of another log.
+    // A read position of another epoch is ignored.
     assert_eq!(unread(C, Some((9, 3)), 0), Some(10));
     assert_eq!(unread(ChannelNumber(7), None, 0), None);
 }
@@ -513,7 +513,7 @@ fn reading_goes_forward_unless_messages_are_marked_as_unread_again() {
     let mut holds = |reads: Vec<UserRead>| {
         let reply = shard.reply(&Command::Session(SessionCommand::Read { reads }));
         let Reply::Read(holds) = reply else {
-            panic!("expected places, got {reply:?}");
+            panic!("expected read positions, got {reply:?}");
         };
         let place = |read: &ReadUpTo| (read.position.epoch.0, read.position.seq.0, read.generation);
         holds.iter().map(place).collect::<Vec<_>>()
@@ -528,13 +528,13 @@ fn reading_goes_forward_unless_messages_are_marked_as_unread_again() {
         [(1, 5, 0), (1, 9, 0), (1, 9, 0)]
     );
     assert_eq!(holds(vec![read(1, 2, 0, true)]), [(1, 2, 1)]);
-    // Asked again it is done, and a device that has not heard of it changes nothing.
+    // A retry has no further effect, and a read from a device with the old generation is ignored.
     assert_eq!(
         holds(vec![read(1, 2, 0, true), read(1, 9, 0, false)]),
         [(1, 2, 1), (1, 2, 1)]
     );
     assert_eq!(holds(vec![read(1, 4, 1, false)]), [(1, 4, 1)]);
-    // The log is made anew: what was read of the one before counts no more.
+    // A position in a newer epoch replaces all positions in the old one.
     assert_eq!(
         holds(vec![read(2, 1, 1, false), read(1, 8, 1, false)]),
         [(2, 1, 1), (2, 1, 1)]
@@ -565,7 +565,7 @@ fn what_was_there_when_everything_was_read_is_read_in_each_channel() {
     assert_eq!(unread(indexes[6], read(3)), (7, 3));
     assert_eq!(unread(indexes[6], read(9)), (9, 1));
     assert_eq!(unread(u64::MAX, None), (10, 0));
-    // Who knows the channel as it is need not be told again.
+    // A client that has the channel's current state needs no update.
     let changed = |since| query::has_changed(&both.shard, C, since).expect("readable");
     assert!(changed(indexes[8]) && !changed(indexes[9]));
 }

@@ -1,4 +1,4 @@
-//! Versions of blocks: what they say, and what is left of them.
+//! Block versions: their values, the bounds of the query, and their removal by retention.
 
 use proptest::prelude::*;
 use throng_protocol::block::Block;
@@ -29,12 +29,12 @@ fn wanted(from: u64, to: u64, since: u64) -> ChangesWanted {
     }
 }
 
-/// The blocks that have changed with their versions, and up to where the answer goes.
+/// The changed blocks with their versions, as Bob sees them, and the last `seq` that the reply covers.
 fn versions(shard: &MapView, from: u64, to: u64, since: u64) -> (Vec<(u64, u64)>, u64) {
     versions_for(BOB, shard, (from, to, since))
 }
 
-/// The same for any reader.
+/// Like [`versions`], for any reader.
 fn versions_for(reader: u64, shard: &MapView, (from, to, since): (u64, u64, u64)) -> (Vec<(u64, u64)>, u64) {
     let wanted = ChangesWanted {
         reader: Some(UserNumber(reader)),
@@ -47,7 +47,7 @@ fn versions_for(reader: u64, shard: &MapView, (from, to, since): (u64, u64, u64)
     (pairs.collect(), found.through.0)
 }
 
-/// A shard whose channel 1 holds so many messages.
+/// A shard whose channel 1 has this many messages.
 fn shard(messages: u64) -> MapView {
     let mut shard = message_shard(1);
     for id in 1..=messages {
@@ -56,7 +56,7 @@ fn shard(messages: u64) -> MapView {
     shard
 }
 
-/// A message of ann's; every fourth one is for bob alone.
+/// A message from Ann. Every fourth one is targeted at Bob.
 fn some_for_bob(id: u64) -> AppendMessage {
     let bob = for_users(&[BOB]);
     AppendMessage {
@@ -82,7 +82,7 @@ fn the_version_of_a_block_is_the_last_change_of_any_message_in_it() {
     assert_eq!(
         versions(&shard, 300, 601, 620),
         (all, 601),
-        "however little of a block"
+        "a partial overlap selects a block"
     );
     assert_eq!(versions(&shard, 1, 620, 622), (vec![(0, 623), (2, 624)], 620));
     assert_eq!(versions(&shard, 301, 600, 0), (vec![(1, 622)], 600));
@@ -104,7 +104,7 @@ fn the_version_of_a_block_is_the_last_change_of_any_message_in_it() {
 #[test]
 fn an_answer_looks_at_a_bounded_number_of_blocks_and_says_up_to_where() {
     let mut shard = shard(1);
-    // As if every block of a long log had changed.
+    // Simulate a long log in which every block has changed.
     let blocks = VERSIONS_MAX as u64 + 5;
     for block in 0..blocks {
         let record = BlockRecord {
@@ -120,7 +120,7 @@ fn an_answer_looks_at_a_bounded_number_of_blocks_and_says_up_to_where() {
         (found.len(), through),
         (VERSIONS_MAX, VERSIONS_MAX as u64 * BLOCK_ENTRIES)
     );
-    // Also where it names few of them.
+    // The bound also applies if no block matches.
     assert_eq!(versions(&shard, 1, to, 10_000_000 + blocks), (vec![], through));
     let (rest, end) = versions(&shard, through + 1, to, 0);
     assert_eq!((rest.len(), end), (5, to));
@@ -132,7 +132,7 @@ fn an_answer_looks_at_a_bounded_number_of_changes_and_nothing_is_missed_by_who_a
     shard.reply(&append(&some_for_bob(4)));
     shard.reply(&append(&some_for_bob(5)));
     let [for_bob, for_all] = [1, 2].map(|seq| shard.records[&keys::entry(C, Seq(seq))].clone());
-    // As if every message of a long log were for bob and had changed, but for the first one of the last block.
+    // Simulate a long log of changed messages. All changes are targeted at Bob, except that of the last block's first message.
     let blocks = VERSIONS_LOOKED_MAX as u64 / BLOCK_ENTRIES + 9;
     let (last, first_change) = (blocks * BLOCK_ENTRIES, 1_000_000);
     for seq in 1..=last {
@@ -151,7 +151,7 @@ fn an_answer_looks_at_a_bounded_number_of_changes_and_nothing_is_missed_by_who_a
     let (mut from, mut found, mut answers) = (1, Vec::new(), 0);
     while from <= last {
         let (changed, through) = versions_for(EVE, &shard, (from, last, 0));
-        assert!(through >= from, "it comes forward");
+        assert!(through >= from, "each reply makes progress");
         found.extend(changed);
         (from, answers) = (through + 1, answers + 1);
     }
@@ -166,7 +166,7 @@ fn a_block_is_forgotten_when_retention_has_removed_all_of_it() {
     for (id, target) in [(701, 2), (702, 299), (703, 450)] {
         shard.reply(&command(&change(ANN, id, target, modify("better"))));
     }
-    // 614 entries with the change that follows: 300 and all after it stay.
+    // The log has 613 entries, so keeping 314 leaves those from 300 on.
     take(&mut shard, retention_told(C, last_entries(314), 9));
     swept(&mut shard, NOW);
     let tail = |shard: &MapView| TailRecord::decode(&[], &shard.records[&keys::tail(C)]).expect("a tail");
@@ -186,9 +186,9 @@ fn a_block_is_forgotten_when_retention_has_removed_all_of_it() {
 #[derive(Debug, Clone)]
 enum Step {
     Send(u64),
-    /// Changes the message at this place among all entries, if there is one.
+    /// Changes a random entry, if it is a message.
     Change(prop::sample::Index, u8),
-    /// Keeps so many entries from now on, and removes the others.
+    /// Sets retention to this many entries, and runs it.
     Sweep(u64),
 }
 
@@ -211,7 +211,7 @@ proptest! {
     ) {
         let mut shard = message_shard(1);
         (1..=400).for_each(|id| drop(shard.reply(&append(&some_for_bob(id)))));
-        // The messages for bob, the seq of each change with its target, and the oldest entry kept.
+        // The model: the messages for Bob, the `seq` and target of each change, and the oldest retained entry.
         let mut for_bob: std::collections::BTreeSet<u64> = (1..=400).filter(|id| id % 4 == 0).collect();
         let (mut made, mut head, mut oldest, mut id) = (Vec::new(), 400, 1, 400);
         for step in steps {
@@ -249,7 +249,7 @@ proptest! {
             for (seq, target) in &made {
                 let block = (target - 1) / BLOCK_ENTRIES;
                 let last = made.iter().rev().find(|(_, other)| (other - 1) / BLOCK_ENTRIES == block);
-                // The last change of all counts as long as its entry is there, any other one as long as its message is.
+                // A block's last change counts while its own entry is retained. Any other counts while its message is.
                 let kept = if last == Some(&(*seq, *target)) { *seq } else { *target };
                 if may_know(*target) && kept >= oldest {
                     expected.insert(block, *seq);
@@ -257,7 +257,7 @@ proptest! {
             }
             expected.retain(|block, version| *block >= first && *version > since);
             prop_assert_eq!(versions_for(reader, &shard, (1, head, since)), (expected.into_iter().collect(), head));
-            // Whoever asks for the changes of the blocks that are named gets every change there is.
+            // Every changed message lies in a reported block whose version covers the change.
             let range = (oldest, oldest + BLOCK_ENTRIES - 1, since);
             let changes = query::changes(&shard, C, &ChangesWanted {
                 reader: Some(UserNumber(reader)),

@@ -16,7 +16,7 @@ use super::words;
 use crate::placement::{next_generation, placement, put_placement};
 use crate::support::{NOW, app, channel, group, role, user};
 
-/// The name of a command's kind. A new one is added here, and below.
+/// The name of a command in the golden files. A new command needs a name here and a sample below.
 fn name(command: &Command) -> String {
     match command {
         Command::Meta(command) => format!("meta {}", meta_name(command)),
@@ -528,7 +528,7 @@ fn session() -> [SessionCommand; 10] {
     ]
 }
 
-/// One of them stands for all, which have lines of their own.
+/// One delivery is enough here, because each kind has its own golden line.
 fn delivery() -> Delivery {
     Delivery::Rights {
         app: app(),

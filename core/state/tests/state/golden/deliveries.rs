@@ -8,7 +8,7 @@ use super::records::mention;
 use super::words::{fence, info, position, quote, retention};
 use crate::support::{NOW, app, group, user};
 
-/// The name of a delivery's kind. A new one is added here, and below.
+/// The name of a delivery in the golden files. A new delivery needs a name here and a sample below.
 fn name(delivery: &Delivery) -> &'static str {
     match delivery {
         Delivery::OpenChannel { .. } => "open channel",

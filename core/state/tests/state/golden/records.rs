@@ -26,7 +26,7 @@ use throng_state::record::{Backfill, ChannelMarkRecord, DeletedChannelsRecord, F
 use super::words;
 use crate::support::{NOW, app, channel, group, role, user};
 
-/// The name of a record's type, and what it is written as.
+/// The name of a record's type, and a function that encodes the sample at a level.
 pub type Sample = (String, Box<dyn Fn(Level) -> Bytes>);
 
 pub fn of<R: Record + Debug + PartialEq + 'static>(record: R) -> Sample {

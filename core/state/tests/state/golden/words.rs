@@ -1,4 +1,4 @@
-//! One of each word, with no field as it is by default.
+//! A sample of each domain type, with values other than the defaults.
 
 use bytes::Bytes;
 use throng_protocol::cluster::DeliverySettings;

@@ -12,7 +12,7 @@ use throng_state::{Command, Reply};
 
 use super::{NOW, app, group, role, user};
 
-/// What nodes keep of what is said of a message: the users that it is for have their numbers in their names.
+/// The stored form of message options. Each recipient `user-N` resolves to user number N.
 pub fn kept(said: Qualities) -> KeptQualities {
     let number = |user: &UserId| {
         user.as_str()
@@ -79,7 +79,7 @@ pub fn appended(seq: u64, ts: Ts, repeat: bool) -> Reply {
     }
 }
 
-/// Entries on one side of a position.
+/// A query for the entries on one side of an anchor.
 pub fn entries_at(anchor: Anchor, direction: Direction, limit: u32, bytes_target: usize) -> PageWanted {
     PageWanted {
         anchor,

@@ -77,13 +77,13 @@ pub fn message_shard(channels: u64) -> MapView {
     shard
 }
 
-/// Takes the next outbox record of the management shard.
+/// Applies a delivery as the next outbox record from the management shard.
 pub fn take(shard: &mut MapView, delivery: Delivery) {
     let next = query::inbox_position(shard, MANAGEMENT).expect("readable") + 1;
     assert_eq!(shard.reply(&delivered(next, delivery)), Reply::Done);
 }
 
-/// Hands the next outbox records of a management shard over to a message shard, at most so many; how many there were.
+/// Delivers and acknowledges up to `most` outbox records from a management shard to a message shard. Returns their number.
 pub fn hand_over(management: &mut MapView, message: &mut MapView, most: usize) -> usize {
     let pending = query::outbox_pending(management, MESSAGE, 0, most).expect("readable");
     for record in &pending {
@@ -96,7 +96,7 @@ pub fn hand_over(management: &mut MapView, message: &mut MapView, most: usize) -
     pending.len()
 }
 
-/// Removes what the channels of a message shard keep no longer, as its leader does; returns with how many commands.
+/// Runs retention passes until none is due, as a shard's leader does. Returns their commands.
 pub fn swept(shard: &mut MapView, now_ms: u64) -> Vec<Command> {
     let mut sweeps = Vec::new();
     loop {
@@ -110,11 +110,11 @@ pub fn swept(shard: &mut MapView, now_ms: u64) -> Vec<Command> {
         });
         assert_eq!(shard.reply(&sweep), Reply::Done);
         sweeps.push(sweep);
-        assert!(sweeps.len() < 100, "sweeps come to no end");
+        assert!(sweeps.len() < 100, "sweeps do not terminate");
     }
 }
 
-/// Runs a command that must be refused with `code`, and must do nothing.
+/// Runs a command that must be refused with `code` and have no effects.
 pub fn refused(shard: &mut MapView, command: &Command, code: Code) {
     match shard.run(command) {
         (Reply::Refused { code: found, text }, effects) => {
@@ -126,7 +126,7 @@ pub fn refused(shard: &mut MapView, command: &Command, code: Code) {
     }
 }
 
-/// Runs a command that must be answered with `reply`, and must do nothing.
+/// Runs a command that must return `reply` and have no effects.
 pub fn unchanged(shard: &mut MapView, command: &Command, reply: &Reply) {
     assert_eq!(shard.run(command), (reply.clone(), vec![]));
 }
@@ -146,7 +146,7 @@ pub fn affected(shard: &mut MapView, command: &Command) -> Vec<Affected> {
     effects.into_iter().filter_map(managed).collect()
 }
 
-/// A grant made now for a member of group `g`.
+/// A fresh grant for a member of group `g`; `None` for any other user.
 pub fn grant_now(management: &MapView, number: u64) -> Option<GrantClaims> {
     match standing(management, number) {
         query::Standing::Member {
