@@ -45,7 +45,7 @@ fn right(message: &MapView, management: &MapView, number: u64) -> Option<Right> 
 }
 
 #[test]
-fn a_change_of_a_list_tells_the_channels_shard_alone_and_a_repeat_waits_for_it() {
+fn an_access_list_change_goes_only_to_the_channels_shard_and_a_retry_waits_for_it() {
     let (mut management, _) = shards();
     let close = set_list("c", true, &["r"], &["t"]);
     assert_eq!(management.reply(&close), fenced(8, true, &[(MESSAGE, 2)]));
@@ -81,7 +81,7 @@ fn a_change_of_a_list_tells_the_channels_shard_alone_and_a_repeat_waits_for_it()
 }
 
 #[test]
-fn writing_and_changing_is_for_those_on_the_list_and_what_was_acked_before_is_answered_again() {
+fn sends_and_changes_need_access_but_a_retry_of_an_acked_send_does_not() {
     let (mut management, mut message_shard) = shards();
     let mut said = message(2, 1, "before");
     said.channel = NUMBER;
@@ -120,7 +120,7 @@ fn writing_and_changing_is_for_those_on_the_list_and_what_was_acked_before_is_an
 }
 
 #[test]
-fn who_loses_a_role_or_a_user_group_is_fenced_where_there_are_private_channels_and_not_elsewhere() {
+fn losing_a_role_or_user_group_is_a_fence_only_if_private_channels_exist() {
     let (mut management, mut message_shard) = shards();
     let fences = |management: &MapView| -> Vec<(u64, FenceKind)> {
         let fence = |delivery: &Delivery| match delivery {
@@ -168,7 +168,7 @@ fn who_loses_a_role_or_a_user_group_is_fenced_where_there_are_private_channels_a
 }
 
 #[test]
-fn what_a_list_loses_is_a_fence_for_everybody_at_its_place_in_the_feed() {
+fn shrinking_an_access_list_puts_a_channel_wide_fence_into_the_feed() {
     let (mut management, mut message_shard) = shards();
     let mut said = message(1, 1, "before");
     said.channel = NUMBER;
@@ -205,7 +205,7 @@ fn what_a_list_loses_is_a_fence_for_everybody_at_its_place_in_the_feed() {
 }
 
 #[test]
-fn a_place_on_a_list_and_in_a_user_group_ends_with_the_membership() {
+fn access_list_and_user_group_entries_end_with_the_membership() {
     let (mut management, mut message_shard) = shards();
     management.reply(&set_list("c", true, &[], &["t"]));
     management.reply(&let_in("c", &[2]));
@@ -233,7 +233,7 @@ fn a_place_on_a_list_and_in_a_user_group_ends_with_the_membership() {
 }
 
 #[test]
-fn a_channel_made_private_is_nobodys_and_its_name_is_not_told() {
+fn a_new_private_channel_admits_no_member_and_cannot_be_looked_up_without_access() {
     let (mut management, mut message_shard) = shards();
     management.reply(&create_private("g", "d", true));
     hand_over(&mut management, &mut message_shard, 9);
@@ -249,7 +249,7 @@ fn a_channel_made_private_is_nobodys_and_its_name_is_not_told() {
 }
 
 #[test]
-fn a_deleted_channel_is_gone_at_once_and_its_records_in_steps() {
+fn a_deleted_channel_is_gone_at_once_and_its_records_are_purged_in_steps() {
     let (mut management, mut message_shard) = shards();
     for id in 1..=u64::try_from(PURGED_MAX).expect("small") + 10 {
         let mut said = message(1, id, "x");
@@ -298,7 +298,7 @@ fn a_deleted_channel_is_gone_at_once_and_its_records_in_steps() {
 }
 
 #[test]
-fn what_is_not_there_or_too_much_is_refused() {
+fn access_changes_with_unknown_names_or_over_a_limit_are_refused() {
     let (mut management, _) = shards();
     let mut none = MapView::new(Plane::Management);
     refused(&mut none, &set_list("c", true, &[], &[]), Code::GroupUnknown);
@@ -340,7 +340,7 @@ fn what_is_not_there_or_too_much_is_refused() {
 }
 
 #[test]
-fn whoever_does_not_get_in_neither_signals_there_nor_is_mentioned() {
+fn a_member_without_access_can_neither_signal_nor_be_mentioned() {
     let (mut management, mut shard) = shards();
     management.reply(&set_list("c", true, &["r"], &[]));
     management.reply(&let_in("c", &[1, 2]));
@@ -381,7 +381,7 @@ fn whoever_does_not_get_in_neither_signals_there_nor_is_mentioned() {
 }
 
 #[test]
-fn a_channel_that_is_made_anew_has_other_places_and_is_not_hit_by_a_repeat() {
+fn a_recreated_channel_has_a_new_epoch_and_survives_a_retried_deletion() {
     let (mut management, mut message_shard) = shards();
     management.reply(&delete("c"));
     management.reply(&create_channel("g", "c", 1));
@@ -396,7 +396,7 @@ fn a_channel_that_is_made_anew_has_other_places_and_is_not_hit_by_a_repeat() {
 }
 
 #[test]
-fn a_member_is_told_of_the_channels_they_get_into_and_of_no_others() {
+fn a_member_sees_exactly_the_accessible_channels() {
     let (mut management, _) = shards();
     for name in ["a", "b", "d"] {
         management.reply(&create_channel("g", name, 1));
@@ -457,7 +457,7 @@ fn a_member_is_told_of_the_channels_they_get_into_and_of_no_others() {
 }
 
 #[test]
-fn members_are_in_a_channel_since_it_let_them_in_also_when_it_is_public_again() {
+fn access_start_times_are_kept_when_a_channel_becomes_public_again() {
     let (mut management, _) = shards();
     let level = Level::SECOND.number();
     assert_eq!(management.reply(&Command::Raise { level }), Reply::Done);

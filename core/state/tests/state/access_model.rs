@@ -343,7 +343,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(500), ..ProptestConfig::default() })]
 
     #[test]
-    fn whoever_is_on_the_list_gets_in_and_nobody_else(
+    fn exactly_the_users_on_the_access_list_have_access(
         fences in prop::sample::select(vec![2, 1_000]),
         ops in prop::collection::vec(op(), 1..80),
     ) {

@@ -30,7 +30,7 @@ fn is_archived(shard: &MapView) -> bool {
 }
 
 #[test]
-fn a_decision_tells_the_channels_shard_once_and_in_order() {
+fn archiving_sends_one_ordered_record_to_the_channels_shard() {
     let mut shard = one_channel();
     assert!(!is_archived(&shard));
     unchanged(&mut shard, &archive("c", false), &decided(0, false, &[]));
@@ -53,7 +53,7 @@ fn a_decision_tells_the_channels_shard_once_and_in_order() {
 }
 
 #[test]
-fn what_cannot_be_archived_is_refused() {
+fn archiving_is_refused_for_an_unknown_channel_or_a_full_outbox() {
     let mut none = MapView::new(Plane::Management);
     refused(&mut none, &archive("c", true), Code::GroupUnknown);
     let mut shard = one_channel();
@@ -71,7 +71,7 @@ fn archived() -> MapView {
 }
 
 #[test]
-fn members_write_nothing_to_an_archived_channel_until_it_is_opened_again() {
+fn members_cannot_write_to_an_archived_channel_until_it_is_unarchived() {
     let mut shard = archived();
     refused(&mut shard, &append(&message(1, 2, "late")), Code::ChannelArchived);
     for late in [modify("late"), Change::Recall] {
@@ -95,7 +95,7 @@ fn members_write_nothing_to_an_archived_channel_until_it_is_opened_again() {
 }
 
 #[test]
-fn an_archived_channel_is_read_and_answers_what_was_acked_before() {
+fn an_archived_channel_is_readable_and_acks_retries_of_stored_messages() {
     let mut shard = archived();
     assert_eq!(
         shard.reply(&append(&message(1, 1, "before"))),
@@ -112,7 +112,7 @@ fn an_archived_channel_is_read_and_answers_what_was_acked_before() {
 }
 
 #[test]
-fn a_channel_that_was_never_opened_holds_the_outbox_up() {
+fn a_record_for_an_unopened_channel_blocks_the_outbox() {
     let mut shard = message_shard(1);
     let told = delivered(2, archive_told(ChannelNumber(9), true, 3));
     refused(&mut shard, &told, Code::Internal);

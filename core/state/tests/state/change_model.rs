@@ -298,7 +298,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(400), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn messages_become_what_a_model_works_out_from_their_first_step_on(
+    fn changed_messages_match_a_model_that_replays_their_changes(
         steps in proptest::collection::vec(step(), 1..60)
     ) {
         let mut shard = message_shard(1);

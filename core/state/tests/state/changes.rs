@@ -110,7 +110,7 @@ fn a_change_is_an_entry_that_names_its_target_and_the_message_is_shown_changed()
 }
 
 #[test]
-fn a_repeat_is_answered_as_the_first_attempt_was_and_changes_nothing() {
+fn a_retried_change_gets_the_original_ack_and_has_no_effects() {
     let mut shard = two_messages();
     let first = change(ANN, 3, 1, modify("better"));
     let (seq, _) = made(&mut shard, &first);
@@ -149,7 +149,7 @@ fn a_repeat_is_answered_as_the_first_attempt_was_and_changes_nothing() {
 }
 
 #[test]
-fn a_repeat_tells_which_change_came_before_and_the_order_of_keys_does_not_count() {
+fn a_retry_reports_the_previous_version_and_ignores_the_order_of_keys() {
     let mut shard = two_messages();
     made(&mut shard, &change(ANN, 3, 1, modify("better")));
     let mut first = change(ANN, 4, 1, expand(&[("a", "1"), ("b", "2")], &["c", "d"]));
@@ -212,7 +212,7 @@ fn only_messages_of_this_log_and_epoch_can_be_changed() {
 }
 
 #[test]
-fn messages_of_others_are_changed_by_those_who_may() {
+fn changing_the_messages_of_others_needs_a_permission() {
     let mut shard = two_messages();
     for of_other in [modify("mine"), Change::Recall, Change::Delete] {
         refuse(&mut shard, &change(ANN, 9, 2, of_other), Code::Forbidden);
@@ -272,7 +272,7 @@ fn every_member_sets_and_removes_keys_and_the_last_in_the_log_wins() {
 }
 
 #[test]
-fn nothing_of_a_message_is_shown_after_its_recall() {
+fn a_recall_removes_the_content_of_a_message_and_of_its_changes() {
     let mut shard = two_messages();
     made(&mut shard, &change(ANN, 3, 1, modify("a secret")));
     made(
@@ -293,7 +293,7 @@ fn nothing_of_a_message_is_shown_after_its_recall() {
 }
 
 #[test]
-fn a_message_that_is_gone_is_not_changed_and_a_recalled_one_may_still_be_deleted() {
+fn a_removed_message_refuses_changes_except_deletion_after_a_recall() {
     let mut shard = two_messages();
     made(&mut shard, &change(ANN, 3, 1, Change::Recall));
     for gone in [modify("again"), Change::Recall, expand(&[("k", "v")], &[])] {
@@ -321,7 +321,7 @@ fn a_message_that_is_gone_is_not_changed_and_a_recalled_one_may_still_be_deleted
 }
 
 #[test]
-fn an_expansion_has_a_bounded_number_of_keys_and_stays_as_it_is_when_it_is_full() {
+fn an_expansion_refuses_keys_beyond_its_limit_without_changing() {
     let mut shard = two_messages();
     let keys: Vec<String> = (0..EXPANSION_KEYS_MAX).map(|n| format!("k{n:03}")).collect();
     for (id, keys) in (10..).zip(keys.chunks(20)) {
@@ -350,7 +350,7 @@ fn an_expansion_has_a_bounded_number_of_keys_and_stays_as_it_is_when_it_is_full(
 }
 
 #[test]
-fn a_large_expansion_is_read_by_itself_in_pages() {
+fn a_large_expansion_is_read_separately_in_pages() {
     let mut shard = two_messages();
     let value = "v".repeat(4_000);
     let keys: Vec<String> = (0..60).map(|n| format!("k{n:02}")).collect();
@@ -392,7 +392,7 @@ fn a_large_expansion_is_read_by_itself_in_pages() {
 }
 
 #[test]
-fn limits_are_judged_when_a_change_is_applied_too() {
+fn apply_checks_the_limits_of_a_change_too() {
     let mut shard = two_messages();
     let long = "x".repeat(4_097);
     let many: Vec<String> = (0..21).map(|n| n.to_string()).collect();
@@ -413,7 +413,7 @@ fn limits_are_judged_when_a_change_is_applied_too() {
 }
 
 #[test]
-fn a_mute_forbids_what_says_something_and_a_fence_everything() {
+fn a_muted_member_can_still_recall_but_a_kicked_one_cannot() {
     let mut shard = two_messages();
     let muted = |mut change: ChangeMessage| {
         change.claims.muted_until = NOW + 1_000;
@@ -432,7 +432,7 @@ fn a_mute_forbids_what_says_something_and_a_fence_everything() {
 }
 
 #[test]
-fn who_may_not_expand_or_send_changes_nothing() {
+fn edits_need_send_and_expansions_need_expand_but_own_recalls_need_neither() {
     let mut shard = two_messages();
     let without = |permission: Permissions, mut change: ChangeMessage| {
         change.claims.permissions = Permissions(Permissions::ALL.0 & !permission.0);
@@ -457,7 +457,7 @@ fn who_may_not_expand_or_send_changes_nothing() {
 }
 
 #[test]
-fn the_app_itself_changes_everything_under_the_number_of_nobody() {
+fn the_app_changes_any_message_as_user_number_zero() {
     let mut shard = two_messages();
     let mut by_app = may(Permissions::ALL, change(BOB, 3, 1, Change::Delete));
     by_app.claims.number = UserNumber(0);
@@ -472,7 +472,7 @@ fn the_app_itself_changes_everything_under_the_number_of_nobody() {
 }
 
 #[test]
-fn changes_since_an_entry_are_the_messages_changed_behind_it() {
+fn the_changes_query_returns_the_messages_changed_after_an_entry() {
     let mut shard = message_shard(1);
     for id in 1..=6 {
         shard.reply(&append(&message(ANN, id, "x")));
@@ -515,7 +515,7 @@ fn changes_since_an_entry_are_the_messages_changed_behind_it() {
 }
 
 #[test]
-fn the_first_reason_to_refuse_a_change_is_given() {
+fn refusals_of_a_change_have_a_fixed_precedence() {
     let mut shard = two_messages();
     let gone = change(ANN, 3, 1, Change::Recall);
     made(&mut shard, &gone);

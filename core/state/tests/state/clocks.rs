@@ -27,7 +27,7 @@ fn send(shard: &mut MapView, now_ms: u64, id: u64, first_attempt_ms: u64) -> (u6
 }
 
 #[test]
-fn whatever_the_clock_was_a_message_of_now_is_stored_and_retries_are_known() {
+fn new_messages_are_stored_and_retries_deduplicated_after_any_clock_error() {
     for wrong in [NOW + 3 * DAY_MS, NOW + 9_000 * DAY_MS, NOW - 3 * DAY_MS, 0] {
         let mut shard = message_shard_at(1, 2);
         assert_eq!(send(&mut shard, NOW, 1, NOW), (1, false));
@@ -69,7 +69,7 @@ fn pass(shard: &mut MapView, now_ms: &mut u64, ms: u64) -> usize {
 }
 
 #[test]
-fn a_key_is_known_for_the_window_and_free_soon_after_it_also_where_nobody_writes() {
+fn an_idempotency_key_lasts_for_the_window_and_expires_on_an_idle_shard_too() {
     let (mut shard, mut now) = (message_shard_at(1, 2), NOW);
     assert_eq!(send(&mut shard, now, 1, now), (1, false));
     pass(&mut shard, &mut now, IDEMPOTENCY_WINDOW_MS);
@@ -92,7 +92,7 @@ fn a_key_is_known_for_the_window_and_free_soon_after_it_also_where_nobody_writes
 }
 
 #[test]
-fn keys_from_before_the_level_are_known_after_it_and_forgotten_in_time() {
+fn idempotency_keys_from_before_the_upgrade_still_deduplicate_and_expire() {
     let (mut shard, mut now) = (message_shard(1), NOW);
     for id in 1..=3 {
         send(&mut shard, now, id, now);
@@ -123,7 +123,7 @@ fn keys_from_before_the_level_are_known_after_it_and_forgotten_in_time() {
 }
 
 #[test]
-fn a_quiet_channel_forgets_what_it_does_not_keep_by_sweeps_alone() {
+fn sweeps_alone_remove_the_tombstones_of_an_idle_channel() {
     let (mut shard, mut now) = (message_shard_at(1, 2), NOW);
     let short = Retention {
         max_age_ms: Some(HOUR_MS),
@@ -181,7 +181,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_a_clock_does_and_for_how_long_messages_are_stored_once(steps in prop::collection::vec(step(), 1..80)) {
+    fn messages_are_stored_once_under_arbitrary_clock_errors(steps in prop::collection::vec(step(), 1..80)) {
         let (mut shard, mut now, mut wrong, mut leaps) = (message_shard_at(1, 2), NOW, 0_i64, 0_u64);
         let short = last_entries(3);
         take(&mut shard, retention_told(C, short, 9));

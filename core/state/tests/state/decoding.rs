@@ -145,7 +145,7 @@ pub fn shards_at(level: Level) -> Vec<MapView> {
 }
 
 #[test]
-fn commands_and_replies_and_deliveries_are_read_as_they_were_written() {
+fn commands_replies_and_deliveries_round_trip() {
     for (_, command) in commands() {
         let bytes = command.encode(Level::SECOND);
         assert_eq!(Command::decode(&bytes), Ok(command));
@@ -196,7 +196,7 @@ fn a_command_is_never_in_the_encoding_of_a_level_that_lacks_it() {
 }
 
 #[test]
-fn a_shard_takes_a_higher_level_over_and_stops_at_one_that_this_build_does_not_know() {
+fn a_shard_adopts_a_higher_cluster_version_and_stops_at_an_unknown_one() {
     let raise = |level| Command::Raise { level };
     for plane in PLANES {
         let mut shard = MapView::new(plane);
@@ -247,7 +247,7 @@ fn ten_thousand_damaged_commands_do_not_panic() {
 }
 
 #[test]
-fn damaged_records_are_errors_of_the_record_or_are_read_as_something_else() {
+fn damaged_records_cause_record_errors_or_decode_but_never_panic() {
     let (shards, mut random) = (shards(), Random(2));
     let commands = commands();
     let mut errors = 0;
@@ -322,7 +322,7 @@ fn read_everything(shard: &MapView) {
 }
 
 #[test]
-fn a_damaged_record_is_named_by_its_key() {
+fn the_error_for_a_damaged_record_names_its_key() {
     let mut shard = message_shard(1);
     let key = throng_state::keys::tail(ChannelNumber(1));
     shard.records.insert(key.clone(), Bytes::from_static(&[9]));

@@ -56,7 +56,7 @@ fn right(shard: &MapView, nth: u64, claims: &GrantClaims) -> Option<Right> {
 }
 
 #[test]
-fn nothing_is_left_of_a_group_but_that_its_name_was_used() {
+fn a_purged_group_leaves_only_tombstones_and_counters() {
     let (mut management, mut shard) = shards();
     let before = grant_now(&management, 2).expect("a member");
     let deleted = management.reply(&delete());
@@ -92,7 +92,7 @@ fn nothing_is_left_of_a_group_but_that_its_name_was_used() {
 }
 
 #[test]
-fn a_group_of_the_same_name_is_another_one() {
+fn a_recreated_group_shares_no_state_with_the_deleted_one() {
     let (mut management, mut shard) = shards();
     let before = grant_now(&management, 2).expect("a member");
     management.reply(&delete());
@@ -118,7 +118,7 @@ fn a_group_of_the_same_name_is_another_one() {
 }
 
 #[test]
-fn what_channels_have_left_does_not_hold_the_name_up() {
+fn unpurged_channels_do_not_block_the_reuse_of_a_group_name() {
     let (mut management, _) = shards();
     management.reply(&delete_channel("a", number(1)));
     management.reply(&delete());
@@ -126,7 +126,7 @@ fn what_channels_have_left_does_not_hold_the_name_up() {
 }
 
 #[test]
-fn a_large_group_goes_in_steps_and_its_name_is_free_behind_them() {
+fn a_large_group_is_purged_in_steps_before_its_name_is_free() {
     let (mut management, _) = shards();
     let newcomers = PURGED_SMALL_MAX as u64 + 10;
     for first in (4..4 + newcomers).step_by(500) {
@@ -144,7 +144,7 @@ fn a_large_group_goes_in_steps_and_its_name_is_free_behind_them() {
 }
 
 #[test]
-fn what_cannot_be_deleted_is_refused_and_stays() {
+fn deletion_is_refused_for_an_unknown_group_or_a_full_outbox() {
     let mut none = MapView::new(Plane::Management);
     refused(&mut none, &delete(), Code::GroupUnknown);
     let (mut management, _) = shards();
@@ -154,7 +154,7 @@ fn what_cannot_be_deleted_is_refused_and_stays() {
 }
 
 #[test]
-fn groups_are_listed_by_their_names_and_those_of_other_apps_are_not() {
+fn groups_are_listed_by_name_and_per_app() {
     let mut shard = MapView::new(Plane::Management);
     for name in ["b", "a b", "a", "c"] {
         shard.reply(&create_group(name, 1));

@@ -397,7 +397,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
-    fn appends_feeds_and_pages_see_each_fence_at_its_place(
+    fn appends_feeds_and_pages_see_each_fence_at_its_position(
         ops in prop::collection::vec(op(), 1..80),
         bound in 1..6_u64,
         limit in 1..6_u32,

@@ -36,7 +36,7 @@ fn two_shards() -> MapView {
 }
 
 #[test]
-fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
+fn a_kick_ends_the_membership_and_sends_one_fence_to_each_shard_with_channels() {
     let mut shard = two_shards();
     // A second channel on the same shard causes no second fence record.
     shard.reply(&create_channel_on(MESSAGE, "e", Some(1)));
@@ -78,7 +78,7 @@ fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
 }
 
 #[test]
-fn a_kick_asked_for_again_is_answered_the_same_until_the_user_comes_back() {
+fn a_retried_kick_gets_the_same_version_until_the_user_rejoins() {
     let mut shard = two_shards();
     let first = shard.reply(&kick("g", 2, Some(1)));
     assert_eq!(first, fenced(6, true, &[(MESSAGE, 2), (OTHER, 2)]));
@@ -133,7 +133,7 @@ fn the_records_a_repeated_kick_waits_for_are_found_until_they_are_acknowledged()
 }
 
 #[test]
-fn only_the_creator_and_operators_take_rights_away_and_the_app_alone_the_creators() {
+fn by_default_only_the_creator_and_the_app_revoke_and_only_the_app_the_creator() {
     for command in [kick, |name: &str, number, by| mute(name, number, NOW, by)] {
         let mut shard = two_shards();
         refused(&mut shard, &command("h", 2, Some(1)), Code::GroupUnknown);
@@ -148,7 +148,7 @@ fn only_the_creator_and_operators_take_rights_away_and_the_app_alone_the_creator
 }
 
 #[test]
-fn a_kick_out_of_one_membership_leaves_the_next_one_alone() {
+fn a_kick_for_one_membership_does_not_affect_the_next() {
     let mut shard = two_shards();
     let since = |shard: &MapView| match standing(shard, 2) {
         Standing::Member { since, .. } => since,
@@ -186,7 +186,7 @@ fn a_kick_out_of_one_membership_leaves_the_next_one_alone() {
 }
 
 #[test]
-fn a_name_that_is_not_the_numbers_is_no_member() {
+fn a_name_that_does_not_match_the_user_number_is_not_a_member() {
     let of_another = |name: u64| {
         Command::Management(ManagementCommand::Kick {
             app: app(),
@@ -216,7 +216,7 @@ fn a_name_that_is_not_the_numbers_is_no_member() {
 }
 
 #[test]
-fn leaving_tells_the_shards_like_a_kick_does() {
+fn leaving_sends_a_fence_to_each_shard_like_a_kick() {
     let mut shard = two_shards();
     assert_eq!(shard.reply(&leave("g", 2)), membership(6, true));
     for target in [MESSAGE, OTHER] {
@@ -259,7 +259,7 @@ fn a_mute_outlives_the_membership_and_ends_without_a_fence() {
 }
 
 #[test]
-fn nothing_is_taken_away_while_one_shard_cannot_be_told() {
+fn revocations_are_refused_while_the_outbox_to_any_shard_is_full() {
     let mut shard = two_shards();
     shard.reply(&mute("g", 3, NOW, None));
     fill_outbox(&mut shard, OTHER, 0);
@@ -273,7 +273,7 @@ fn nothing_is_taken_away_while_one_shard_cannot_be_told() {
 }
 
 #[test]
-fn a_shard_that_hears_of_the_group_later_is_told_the_last_fence_as_a_floor() {
+fn a_shard_that_gets_its_first_channel_later_receives_the_last_fence_as_a_floor() {
     let mut shard = members();
     let floor = |shard: &MapView, target| match deliveries(shard, target).last() {
         Some(Delivery::OpenChannel { floor, .. }) => *floor,
@@ -293,7 +293,7 @@ fn a_shard_that_hears_of_the_group_later_is_told_the_last_fence_as_a_floor() {
 }
 
 #[test]
-fn fences_of_one_group_are_told_to_no_other_groups_shards() {
+fn fences_go_only_to_the_shards_of_their_own_group() {
     let mut shard = two_shards();
     shard.reply(&create_group("gg", 1));
     shard.reply(&join("gg", 2));

@@ -135,7 +135,7 @@ fn check(level: Level, before: &Written) -> Written {
 }
 
 #[test]
-fn what_is_stored_is_written_as_it_ever_was() {
+fn stored_encodings_match_the_golden_bytes() {
     let mut before = Written::new();
     for level in Level::all() {
         before = check(level, &before);
@@ -169,7 +169,7 @@ fn the_newest_level_stores_every_field() {
 }
 
 #[test]
-fn no_record_is_without_golden_bytes() {
+fn every_record_type_has_golden_bytes() {
     let written = written(Level::NEWEST);
     let types: BTreeSet<&str> = written.keys().filter_map(|name| name.split(' ').nth(1)).collect();
     for record in RECORDS {

@@ -44,7 +44,7 @@ fn hidden(shard: &MapView, number: u64, channel: u64, epoch: u32, limit: usize) 
 }
 
 #[test]
-fn what_a_user_hides_is_hidden_once_and_from_nobody_else() {
+fn hiding_is_idempotent_and_affects_only_its_user_channel_and_epoch() {
     let mut shard = MapView::new(Plane::Session);
     let first = hide(2, 1, 1, &[3, 1_023, 1_024, 5_000]);
     assert_eq!(shard.reply(&first), Reply::Done);
@@ -60,7 +60,7 @@ fn what_a_user_hides_is_hidden_once_and_from_nobody_else() {
 }
 
 #[test]
-fn of_very_many_the_newest_are_told_for_counts_and_for_the_last_message() {
+fn the_newest_hidden_messages_are_returned_for_counts_and_the_last_message() {
     let mut shard = MapView::new(Plane::Session);
     let seqs: Vec<u64> = (900..1_100).collect();
     assert_eq!(shard.reply(&hide(2, 1, 1, &seqs)), Reply::Done);
@@ -84,7 +84,7 @@ fn of_very_many_the_newest_are_told_for_counts_and_for_the_last_message() {
 }
 
 #[test]
-fn the_oldest_blocks_are_let_go_of_and_those_being_hidden_are_not() {
+fn the_oldest_blocks_are_evicted_except_those_being_written() {
     let mut shard = MapView::new(Plane::Session);
     shard.bounds.hidden_blocks = 3;
     let place = |block: u64| block * HIDDEN_BLOCK_SEQS + 7;
@@ -112,7 +112,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
-    fn hidden_messages_are_a_set_however_they_are_said_and_read(
+    fn hidden_messages_behave_as_a_set_for_any_batches_and_page_sizes(
         said in prop::collection::vec(prop::collection::vec(1_u64..5_000, 1..20), 1..12),
         limit in 1_usize..40,
     ) {

@@ -271,7 +271,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
-    fn a_page_of_what_is_kept_is_the_one_that_the_shard_reads((messages, keep, steps) in story()) {
+    fn a_page_from_the_cache_equals_the_page_from_the_shard((messages, keep, steps) in story()) {
         let mut log = Log::new(messages, keep);
         let mut copy = log.shard.clone();
         for step in &steps {
@@ -286,7 +286,7 @@ proptest! {
 }
 
 #[test]
-fn a_block_of_large_messages_is_kept_in_parts() {
+fn a_block_of_large_messages_is_cached_in_parts() {
     let mut log = Log::new(0, None);
     for _ in 0..20 {
         log.write(&Write::Message {

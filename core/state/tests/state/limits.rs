@@ -33,7 +33,7 @@ fn set(limits: GroupLimits) -> Command {
 }
 
 #[test]
-fn what_is_over_a_limit_of_its_group_is_refused() {
+fn messages_and_changes_over_a_group_limit_are_refused() {
     let mut shard = message_shard(1);
     let small = limits(4, 1);
     refused(
@@ -59,7 +59,7 @@ fn what_is_over_a_limit_of_its_group_is_refused() {
 }
 
 #[test]
-fn a_limit_is_for_what_is_new_and_the_apps_own_messages_have_none() {
+fn a_lowered_limit_does_not_refuse_retries_or_removals_of_keys() {
     let mut shard = message_shard(1);
     let long = message(1, 1, "12345");
     shard.reply(&append(&long));
@@ -78,7 +78,7 @@ fn channels(view: &mut MapView, names: &[&str]) -> Vec<bool> {
 }
 
 #[test]
-fn a_group_has_as_many_channels_as_it_is_allowed() {
+fn a_group_cannot_exceed_its_channel_limit() {
     let mut shard = MapView::new(Plane::Management);
     shard.reply(&create_group("g", 1));
     let two = GroupLimits {
@@ -95,7 +95,7 @@ fn a_group_has_as_many_channels_as_it_is_allowed() {
 }
 
 #[test]
-fn shards_hear_of_what_shrinks_alone_and_grants_say_what_holds() {
+fn only_a_lowered_limit_is_sent_to_shards_and_grants_carry_the_limits() {
     let mut shard = MapView::new(Plane::Management);
     shard.reply(&create_group("g", 1));
     channels(&mut shard, &["a"]);

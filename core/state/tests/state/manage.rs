@@ -54,7 +54,7 @@ fn decisions(name: &str) -> [Command; 6] {
 }
 
 #[test]
-fn a_member_who_may_manage_decides_about_channels_like_the_app() {
+fn a_member_with_manage_administers_channels_like_the_app() {
     for decision in decisions("open") {
         let mut shard = town();
         decides(&mut shard, &of_member(BOB, decision.clone()));
@@ -64,7 +64,7 @@ fn a_member_who_may_manage_decides_about_channels_like_the_app() {
 }
 
 #[test]
-fn what_a_member_decided_they_take_back() {
+fn a_member_with_manage_can_undo_their_changes() {
     let mut shard = town();
     for decision in [
         archive("open", true),
@@ -77,7 +77,7 @@ fn what_a_member_decided_they_take_back() {
 }
 
 #[test]
-fn a_channel_that_is_closed_to_a_member_is_as_none() {
+fn an_inaccessible_channel_is_indistinguishable_from_an_unknown_one() {
     let mut shard = town();
     let too_few = last_entries(1);
     let asked = |name| {
@@ -99,7 +99,7 @@ fn a_channel_that_is_closed_to_a_member_is_as_none() {
 }
 
 #[test]
-fn a_default_channel_that_is_closed_to_a_member_stays() {
+fn a_member_cannot_clear_an_inaccessible_default_channel() {
     let mut shard = town();
     shard.reply(&set_default(Some("closed")));
     let unset =
@@ -111,7 +111,7 @@ fn a_default_channel_that_is_closed_to_a_member_stays() {
 }
 
 #[test]
-fn what_lets_members_do_more_is_for_the_app_alone() {
+fn only_the_app_changes_user_groups_or_closes_or_deletes_a_group() {
     let mut shard = town();
     for change in [
         AccessChange::PutUserGroup {

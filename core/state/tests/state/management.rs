@@ -150,7 +150,7 @@ fn the_request_of_the_next_lease_changes_only_when_its_range_is_added() {
 }
 
 #[test]
-fn a_range_of_nothing_is_refused_and_the_stock_is_bounded() {
+fn an_invalid_range_is_refused_and_the_stock_is_bounded() {
     let mut shard = management();
     for (start, end) in [(0, 5), (5, 5), (6, 5)] {
         refused(&mut shard, &add_range(start, end), Code::InvalidField);
@@ -292,7 +292,7 @@ fn first_channel() -> ChannelInfo {
 }
 
 #[test]
-fn a_channel_and_the_order_to_open_it_are_committed_together() {
+fn a_channel_and_its_outbox_record_are_committed_together() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     let info = first_channel();
@@ -343,7 +343,7 @@ fn a_channel_and_the_order_to_open_it_are_committed_together() {
 }
 
 #[test]
-fn a_member_who_creates_a_channel_again_gets_the_one_there_is() {
+fn creating_an_existing_channel_returns_it_to_members() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     shard.reply(&join("g", 2));
@@ -377,7 +377,7 @@ fn channel_numbers_differ_over_groups_and_carry_the_shard_that_issued_them() {
 }
 
 #[test]
-fn the_app_itself_creates_channels_without_being_a_member() {
+fn the_app_creates_channels_without_being_a_member() {
     let mut shard = management();
     refused(&mut shard, &create_channel_by("g", "c", None), Code::GroupUnknown);
     shard.reply(&create_group("g", 1));
@@ -402,7 +402,7 @@ fn the_app_itself_creates_channels_without_being_a_member() {
 }
 
 #[test]
-fn the_number_of_nobody_becomes_a_member_by_no_way() {
+fn user_number_zero_cannot_become_a_member() {
     let mut shard = management();
     refused(&mut shard, &create_group("g", 0), Code::InvalidField);
     shard.reply(&create_group("g", 1));
@@ -413,7 +413,7 @@ fn the_number_of_nobody_becomes_a_member_by_no_way() {
 }
 
 #[test]
-fn many_users_join_in_one_step_or_none_does() {
+fn a_bulk_join_adds_all_new_users_or_none() {
     let mut shard = management();
     refused(&mut shard, &join_all("g", &[1, 2]), Code::GroupUnknown);
     shard.reply(&create_group("g", 1));
@@ -442,7 +442,7 @@ fn many_users_join_in_one_step_or_none_does() {
 }
 
 #[test]
-fn a_group_has_at_most_so_many_channels() {
+fn the_number_of_channels_per_group_is_bounded() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     let key = keys::group(&app(), &group("g"));
@@ -454,7 +454,7 @@ fn a_group_has_at_most_so_many_channels() {
 }
 
 #[test]
-fn no_channel_is_created_while_too_much_waits_for_its_shard() {
+fn no_channel_is_created_while_the_outbox_to_its_shard_is_full() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     fill_outbox(&mut shard, MESSAGE, 0);
@@ -490,7 +490,7 @@ fn channel_numbers_are_issued_by_one_shard_and_do_not_wrap_around() {
 }
 
 #[test]
-fn a_closed_group_gets_members_by_the_app_alone() {
+fn only_the_app_adds_members_to_a_closed_group() {
     let mut shard = management();
     shard.reply(&create_group("g", 1));
     let close = |closed| access(AccessChange::SetClosed { closed });

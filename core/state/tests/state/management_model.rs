@@ -460,7 +460,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
-    fn groups_members_channels_and_numbers_are_those_of_plain_maps(ops in prop::collection::vec(op(), 1..80)) {
+    fn groups_members_channels_and_numbers_match_a_model_of_plain_maps(ops in prop::collection::vec(op(), 1..80)) {
         let mut world = World::new();
         for op in &ops {
             world.step(op)?;

@@ -51,7 +51,7 @@ fn delete(management: &MapView, name: &str) -> Command {
 }
 
 #[test]
-fn a_user_is_told_every_group_of_theirs_and_no_other() {
+fn the_index_lists_exactly_the_groups_of_a_user() {
     let mut management = MapView::new(Plane::Management);
     management.reply(&raise());
     assert!(groups(&management, 1, 9).expect("known at once").is_empty());
@@ -91,7 +91,7 @@ fn a_user_is_told_every_group_of_theirs_and_no_other() {
 }
 
 #[test]
-fn members_from_before_are_recorded_in_steps_and_nobody_is_told_a_part() {
+fn older_memberships_are_backfilled_in_steps_and_no_partial_list_is_returned() {
     let mut management = MapView::new(Plane::Management);
     management.reply(&create_group("old", 1));
     let numbers: Vec<u64> = (1..=5_000).collect();

@@ -469,7 +469,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
-    fn mentions_are_what_a_list_of_everything_says(steps in proptest::collection::vec(step(), 1..120)) {
+    fn mentions_merged_from_all_shards_match_the_model(steps in proptest::collection::vec(step(), 1..120)) {
         let mut world = World::new();
         for step in steps {
             world.take(step);

@@ -103,7 +103,7 @@ pub fn session_commands() -> Vec<Command> {
 }
 
 #[test]
-fn a_message_for_all_is_one_more_record_and_tells_nobody() {
+fn a_mention_of_everyone_writes_one_more_record_and_no_outbox_record() {
     let mut shard = message_shard(1);
     let (_, plain) = shard.run(&append(&message(1, 1, "look here")));
     let (reply, effects) = shard.run(&append(&mentioning(1, 2, to_all())));
@@ -115,7 +115,7 @@ fn a_message_for_all_is_one_more_record_and_tells_nobody() {
 }
 
 #[test]
-fn whoever_is_named_finds_it_in_an_inbox_and_each_shard_is_told_once() {
+fn named_users_get_inbox_records_through_one_outbox_record_per_shard() {
     let mut shard = message_shard(1);
     let (_, effects) = shard.run(&append(&naming(1, 1, &[2, 4, 3, 2, 1])));
     let outgoing = effects
@@ -146,7 +146,7 @@ fn whoever_is_named_finds_it_in_an_inbox_and_each_shard_is_told_once() {
 }
 
 #[test]
-fn no_message_waits_for_a_session_shard_and_no_mention_is_lost_for_one() {
+fn mentions_stay_on_the_message_shard_if_a_session_shard_is_missing_or_backlogged() {
     let mut shard = message_shard(1);
     let mut alone = naming(1, 1, &[2, 3]);
     if let Some(qualities) = &mut alone.qualities {
@@ -170,7 +170,7 @@ fn no_message_waits_for_a_session_shard_and_no_mention_is_lost_for_one() {
 }
 
 #[test]
-fn nothing_mentions_anybody_once_it_is_taken_back() {
+fn a_recall_or_deletion_removes_the_mentions_of_a_message() {
     let mut shard = message_shard(1);
     shard.reply(&append(&mentioning(1, 1, to_all())));
     shard.reply(&append(&naming(1, 2, &[2])));
@@ -204,7 +204,7 @@ fn mention_instead(target: u64, id: u64, mentions: KeptMentions) -> Command {
 }
 
 #[test]
-fn a_modification_changes_whom_a_message_mentions() {
+fn an_edit_replaces_the_mentions_of_a_message() {
     let mut shard = message_shard(1);
     let mut session = MapView::new(Plane::Session);
     let named = |users: &[u64]| naming(1, 0, users).qualities.expect("some").mentions();
@@ -238,7 +238,7 @@ fn a_modification_changes_whom_a_message_mentions() {
 }
 
 #[test]
-fn a_modification_waits_while_whoever_was_mentioned_cannot_be_told() {
+fn an_edit_that_removes_a_mention_is_refused_while_its_outbox_is_full() {
     let mut shard = message_shard(1);
     shard.reply(&append(&naming(1, 1, &[2])));
     fill_outbox(&mut shard, session_of(2), 0);
@@ -251,7 +251,7 @@ fn a_modification_waits_while_whoever_was_mentioned_cannot_be_told() {
 }
 
 #[test]
-fn a_modification_that_mentions_the_same_tells_nobody_again() {
+fn an_edit_with_the_same_mentions_sends_no_outbox_record() {
     let mut shard = message_shard(1);
     // The same users, in another order and with a duplicate.
     let mentions = naming(1, 0, &[4, 2, 4]).qualities.expect("some").mentions();
@@ -261,7 +261,7 @@ fn a_modification_that_mentions_the_same_tells_nobody_again() {
 }
 
 #[test]
-fn a_modification_is_refused_if_the_message_cannot_mention_these() {
+fn an_edit_cannot_mention_everyone_if_targeted_or_without_the_permission() {
     let mut shard = message_shard(1);
     let mut whisper = naming(1, 1, &[4]);
     if let Some(qualities) = &mut whisper.qualities {
@@ -280,7 +280,7 @@ fn a_modification_is_refused_if_the_message_cannot_mention_these() {
 }
 
 #[test]
-fn an_inbox_keeps_the_newest_and_that_of_another_group_stays() {
+fn an_inbox_keeps_the_newest_mentions_of_each_group() {
     let mut shard = message_shard(1);
     let mut session = MapView::new(Plane::Session);
     session.bounds.mentions_kept = 3;
@@ -330,7 +330,7 @@ fn an_inbox_keeps_the_newest_and_that_of_another_group_stays() {
 }
 
 #[test]
-fn a_message_for_some_mentions_nobody_who_may_not_read_it() {
+fn a_targeted_message_mentions_only_its_recipients() {
     let mut shard = message_shard(1);
     let mut whisper = naming(1, 1, &[2, 4]);
     if let Some(qualities) = &mut whisper.qualities {
@@ -343,7 +343,7 @@ fn a_message_for_some_mentions_nobody_who_may_not_read_it() {
 }
 
 #[test]
-fn a_repeat_with_other_places_of_inboxes_is_the_same_message() {
+fn a_retry_with_other_session_shards_is_still_a_duplicate() {
     let mut shard = message_shard(1);
     shard.reply(&append(&naming(1, 1, &[2])));
     let mut again = naming(1, 1, &[2]);

@@ -79,7 +79,7 @@ fn a_channel_opens_with_an_empty_log() {
 }
 
 #[test]
-fn an_outbox_record_is_taken_once_and_in_its_turn_only() {
+fn an_outbox_record_is_applied_once_and_only_in_order() {
     let mut shard = MapView::new(Plane::Message);
     unchanged(
         &mut shard,
@@ -113,7 +113,7 @@ fn a_repeated_opening_does_not_empty_a_log() {
 }
 
 #[test]
-fn a_number_that_another_channel_has_holds_the_outbox_up() {
+fn opening_a_channel_under_a_taken_number_blocks_the_outbox() {
     let mut shard = message_shard(1);
     let mut taken = info(1);
     taken.channel = channel("another");
@@ -180,7 +180,7 @@ fn a_message_is_stored_once_with_its_key_and_the_new_head() {
 }
 
 #[test]
-fn time_stamps_increase_while_clocks_stand_still_or_go_back() {
+fn timestamps_increase_while_clocks_stand_still_or_go_back() {
     let mut shard = message_shard(1);
     let stamps: Vec<Reply> = [NOW, NOW, NOW - 5_000, NOW + 1]
         .into_iter()
@@ -198,7 +198,7 @@ fn time_stamps_increase_while_clocks_stand_still_or_go_back() {
 }
 
 #[test]
-fn when_time_stamps_have_run_out_nothing_is_appended() {
+fn an_append_is_refused_when_timestamps_are_exhausted() {
     let mut shard = message_shard(1);
     let mut tail: TailRecord = read(&shard, &keys::tail(C)).unwrap().unwrap();
     tail.last_ts = Ts(u64::MAX);
@@ -207,7 +207,7 @@ fn when_time_stamps_have_run_out_nothing_is_appended() {
 }
 
 #[test]
-fn each_channel_counts_for_itself() {
+fn each_channel_has_its_own_sequence() {
     let mut shard = message_shard(2);
     let second = AppendMessage {
         channel: ChannelNumber(2),
@@ -221,7 +221,7 @@ fn each_channel_counts_for_itself() {
 }
 
 #[test]
-fn what_does_not_belong_into_a_log_is_refused() {
+fn a_message_with_a_wrong_channel_app_group_or_size_is_refused() {
     let mut shard = message_shard(1);
     let elsewhere = AppendMessage {
         channel: ChannelNumber(9),
@@ -250,7 +250,7 @@ fn what_does_not_belong_into_a_log_is_refused() {
 }
 
 #[test]
-fn a_repeat_is_answered_like_the_first_attempt_and_another_message_is_a_conflict() {
+fn a_retry_gets_the_original_ack_and_another_body_under_its_key_is_a_conflict() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "hello")));
     shard.reply(&append(&message(1, 2, "more")));
@@ -308,7 +308,7 @@ fn a_first_attempt_that_lies_in_the_future_is_refused_beyond_the_slack() {
 }
 
 #[test]
-fn a_record_answers_until_its_last_millisecond_and_a_late_retry_is_never_new() {
+fn a_key_deduplicates_until_its_last_millisecond_and_a_later_retry_is_refused() {
     let mut shard = message_shard(1);
     // The sender's clock is as far ahead as allowed: the worst case for the record's lifetime.
     let first = AppendMessage {
@@ -397,7 +397,7 @@ fn each_append_removes_at_most_two_expired_records_until_none_are_left() {
 }
 
 #[test]
-fn an_entry_expires_by_its_own_time_stamp() {
+fn an_idempotency_key_expires_by_the_timestamp_of_its_entry() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "first")));
     shard.reply(&append(&at(NOW + 1_000, message(1, 2, "second"))));
@@ -409,7 +409,7 @@ fn an_entry_expires_by_its_own_time_stamp() {
 }
 
 #[test]
-fn what_is_stored_under_a_key_is_known_for_as_long_as_a_retry_is() {
+fn a_message_can_be_looked_up_by_its_idempotency_key_until_the_key_expires() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(4, 77, "hello")));
     let sent =

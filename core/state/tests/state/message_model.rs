@@ -188,7 +188,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(300), ..ProptestConfig::default() })]
 
     #[test]
-    fn any_appends_are_judged_as_by_a_model_that_never_forgets(steps in prop::collection::vec(any_append(), 1..80)) {
+    fn arbitrary_appends_match_a_model_that_keeps_everything(steps in prop::collection::vec(any_append(), 1..80)) {
         let (mut shard, mut model, mut now) = (message_shard(CHANNELS), Model::default(), NOW);
         for (message, age, step) in steps {
             now = now.saturating_add_signed(step);
@@ -203,7 +203,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_clocks_do_no_retry_becomes_a_second_entry(steps in prop::collection::vec(honest(), 1..80)) {
+    fn no_retry_becomes_a_second_entry_under_arbitrary_clock_steps(steps in prop::collection::vec(honest(), 1..80)) {
         let (mut shard, mut model, mut now) = (message_shard(CHANNELS), Model::default(), NOW);
         let mut sends: Vec<(AppendMessage, Option<Reply>)> = Vec::new();
         for (step, clock) in steps {

@@ -77,7 +77,7 @@ fn a_map_is_replaced_by_a_higher_version_only() {
 }
 
 #[test]
-fn keys_of_the_server_api_come_and_go_one_by_one() {
+fn api_keys_are_added_and_removed_individually() {
     let mut shard = meta();
     refused(&mut shard, &add_api_key("one", 1), Code::AppUnknown);
     unchanged(&mut shard, &remove_api_key("one"), &Reply::Done);
@@ -128,7 +128,7 @@ fn an_apps_keys_are_replaced_as_a_whole() {
 }
 
 #[test]
-fn keys_that_are_short_long_nameless_doubled_or_too_many_are_refused() {
+fn token_keys_that_are_short_long_unnamed_duplicated_or_too_many_are_refused() {
     let mut shard = meta();
     let many = (0..=APP_KEYS_MAX).map(|n| app_key(&n.to_string(), 32)).collect();
     let faulty = [
@@ -188,7 +188,7 @@ fn the_same_request_gets_the_same_lease_and_an_older_one_none() {
 }
 
 #[test]
-fn a_lease_of_nothing_or_too_much_is_refused() {
+fn an_empty_or_oversized_lease_is_refused() {
     let mut shard = meta();
     refused(&mut shard, &lease(1, 0, 1), Code::InvalidField);
     refused(
@@ -206,7 +206,7 @@ fn a_lease_of_nothing_or_too_much_is_refused() {
 }
 
 #[test]
-fn when_all_numbers_are_leased_nothing_wraps_around() {
+fn leased_numbers_do_not_wrap_around() {
     let mut shard = meta();
     let head = LeaseHeadRecord { next: u64::MAX - 5 };
     overwrite(&mut shard, keys::lease_head(), &head);

@@ -29,14 +29,14 @@ fn counts(shard: &MapView, after: u64) -> (u64, u64) {
 }
 
 #[test]
-fn names_beside_everybody_write_no_further_record() {
+fn names_beside_a_mention_of_everyone_write_no_further_record() {
     let [plain, named] =
         [&[][..], &[2, 3]].map(|users| message_shard_at(1, 3).run(&announcement(1, users)).1.len());
     assert_eq!(plain, named);
 }
 
 #[test]
-fn names_beside_everybody_are_found_at_every_level_of_the_tree() {
+fn names_beside_a_mention_of_everyone_are_found_at_every_level_of_the_tree() {
     let mut shard = message_shard_at(1, 3);
     let named = [1, 63, 64, 127, 4_095, 4_096, 4_160];
     for seq in 1..=4_160 {

@@ -156,7 +156,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(200), ..ProptestConfig::default() })]
 
     #[test]
-    fn news_make_of_a_list_what_the_shard_would_say(
+    fn a_list_with_updates_applied_equals_a_fresh_query(
         steps in prop::collection::vec((any_step(), any::<bool>()), 1..120),
         reads in prop::array::uniform4(0..60_u64),
         (level, form) in prop::sample::select(vec![
@@ -198,7 +198,7 @@ proptest! {
 }
 
 #[test]
-fn messages_alone_are_news_for_which_nobody_asks() {
+fn updates_for_plain_messages_cause_no_refresh() {
     let mut both = Both::new();
     both.raise();
     let mut reader = Reader {
@@ -218,7 +218,7 @@ fn messages_alone_are_news_for_which_nobody_asks() {
 }
 
 #[test]
-fn whom_an_edited_message_mentioned_before_asks_and_nobody_else() {
+fn edited_mentions_make_only_the_affected_users_refresh() {
     let mut both = Both::new();
     both.raise();
     both.shard.reply(&append(&message(1, 1, "hi")));

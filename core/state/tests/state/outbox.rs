@@ -26,7 +26,7 @@ fn pending(shard: &MapView, after: u64, limit: usize) -> Vec<u64> {
 }
 
 #[test]
-fn what_was_not_acknowledged_is_listed_in_order() {
+fn unacknowledged_records_are_listed_in_order() {
     let shard = with_channels(5);
     assert_eq!(pending(&shard, 0, 100), [1, 2, 3, 4, 5]);
     assert_eq!(pending(&shard, 0, 2), [1, 2]);
@@ -45,7 +45,7 @@ fn what_was_not_acknowledged_is_listed_in_order() {
 }
 
 #[test]
-fn an_acknowledgement_deletes_what_it_covers_and_a_repeat_nothing() {
+fn an_acknowledgement_deletes_its_records_and_is_idempotent() {
     let mut shard = with_channels(3);
     assert_eq!(
         shard.run(&acked(2)),
@@ -70,7 +70,7 @@ fn an_acknowledgement_deletes_what_it_covers_and_a_repeat_nothing() {
 }
 
 #[test]
-fn an_acknowledgement_of_what_was_never_sent_is_refused() {
+fn an_acknowledgement_beyond_the_last_record_is_refused() {
     let mut shard = with_channels(3);
     refused(&mut shard, &acked(4), Code::Internal);
     refused(&mut shard, &acked(u64::MAX), Code::Internal);
@@ -96,7 +96,7 @@ fn a_long_acknowledgement_takes_several_commands() {
 }
 
 #[test]
-fn records_sent_over_and_over_open_each_channel_once() {
+fn redelivered_records_open_each_channel_once() {
     let source = with_channels(4);
     let mut target = MapView::new(Plane::Message);
     for after in [0, 0, 2, 1, 0] {

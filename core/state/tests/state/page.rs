@@ -50,7 +50,7 @@ fn seqs(page: &Page) -> (u64, Vec<u64>) {
 }
 
 #[test]
-fn a_page_behind_an_anchor_goes_up_and_says_what_came_before() {
+fn a_page_after_an_anchor_ascends_and_names_its_predecessor() {
     let shard = log(50, 1);
     assert_eq!(seqs(&page(&shard, 0, After, 3, BYTES)), (0, vec![1, 2, 3]));
     assert_eq!(
@@ -75,7 +75,7 @@ fn a_page_before_an_anchor_holds_the_nearest_entries_ascending() {
 }
 
 #[test]
-fn there_is_nothing_beyond_the_ends_of_a_log() {
+fn pages_beyond_the_ends_of_a_log_are_empty() {
     let shard = log(5, 1);
     assert_eq!(seqs(&page(&shard, 5, After, 10, BYTES)), (5, vec![]));
     assert_eq!(seqs(&page(&shard, u64::MAX, After, 10, BYTES)), (5, vec![]));
@@ -97,7 +97,7 @@ fn there_is_nothing_beyond_the_ends_of_a_log() {
 }
 
 #[test]
-fn a_page_is_closed_by_its_bytes_but_never_empty_before_the_end() {
+fn a_page_stops_at_its_byte_target_but_has_at_least_one_entry() {
     let shard = log(20, 1_000);
     let (_, up) = seqs(&page(&shard, 0, After, 100, 3_500));
     assert_eq!(up, [1, 2, 3]);
@@ -121,7 +121,7 @@ fn a_page_never_has_more_entries_than_the_protocol_allows() {
 }
 
 #[test]
-fn pages_follow_each_other_over_the_whole_log_in_both_directions() {
+fn consecutive_pages_cover_the_whole_log_in_both_directions() {
     let shard = log(97, 40);
     for bytes in [1, 500, BYTES] {
         let mut up = Vec::new();
@@ -141,7 +141,7 @@ fn pages_follow_each_other_over_the_whole_log_in_both_directions() {
 }
 
 #[test]
-fn an_anchor_by_time_stamp_is_the_place_between_two_entries() {
+fn a_timestamp_anchor_is_a_position_between_two_entries() {
     let mut shard = message_shard(2);
     // Two messages in one millisecond, a gap, and a leader whose clock went back.
     for (id, ms) in [(1, 10), (2, 10), (3, 25), (4, 20), (5, 40)] {

@@ -48,7 +48,7 @@ fn whisper() -> Qualities {
 }
 
 #[test]
-fn only_messages_for_everybody_count_unless_they_say_otherwise() {
+fn targeted_and_uncounted_messages_and_changes_are_not_counted() {
     let mut shard = message_shard(1);
     let uncounted = Qualities {
         uncounted: true,
@@ -64,7 +64,7 @@ fn only_messages_for_everybody_count_unless_they_say_otherwise() {
 }
 
 #[test]
-fn whoever_mentions_more_than_single_users_needs_a_permission() {
+fn mentioning_everyone_or_a_role_needs_a_permission() {
     let mut shard = message_shard(1);
     let all = mentions_of(true, &[], &[]);
     let roles = mentions_of(false, &["moderator"], &[]);
@@ -89,7 +89,7 @@ fn whoever_mentions_more_than_single_users_needs_a_permission() {
 }
 
 #[test]
-fn what_is_outside_the_limits_is_refused_when_it_is_applied_too() {
+fn apply_checks_the_limits_of_message_options_too() {
     let mut shard = message_shard(1);
     let crowd = Mentions {
         users: (0..=MENTIONS_MAX as u64).map(user).collect(),
@@ -108,7 +108,7 @@ fn what_is_outside_the_limits_is_refused_when_it_is_applied_too() {
 }
 
 #[test]
-fn a_retry_repeats_everything_that_was_said_and_nothing_that_was_filled_in() {
+fn a_retry_must_match_the_senders_fields_but_not_those_that_servers_fill_in() {
     let mut shard = message_shard(1);
     let pair = |key: &str| (key.to_owned(), "1".to_owned());
     let first = AppendMessage {
@@ -131,7 +131,7 @@ fn a_retry_repeats_everything_that_was_said_and_nothing_that_was_filled_in() {
 }
 
 #[test]
-fn an_expansion_from_the_start_is_no_change() {
+fn an_initial_expansion_does_not_count_as_a_change() {
     let mut shard = message_shard(1);
     let expanded = AppendMessage {
         expansion: vec![("like".to_owned(), "0".to_owned())],
@@ -147,7 +147,7 @@ fn an_expansion_from_the_start_is_no_change() {
 }
 
 #[test]
-fn a_recall_takes_everything_but_for_whom_the_message_was() {
+fn a_recall_removes_mentions_and_content_type_but_keeps_the_recipients() {
     let mut shard = message_shard(1);
     let said = Qualities {
         mentions: mentions_of(false, &[], &[2]),
@@ -162,7 +162,7 @@ fn a_recall_takes_everything_but_for_whom_the_message_was() {
 }
 
 #[test]
-fn only_messages_that_are_there_are_quoted_in_their_own_channel() {
+fn a_quote_within_a_channel_must_name_an_existing_message() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "original")));
     shard.reply(&command(&change(1, 2, 1, crate::changes::modify("better"))));
@@ -177,7 +177,7 @@ fn only_messages_that_are_there_are_quoted_in_their_own_channel() {
 }
 
 #[test]
-fn a_quote_of_a_channel_that_is_gone_is_taken_from_a_repeat_alone() {
+fn a_quote_of_a_deleted_channel_is_accepted_only_as_a_retry() {
     let mut shard = message_shard(1);
     let quoting = |id, number, seq| {
         let quote = Quote {
@@ -201,7 +201,7 @@ fn a_quote_of_a_channel_that_is_gone_is_taken_from_a_repeat_alone() {
 }
 
 #[test]
-fn a_message_for_some_is_changed_and_quoted_by_them_alone_and_its_changes_are_for_them() {
+fn only_readers_of_a_targeted_message_can_change_or_quote_it_or_see_its_changes() {
     let mut shard = message_shard(1);
     shard.reply(&append(&with(1, whisper())));
     let expand = || crate::changes::expand(&[("like", "1")], &[]);
@@ -233,7 +233,7 @@ fn a_message_for_some_is_changed_and_quoted_by_them_alone_and_its_changes_are_fo
 }
 
 #[test]
-fn a_change_to_a_message_for_as_many_as_allowed_names_no_more_than_these() {
+fn a_change_to_a_message_with_the_most_recipients_stays_within_the_limit() {
     let mut shard = message_shard(1);
     let targets = 2..2 + TARGETS_MAX as u64;
     let crowd = for_users(&Vec::from_iter(targets));
@@ -247,7 +247,7 @@ fn a_change_to_a_message_for_as_many_as_allowed_names_no_more_than_these() {
 }
 
 #[test]
-fn the_first_reason_to_refuse_a_message_is_given() {
+fn refusals_of_a_message_have_a_fixed_precedence() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "one")));
     take(&mut shard, archive_told(CHANNEL, true, 3));
@@ -281,7 +281,7 @@ fn the_first_reason_to_refuse_a_message_is_given() {
 }
 
 #[test]
-fn a_repeat_is_answered_before_its_sender_is_judged() {
+fn deduplication_precedes_authorization() {
     let mut shard = message_shard(1);
     let mut send = message(1, 1, "one");
     assert_eq!(shard.reply(&append(&send)), appended(1, stamp(1), false));

@@ -202,7 +202,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
-    fn what_is_held_of_originals_becomes_what_they_are(steps in steps()) {
+    fn a_clients_originals_converge_on_their_current_state(steps in steps()) {
         let mut shards = Shards::new();
         let mut follower = Follower { channel: 3, last: Seq(0), originals: Originals::default() };
         for step in steps {
@@ -254,7 +254,7 @@ pub fn quoted() -> Delivery {
 }
 
 #[test]
-fn a_change_costs_one_entry_per_quoting_channel_whatever_it_has_of_quotes() {
+fn a_change_costs_one_entry_per_quoting_channel_for_any_number_of_quotes() {
     let mut shards = Shards::new();
     shards.message(1, KeptQualities::default());
     for _ in 0..50 {
@@ -284,7 +284,7 @@ fn a_change_costs_one_entry_per_quoting_channel_whatever_it_has_of_quotes() {
 }
 
 #[test]
-fn a_shard_that_is_away_delays_news_and_no_quote() {
+fn an_unreachable_shard_delays_change_notices_but_not_quotes() {
     let mut shards = Shards::new();
     shards.message(1, KeptQualities::default());
     shards.change(1, 1, Change::Recall);
@@ -301,7 +301,7 @@ fn a_shard_that_is_away_delays_news_and_no_quote() {
 }
 
 #[test]
-fn what_is_no_message_of_the_group_is_not_noted() {
+fn a_quote_of_a_wrong_group_epoch_or_kind_of_entry_is_not_registered() {
     let mut shards = Shards::new();
     shards.message(1, KeptQualities::default());
     // Entry 2 is an edit, not a message.
@@ -330,7 +330,7 @@ fn what_is_no_message_of_the_group_is_not_noted() {
 }
 
 #[test]
-fn only_so_many_channels_are_told() {
+fn the_number_of_notified_channels_is_bounded() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "original")));
     let channels = QUOTED_CHANNELS_MAX as u64 + 5;
@@ -367,7 +367,7 @@ fn told(shards: &Shards) -> usize {
 }
 
 #[test]
-fn a_channel_hears_of_a_message_until_it_or_its_last_quote_is_gone() {
+fn a_channel_stays_registered_until_it_or_its_last_quote_is_removed() {
     let quoting = || {
         let mut shards = Shards::new();
         shards.message(1, KeptQualities::default());
@@ -416,7 +416,7 @@ fn a_channel_hears_of_a_message_until_it_or_its_last_quote_is_gone() {
 }
 
 #[test]
-fn news_of_a_quoted_message_push_none_out_of_a_channel_that_keeps_so_many() {
+fn change_notices_do_not_count_towards_the_entry_limit_of_retention() {
     let mut shards = Shards::new();
     shards.message(1, KeptQualities::default());
     shards.quote(3, (1, 1));
@@ -452,7 +452,7 @@ fn news_of_a_quoted_message_push_none_out_of_a_channel_that_keeps_so_many() {
 }
 
 #[test]
-fn messages_are_read_by_their_places_alone() {
+fn a_read_by_position_returns_only_existing_messages() {
     let mut shards = Shards::new();
     for _ in 0..3 {
         shards.message(1, KeptQualities::default());

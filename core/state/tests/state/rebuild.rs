@@ -223,7 +223,7 @@ fn a_log_that_awaits_deletion_gets_a_lower_epoch_than_a_successor_of_its_name() 
 }
 
 #[test]
-fn whatever_either_shard_has_lost_what_is_told_afterwards_holds() {
+fn outbox_delivery_works_after_a_recovery_whichever_shard_lost_commands() {
     let mut meta = MapView::new(Plane::Meta);
     // The map must list the management shard, or the recovery would not advance its channel counter.
     meta.run(&Command::Meta(MetaCommand::Bootstrap {

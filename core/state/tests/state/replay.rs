@@ -77,7 +77,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
-    fn a_log_and_its_rest_on_a_snapshot_come_to_the_same_records_and_effects(
+    fn replay_from_the_start_and_from_a_snapshot_give_the_same_records_and_effects(
         (plane, commands) in prop_oneof![log(Plane::Meta), log(Plane::Management), log(Plane::Message)],
         cut in any::<prop::sample::Index>(),
     ) {

@@ -56,7 +56,7 @@ fn count(shard: &MapView, tag: u8) -> usize {
 }
 
 #[test]
-fn a_decision_tells_the_channels_shard_once() {
+fn a_retention_change_sends_one_record_to_the_channels_shard() {
     let mut shard = MapView::new(Plane::Management);
     let month = keep(Some(30 * 24 * HOUR_MS), None);
     refused(&mut shard, &set_retention("c", month), Code::GroupUnknown);
@@ -104,7 +104,7 @@ fn a_decision_tells_the_channels_shard_once() {
 }
 
 #[test]
-fn a_channel_that_was_never_opened_holds_the_outbox_up() {
+fn a_record_for_an_unopened_channel_blocks_the_outbox() {
     let mut shard = message_shard(1);
     let told = delivered(2, retention_told(ChannelNumber(9), keep(None, Some(1)), 3));
     refused(&mut shard, &told, Code::Internal);
@@ -128,7 +128,7 @@ fn a_shard_whose_channels_keep_everything_has_nothing_to_sweep() {
 }
 
 #[test]
-fn pages_begin_with_the_oldest_entry_kept_and_say_so() {
+fn pages_begin_at_the_oldest_retained_entry_and_report_it() {
     let mut shard = shard(9, 4);
     assert_eq!(swept(&mut shard, NOW).len(), 1);
     for (anchor, direction, prev, found) in [
@@ -157,7 +157,7 @@ fn pages_begin_with_the_oldest_entry_kept_and_say_so() {
 }
 
 #[test]
-fn a_log_of_which_nothing_is_kept_goes_on_with_its_next_position() {
+fn a_log_emptied_by_retention_continues_at_its_next_seq() {
     let mut shard = shard(3, 9);
     take(&mut shard, retention_told(C, keep(Some(HOUR_MS), None), 10));
     assert_eq!(swept(&mut shard, NOW + HOUR_MS).len(), 0);
@@ -217,7 +217,7 @@ fn a_retry_is_recognised_for_the_whole_window_however_short_the_retention() {
 }
 
 #[test]
-fn a_message_that_is_gone_is_not_changed_and_changes_to_it_show_a_hole() {
+fn a_removed_message_refuses_changes_and_its_earlier_changes_become_holes() {
     let mut shard = shard(3, 9);
     shard.reply(&command(&change(1, 10, 1, modify("better"))));
     shard.reply(&command(&change(2, 11, 1, expand(&[("likes", "1")], &["none"]))));
@@ -255,7 +255,7 @@ fn a_message_that_is_gone_is_not_changed_and_changes_to_it_show_a_hole() {
 }
 
 #[test]
-fn what_stands_beside_a_message_goes_with_it_a_bounded_part_at_a_time() {
+fn the_side_records_of_a_message_are_removed_with_it_in_bounded_steps() {
     let mut shard = message_shard(1);
     let full: Vec<(String, String)> = (0..20).map(|key| (format!("k{key}"), "v".to_owned())).collect();
     for id in 1..=8 {
@@ -297,7 +297,7 @@ fn keys_beside() -> [u8; 3] {
 }
 
 #[test]
-fn a_large_backlog_goes_in_bounded_parts_and_busy_channels_do_not_hold_others_up() {
+fn a_large_backlog_is_removed_in_bounded_steps_and_its_tombstones_later() {
     let many = u64::from(SWEPT_ENTRIES_MAX) * 2 + 10;
     let mut shard = shard(many, 5);
     let sweeps = swept(&mut shard, NOW);
@@ -312,7 +312,7 @@ fn a_large_backlog_goes_in_bounded_parts_and_busy_channels_do_not_hold_others_up
 }
 
 #[test]
-fn a_sweep_tells_the_feeds_and_a_repeat_of_it_does_nothing() {
+fn a_sweep_wakes_the_feeds_and_is_idempotent() {
     let mut shard = shard(5, 2);
     let sweep = swept(&mut shard.clone(), NOW).remove(0);
     let (_, effects) = shard.run(&sweep);
@@ -324,7 +324,7 @@ fn a_sweep_tells_the_feeds_and_a_repeat_of_it_does_nothing() {
 }
 
 #[test]
-fn a_clock_that_was_ahead_for_a_moment_makes_nothing_old() {
+fn a_clock_that_was_briefly_ahead_expires_no_entry() {
     let mut shard = shard(3, 9);
     shard.reply(&append(&at(
         NOW + 9_000 * HOUR_MS,
@@ -336,7 +336,7 @@ fn a_clock_that_was_ahead_for_a_moment_makes_nothing_old() {
 }
 
 #[test]
-fn the_last_entry_that_quotes_a_message_takes_the_note_of_it_along() {
+fn removing_the_last_quote_of_a_message_removes_its_quotes_record() {
     let mut shard = message_shard(2);
     let said = Quote {
         channel: Some(channel("c2")),
@@ -360,7 +360,7 @@ fn the_last_entry_that_quotes_a_message_takes_the_note_of_it_along() {
 }
 
 #[test]
-fn nobody_is_mentioned_any_more_by_a_message_for_all_that_is_gone() {
+fn retention_removes_the_mentions_of_everyone_with_their_messages() {
     let mut shard = message_shard(1);
     for id in 1..=3 {
         shard.reply(&append(&mentioning(1, id, to_all())));
@@ -373,7 +373,7 @@ fn nobody_is_mentioned_any_more_by_a_message_for_all_that_is_gone() {
 }
 
 #[test]
-fn what_was_taken_back_leaves_room_for_other_messages() {
+fn recalls_and_edits_free_room_under_the_byte_limit() {
     for (recalled, kept) in [(false, 3), (true, 1)] {
         let mut shard = message_shard(1);
         for id in 1..=4 {

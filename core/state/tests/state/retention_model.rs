@@ -302,7 +302,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(600), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_kept_and_what_is_gone_is_what_a_model_works_out(
+    fn retained_and_removed_entries_match_the_model(
         steps in proptest::collection::vec(step(), 1..80)
     ) {
         let mut world = World::new();

@@ -51,7 +51,7 @@ fn ends(shard: &MapView) -> Option<FencesRecord> {
 }
 
 #[test]
-fn a_fence_is_one_record_with_the_log_index_whatever_channels_there_are() {
+fn a_fence_is_stored_once_with_its_log_index_for_any_number_of_channels() {
     let mut shard = message_shard(3);
     assert_eq!(
         shard.run(&delivered(4, fence(5, 2, Kick))),
@@ -97,7 +97,7 @@ fn a_fence_is_one_record_with_the_log_index_whatever_channels_there_are() {
 }
 
 #[test]
-fn a_fence_that_comes_again_or_late_changes_nothing_but_the_inbox() {
+fn a_duplicate_or_late_fence_only_advances_the_inbox() {
     let mut shard = message_shard(1);
     take(&mut shard, fence(5, 2, Kick));
     let inbox = |last| put(keys::inbox(MANAGEMENT), &InboxRecord { last });
@@ -113,7 +113,7 @@ fn a_fence_that_comes_again_or_late_changes_nothing_but_the_inbox() {
 }
 
 #[test]
-fn every_fence_ends_older_grants_of_its_user_alone() {
+fn a_fence_revokes_only_the_older_grants_of_its_user() {
     for kind in [Kick, Left, Mute] {
         let mut shard = message_shard(1);
         take(&mut shard, fence(5, 2, kind));
@@ -134,7 +134,7 @@ fn every_fence_ends_older_grants_of_its_user_alone() {
 }
 
 #[test]
-fn a_mute_ends_no_reading_and_every_other_fence_does() {
+fn kicks_and_leaves_end_reading_but_mutes_do_not() {
     for (kind, right) in [(Kick, Right::Stale), (Left, Right::Stale), (Mute, Right::Held)] {
         let mut shard = message_shard(1);
         assert_eq!(reads(&shard, 1, 0), Right::Held);
@@ -149,7 +149,7 @@ fn a_mute_ends_no_reading_and_every_other_fence_does() {
 }
 
 #[test]
-fn what_was_acked_before_a_fence_is_answered_the_same_behind_it() {
+fn a_retry_of_a_message_acked_before_a_fence_gets_the_same_ack_after_it() {
     let mut shard = message_shard(1);
     let sent = granted(2, 1, 4, 0);
     let ts = Ts::from_millis(NOW);
@@ -160,7 +160,7 @@ fn what_was_acked_before_a_fence_is_answered_the_same_behind_it() {
 }
 
 #[test]
-fn a_readmitted_user_waits_for_the_fence_behind_which_the_message_must_lie() {
+fn a_readmitted_user_cannot_send_until_their_last_fence_arrives() {
     let mut shard = message_shard(1);
     let back = granted(2, 1, 7, 5);
     refused(&mut shard, &append(&back), Code::Unavailable);
@@ -176,7 +176,7 @@ fn a_readmitted_user_waits_for_the_fence_behind_which_the_message_must_lie() {
 }
 
 #[test]
-fn a_mute_ends_by_the_time_stamp_of_the_entry() {
+fn a_mute_ends_by_the_timestamp_of_the_entry() {
     let mut shard = message_shard(1);
     take(&mut shard, fence(5, 2, Mute));
     let muted = |id, now, until| {
@@ -212,7 +212,7 @@ fn a_mute_holds_in_a_channel_whose_time_a_wrong_clock_has_moved() {
 }
 
 #[test]
-fn a_floor_voids_the_grants_below_it_whatever_user_they_are_of() {
+fn a_floor_voids_the_older_grants_of_all_users() {
     let mut shard = MapView::new(Plane::Message);
     take(&mut shard, open_channel(info(1), 6));
     let record = FencesRecord {
@@ -275,7 +275,7 @@ fn the_oldest_fences_fold_into_the_floor_and_leave_no_records() {
 }
 
 #[test]
-fn a_fold_of_the_users_own_older_fence_does_not_take_the_new_one_along() {
+fn folding_a_users_older_fence_keeps_the_newer_one() {
     let mut shard = small();
     for (version, kind) in [(5, Kick), (6, Mute), (7, Left)] {
         take(&mut shard, fence(version, 2, kind));
@@ -319,7 +319,7 @@ fn a_table_over_its_bound_shrinks_by_one_more_with_each_fence() {
 }
 
 #[test]
-fn fences_of_another_group_or_a_group_without_any_touch_nobody() {
+fn fences_of_another_group_revoke_no_grant() {
     let mut shard = message_shard(1);
     let Delivery::Fence {
         app,

@@ -69,7 +69,7 @@ fn asked_again(shard: &mut MapView, command: &throng_state::Command, waits_for: 
 }
 
 #[test]
-fn a_member_has_what_everyone_has_and_what_the_members_roles_add() {
+fn a_members_permissions_are_the_union_of_everyone_and_their_roles() {
     let mut shard = members();
     assert_eq!(permissions(&shard, 1), Permissions::ALL);
     assert_eq!(permissions(&shard, 2), Permissions::EVERYONE);
@@ -106,7 +106,7 @@ fn a_member_has_what_everyone_has_and_what_the_members_roles_add() {
 }
 
 #[test]
-fn what_a_role_loses_every_shard_with_channels_is_told() {
+fn a_roles_loss_of_permissions_is_sent_to_every_shard_with_channels() {
     let mut shard = members();
     shard.reply(&put_role("helper", Permissions::MUTE.with(Permissions::KICK)));
     shard.reply(&assign(2, &["helper"]));
@@ -146,7 +146,7 @@ fn what_a_role_loses_every_shard_with_channels_is_told() {
 }
 
 #[test]
-fn what_one_member_loses_is_a_fence_of_that_member() {
+fn a_members_loss_of_permissions_is_a_fence_for_that_member() {
     let mut shard = members();
     shard.reply(&put_role("helper", Permissions::MUTE));
     shard.reply(&put_role("mirror", Permissions::EVERYONE));
@@ -168,7 +168,7 @@ fn what_one_member_loses_is_a_fence_of_that_member() {
 }
 
 #[test]
-fn a_removed_role_is_gone_from_all_and_one_of_its_name_is_another() {
+fn a_removed_role_is_unassigned_and_stays_so_if_its_name_is_reused() {
     let mut shard = members();
     shard.reply(&put_role("helper", Permissions::MUTE));
     shard.reply(&assign(2, &["helper"]));
@@ -197,7 +197,7 @@ fn roles_end_with_the_membership() {
 }
 
 #[test]
-fn who_has_the_permission_kicks_and_mutes_who_has_it_not() {
+fn a_moderator_can_kick_and_mute_only_members_without_that_permission() {
     type Make = fn(u64, Option<u64>) -> throng_state::Command;
     let kinds: [(Permissions, Make); 2] = [
         (Permissions::KICK, |number, by| kick("g", number, by)),
@@ -232,7 +232,7 @@ fn who_has_the_permission_kicks_and_mutes_who_has_it_not() {
 }
 
 #[test]
-fn channels_are_created_by_who_may() {
+fn creating_a_channel_needs_the_permission() {
     let mut shard = members();
     shard.reply(&put_role("everyone", Permissions::SEND));
     refused(&mut shard, &create_channel("g", "new", 2), Code::Forbidden);
@@ -247,7 +247,7 @@ fn channels_are_created_by_who_may() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_and_changes_nothing() {
+fn role_changes_with_unknown_names_or_over_a_limit_are_refused() {
     let mut shard = members();
     refused(&mut shard, &assign(2, &["helper"]), Code::RoleUnknown);
     refused(&mut shard, &assign(2, &["everyone"]), Code::RoleUnknown);
@@ -294,7 +294,7 @@ fn a_group_that_does_not_exist_has_no_roles() {
 }
 
 #[test]
-fn nothing_is_lost_while_a_shard_cannot_be_told_and_what_grows_needs_none() {
+fn a_full_outbox_refuses_losses_of_permissions_but_not_gains() {
     let mut shard = members();
     shard.reply(&put_role("helper", Permissions::MUTE));
     shard.reply(&assign(2, &["helper"]));
@@ -312,7 +312,7 @@ fn nothing_is_lost_while_a_shard_cannot_be_told_and_what_grows_needs_none() {
 }
 
 #[test]
-fn a_shard_that_hears_of_the_group_later_takes_no_grant_from_before_a_loss() {
+fn a_shard_that_gets_its_first_channel_later_receives_the_last_loss_as_a_floor() {
     let mut shard = members();
     let made = group_version(&shard) + 1;
     shard.reply(&put_role("everyone", Permissions::NONE));
@@ -338,7 +338,7 @@ fn worth(shard: &MapView, number: u64, version: u64) -> (bool, Right) {
 }
 
 #[test]
-fn grants_from_before_a_loss_act_no_more_and_read_on() {
+fn grants_from_before_a_loss_of_permissions_can_read_but_not_send() {
     let mut shard = message_shard(1);
     assert_eq!(worth(&shard, 2, 4), (true, Right::Held));
     take(&mut shard, rights_lost(5));
@@ -357,7 +357,7 @@ fn grants_from_before_a_loss_act_no_more_and_read_on() {
 }
 
 #[test]
-fn who_may_not_send_is_refused_with_a_grant_that_is_new_enough() {
+fn a_current_grant_without_the_send_permission_is_forbidden() {
     let mut shard = message_shard(1);
     let mut message = message(2, 1, "x");
     message.claims.permissions = Permissions(Permissions::ALL.0 & !Permissions::SEND.0);

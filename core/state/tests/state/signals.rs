@@ -39,7 +39,7 @@ fn a_member_who_may_send_may_signal_in_a_channel_and_to_the_group() {
 }
 
 #[test]
-fn who_is_muted_or_has_no_permission_to_send_signals_nothing() {
+fn a_member_who_is_muted_or_lacks_the_send_permission_cannot_signal() {
     let shard = message_shard(1);
     let mut muted = claims(1);
     muted.muted_until = 1_001;
@@ -54,7 +54,7 @@ fn who_is_muted_or_has_no_permission_to_send_signals_nothing() {
 }
 
 #[test]
-fn a_fence_ends_signals_of_its_user_and_is_named_to_those_of_others() {
+fn a_fence_stops_its_users_signals_and_others_signals_carry_its_version() {
     let mut shard = message_shard(1);
     let (kicked, other) = (claims(1), claims(2));
     let version = kicked.version + 1;
@@ -74,7 +74,7 @@ fn a_fence_ends_signals_of_its_user_and_is_named_to_those_of_others() {
 }
 
 #[test]
-fn an_archived_channel_takes_signals_of_the_app_alone() {
+fn an_archived_channel_accepts_signals_only_from_the_app() {
     let mut shard = message_shard(1);
     take(&mut shard, archive_told(ChannelNumber(1), true, 9));
     assert_eq!(code(judged(&shard, CHANNEL, &claims(1))), Code::ChannelArchived);

@@ -93,7 +93,7 @@ fn says_nothing(entry: &Entry) -> bool {
 }
 
 #[test]
-fn a_change_is_told_to_whom_the_message_is_for_and_to_nobody_else() {
+fn a_change_to_a_targeted_message_is_visible_only_to_its_readers() {
     for what in [
         modify("better"),
         Change::Recall,
@@ -134,7 +134,7 @@ fn a_change_is_told_to_whom_the_message_is_for_and_to_nobody_else() {
 }
 
 #[test]
-fn where_all_that_changed_is_for_others_nothing_has_changed() {
+fn a_non_recipient_sees_no_change_if_only_targeted_messages_changed() {
     let mut shard = message_shard(1);
     for id in 1..=3 {
         shard.reply(&append(&for_bob(id, "for bob")));
@@ -145,7 +145,7 @@ fn where_all_that_changed_is_for_others_nothing_has_changed() {
 }
 
 #[test]
-fn how_much_a_page_holds_says_nothing_of_what_is_for_others() {
+fn page_sizes_do_not_reveal_the_size_of_targeted_messages() {
     let long = "x".repeat(PAGE_BYTES_TARGET);
     let mut shard = message_shard(1);
     for id in 1..=9 {

@@ -285,7 +285,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(200), ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_unread_is_what_a_recount_finds(
+    fn unread_counts_equal_a_recount(
         before in prop::collection::vec(any_step(), 0..20),
         steps in prop::collection::vec(any_step(), 1..200),
         level in prop::sample::select(vec![Level::SECOND, Level::THIRD]),
@@ -311,7 +311,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(60), ..ProptestConfig::default() })]
 
     #[test]
-    fn what_was_written_before_counts_when_it_is_recorded(
+    fn messages_from_before_the_upgrade_count_after_the_backfill(
         before in prop::collection::vec(any_step(), 0..350),
         steps in prop::collection::vec((any_step(), any::<bool>()), 0..30),
         level in prop::sample::select(vec![Level::SECOND, Level::THIRD]),
@@ -343,7 +343,7 @@ proptest! {
 }
 
 #[test]
-fn the_last_message_is_found_behind_any_number_of_entries_for_others() {
+fn the_last_message_is_found_before_any_number_of_entries_for_others() {
     let send = |targets: &[u64]| Step::Send {
         sender: 1,
         uncounted: false,
@@ -382,7 +382,7 @@ fn the_last_message_is_found_behind_any_number_of_entries_for_others() {
 }
 
 #[test]
-fn nothing_is_left_of_messages_that_a_channel_keeps_no_longer() {
+fn retention_removes_the_unread_and_mention_records_of_its_messages() {
     let mut both = Both::new();
     both.raise();
     for number in 0..300 {
@@ -419,7 +419,7 @@ fn nothing_is_left_of_messages_that_a_channel_keeps_no_longer() {
 }
 
 #[test]
-fn a_sweep_of_messages_for_many_is_bounded() {
+fn a_sweep_of_messages_with_many_recipients_is_bounded() {
     let mut both = Both::new();
     both.raise();
     for id in 1..=20 {
@@ -449,13 +449,13 @@ fn a_sweep_of_messages_for_many_is_bounded() {
 }
 
 #[test]
-fn a_deleted_channel_has_on_the_first_level_what_it_ever_had() {
+fn a_channel_purge_covers_the_same_tables_as_ever_at_cluster_version_1() {
     let tables = |level| keys::of_channel(C, level).len();
     assert_eq!((tables(Level::FIRST), tables(Level::SECOND)), (8, 12));
 }
 
 #[test]
-fn a_count_begins_at_a_moment_where_nothing_was_read() {
+fn counting_starts_at_the_later_of_the_join_time_and_the_read_position() {
     let mut both = Both::new();
     both.raise();
     for number in 0..10 {
@@ -497,7 +497,7 @@ fn a_count_begins_at_a_moment_where_nothing_was_read() {
 }
 
 #[test]
-fn reading_goes_forward_unless_messages_are_marked_as_unread_again() {
+fn a_read_position_only_advances_unless_messages_are_marked_as_unread() {
     let mut shard = MapView::new(Plane::Session);
     let level = Level::SECOND.number();
     assert_eq!(shard.reply(&Command::Raise { level }), Reply::Done);
@@ -542,7 +542,7 @@ fn reading_goes_forward_unless_messages_are_marked_as_unread_again() {
 }
 
 #[test]
-fn what_was_there_when_everything_was_read_is_read_in_each_channel() {
+fn read_all_marks_the_entries_up_to_its_log_index_as_read() {
     let mut both = Both::new();
     both.raise();
     let mut indexes = Vec::new();

@@ -102,7 +102,7 @@ fn the_version_of_a_block_is_the_last_change_of_any_message_in_it() {
 }
 
 #[test]
-fn an_answer_looks_at_a_bounded_number_of_blocks_and_says_up_to_where() {
+fn a_query_scans_a_bounded_number_of_blocks_and_reports_where_it_stopped() {
     let mut shard = shard(1);
     // Simulate a long log in which every block has changed.
     let blocks = VERSIONS_MAX as u64 + 5;
@@ -127,7 +127,7 @@ fn an_answer_looks_at_a_bounded_number_of_blocks_and_says_up_to_where() {
 }
 
 #[test]
-fn an_answer_looks_at_a_bounded_number_of_changes_and_nothing_is_missed_by_who_asks_on() {
+fn a_query_scans_a_bounded_number_of_changes_and_continuing_it_misses_none() {
     let mut shard = message_shard(1);
     shard.reply(&append(&some_for_bob(4)));
     shard.reply(&append(&some_for_bob(5)));
@@ -161,7 +161,7 @@ fn an_answer_looks_at_a_bounded_number_of_changes_and_nothing_is_missed_by_who_a
 }
 
 #[test]
-fn a_block_is_forgotten_when_retention_has_removed_all_of_it() {
+fn a_block_version_is_deleted_when_retention_has_removed_the_whole_block() {
     let mut shard = shard(610);
     for (id, target) in [(701, 2), (702, 299), (703, 450)] {
         shard.reply(&command(&change(ANN, id, target, modify("better"))));
@@ -204,7 +204,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: throng_tools::cases(40), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn versions_are_what_a_model_works_out_from_all_changes(
+    fn block_versions_match_a_model_of_all_changes(
         steps in proptest::collection::vec(step(), 1..60),
         since in any::<prop::sample::Index>(),
         reader in BOB..=EVE,
