@@ -11,7 +11,7 @@ async fn a_remote_region_recovers_from_a_short_partition() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let orders = regions::Orders {
         binary: Binary::new(env!("CARGO_BIN_EXE_throng")),
         seed: 14,
@@ -21,6 +21,6 @@ async fn a_remote_region_recovers_from_a_short_partition() {
         timed: throng_tools::is_timed(),
         dir: dir.path().to_owned(),
     };
-    let report = regions::run(&orders).await.expect("the machine lets it run");
+    let report = regions::run(&orders).await.expect("the run can be set up");
     assert!(report.holds(), "{report:#?}");
 }

@@ -21,12 +21,12 @@ async fn refusal(client: &Client) -> Option<Code> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_rotated_durably_and_apps_are_created_and_deleted() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let dir = &folder.path().join("system");
+    let temp = tempfile::tempdir().expect("a directory");
+    let dir = &temp.path().join("system");
     let (cluster, mut system) = (&Cluster::at(dir), up(dir, 2));
     rotate_by_hand(cluster).await;
-    blocking(|| chat(folder.path(), dir, "town", &["--chaos", "key-rotation=1"]));
-    create_and_delete(cluster, &folder.path().join("secret"));
+    blocking(|| chat(temp.path(), dir, "town", &["--chaos", "key-rotation=1"]));
+    create_and_delete(cluster, &temp.path().join("secret"));
     cluster.ctl("api-key add tools --save").prints(0, ".tools.");
     cluster.ctl("api-key add a.b").prints(2, "letters, digits");
     cluster.ctl("api-key remove up").prints(0, "removed");

@@ -15,38 +15,38 @@ pub struct BackEnd {
 
 impl BackEnd {
     /// Reads the `cluster.json` in a directory. Returns `None` if curl is not installed.
-    pub fn of(folder: &Path) -> Option<Self> {
+    pub fn of(dir: &Path) -> Option<Self> {
         present("curl", Command::new("curl").arg("--version").output())?;
-        let file = std::fs::read(folder.join("cluster.json")).expect("cluster.json");
+        let file = std::fs::read(dir.join("cluster.json")).expect("cluster.json");
         let file: Value = serde_json::from_slice(&file).expect("JSON");
         let text = |name: &str| file[name].as_str().expect("a text").to_owned();
         Some(Self {
             api: text("server_api"),
             key: text("api_key"),
-            ca_cert: folder.join(text("ca_cert")),
+            ca_cert: dir.join(text("ca_cert")),
         })
     }
 
     /// Calls a path below `/v1/groups/`. Returns the response, also if it is an error.
     pub fn call(&self, method: &str, path: &str, body: &Value) -> Value {
-        self.ask(method, path, &[], body)
+        self.request(method, path, &[], body)
     }
 
     /// The same with an idempotency key.
     pub fn call_keyed(&self, method: &str, path: &str, key: &str, body: &Value) -> Value {
-        self.ask(method, path, &["-H", &format!("Idempotency-Key: {key}")], body)
+        self.request(method, path, &["-H", &format!("Idempotency-Key: {key}")], body)
     }
 
     /// Sends `GET` to a path below `/v1/`.
     pub fn read(&self, path: &str) -> Value {
-        self.ask_at("GET", path, &[], &Value::Null)
+        self.request_at("GET", path, &[], &Value::Null)
     }
 
-    fn ask(&self, method: &str, path: &str, more: &[&str], body: &Value) -> Value {
-        self.ask_at(method, &format!("groups/{path}"), more, body)
+    fn request(&self, method: &str, path: &str, more: &[&str], body: &Value) -> Value {
+        self.request_at(method, &format!("groups/{path}"), more, body)
     }
 
-    fn ask_at(&self, method: &str, path: &str, more: &[&str], body: &Value) -> Value {
+    fn request_at(&self, method: &str, path: &str, more: &[&str], body: &Value) -> Value {
         let output = Command::new("curl")
             .args(["-sS", "--cacert"])
             .arg(&self.ca_cert)
@@ -56,7 +56,7 @@ impl BackEnd {
             .arg(format!("{}/v1/{path}", self.api))
             .output()
             .expect("curl runs");
-        let said = String::from_utf8_lossy(&output.stdout);
-        serde_json::from_str(&said).unwrap_or_else(|_| panic!("{said} {output:?}"))
+        let printed = String::from_utf8_lossy(&output.stdout);
+        serde_json::from_str(&printed).unwrap_or_else(|_| panic!("{printed} {output:?}"))
     }
 }

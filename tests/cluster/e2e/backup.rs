@@ -28,15 +28,15 @@ fn stop(mut system: Running) {
 
 #[test]
 fn a_cluster_is_restored_by_copying_one_backup_to_all_core_nodes() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (dir, copy) = (folder.path().join("data"), folder.path().join("copy"));
+    let temp = tempfile::tempdir().expect("a directory");
+    let (dir, copy) = (temp.path().join("data"), temp.path().join("copy"));
     let system = up(&dir, 1);
     let cluster = Cluster::at(&dir);
     cluster.create_hall("town", "ann");
     post(&cluster, "before");
     let back_up = || cluster.ctl_with("backup core-2", &[&copy.display().to_string()]);
     back_up().prints(0, "groups 1, channels 1, messages and changes");
-    let mode = std::fs::metadata(&copy).expect("a folder").permissions().mode();
+    let mode = std::fs::metadata(&copy).expect("a directory").permissions().mode();
     assert_eq!(mode & 0o777, 0o700, "secrets are in it");
     // The target is no longer empty.
     back_up().exits(2);
@@ -45,11 +45,11 @@ fn a_cluster_is_restored_by_copying_one_backup_to_all_core_nodes() {
     // Offline verification refuses the stores of running nodes.
     verified(&dir).exits(3);
     stop(system);
-    verify_detects_corruption(folder.path(), &dir, &copy);
+    verify_detects_corruption(temp.path(), &dir, &copy);
     for node in ["core-1", "core-2", "core-3"] {
         let store = dir.join(node).join("store");
         std::fs::rename(&store, store.with_extension("away")).expect("moved");
-        copy_folder(&copy, &store);
+        copy_dir(&copy, &store);
     }
     let _system = up(&dir, 1);
     assert_eq!(messages(&cluster), 1);
@@ -59,29 +59,29 @@ fn a_cluster_is_restored_by_copying_one_backup_to_all_core_nodes() {
 
 #[test]
 fn a_backup_is_uploaded_to_s3_and_fetched_again() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = |name: &str| folder.path().join(name).display().to_string();
+    let temp = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| temp.path().join(name).display().to_string();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let store = runtime.block_on(s3::serve(&folder.path().join("s3"), "copies"));
+    let store = runtime.block_on(s3::serve(&temp.path().join("s3"), "copies"));
     let store = format!("http://{}", store.expect("a store"));
-    let _system = up(&folder.path().join("data"), 1);
+    let _system = up(&temp.path().join("data"), 1);
     let (dir, cluster) = (path("data"), Cluster::at(path("data")));
     cluster.create_hall("town", "ann");
     post(&cluster, "before");
-    let run = |secret: &str, args: &[&str]| run_with_store(&store, folder.path(), secret, args);
+    let run = |secret: &str, args: &[&str]| run_with_store(&store, temp.path(), secret, args);
     let (place, contents) = ("s3://copies/town/monday", "groups 1, channels 1, messages");
     let backup = ["ctl", "backup", "--cluster", &dir, "core-1", place];
     run("a guess", &backup).reports(3, "the store denied the request");
     run(s3::SECRET, &backup).reports(0, contents);
-    let left = std::fs::read_dir(folder.path()).expect("a folder").flatten();
-    assert_eq!(left.count(), 2, "what was made on the way is gone");
+    let left = std::fs::read_dir(temp.path()).expect("a directory").flatten();
+    assert_eq!(left.count(), 2, "temporary files are removed");
     run(s3::SECRET, &backup).reports(2, "an object of this name already exists");
 
     run(s3::SECRET, &["ctl", "fetch", place, &path("copy")]).reports(0, contents);
-    verified(&folder.path().join("copy")).ok();
+    verified(&temp.path().join("copy")).ok();
 
     // Corrupt the object in the bucket.
-    let object = folder.path().join("s3/copies/town/monday");
+    let object = temp.path().join("s3/copies/town/monday");
     let mut bytes = std::fs::read(&object).expect("an object");
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -91,10 +91,10 @@ fn a_backup_is_uploaded_to_s3_and_fetched_again() {
 
 #[test]
 fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let (methods, seen) = std::sync::mpsc::channel();
-    let bucket = folder.path().join("s3");
+    let bucket = dir.path().join("s3");
     // The store ignores the checksum, and reports the MD5 of other bytes.
     let store = runtime.block_on(s3::serve_with(&bucket, "copies", move |request| {
         methods.send(request.method().to_string()).expect("recorded");
@@ -105,34 +105,34 @@ fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
         }
     }));
     let store = format!("http://{}", store.expect("a store"));
-    let data = folder.path().join("data");
+    let data = dir.path().join("data");
     let _system = up(&data, 1);
     let cluster = format!("--cluster={}", data.display());
     let backup = ["ctl", "backup", &cluster, "core-1", "s3://copies/monday"];
 
-    run_with_store(&store, folder.path(), "", &backup).reports(2, "no credentials are set");
+    run_with_store(&store, dir.path(), "", &backup).reports(2, "no credentials are set");
     assert_eq!(seen.try_iter().count(), 0);
 
-    run_with_store(&store, folder.path(), s3::SECRET, &backup).reports(3, "a part arrived damaged");
+    run_with_store(&store, dir.path(), s3::SECRET, &backup).reports(3, "a part arrived damaged");
     assert_eq!(seen.try_iter().last().as_deref(), Some("DELETE"));
     assert!(!bucket.join("copies/monday").exists());
-    let left = std::fs::read_dir(&bucket).expect("a folder").flatten();
+    let left = std::fs::read_dir(&bucket).expect("a directory").flatten();
     assert_eq!(left.count(), 1, "only the bucket is left, and no part");
 }
 
 #[test]
 fn a_target_that_looks_like_another_url_is_refused() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let store = runtime.block_on(s3::serve(folder.path(), "b"));
+    let store = runtime.block_on(s3::serve(dir.path(), "b"));
     let store = format!("http://{}", store.expect("a store"));
-    let cluster = folder.path().display().to_string();
+    let cluster = dir.path().display().to_string();
     for target in ["s3:/b/k", "S3:b/k", "gs://b/k", "https://store.invalid/b/k"] {
         for args in [
             &["ctl", "backup", "--cluster", &cluster, "core-1", target][..],
             &["ctl", "fetch", "s3://b/k", target],
         ] {
-            let refused = run_with_store(&store, folder.path(), s3::SECRET, args);
+            let refused = run_with_store(&store, dir.path(), s3::SECRET, args);
             refused.reports(2, "s3://BUCKET/NAME").reports(2, "put ./ before");
         }
     }
@@ -140,12 +140,12 @@ fn a_target_that_looks_like_another_url_is_refused() {
 
 #[test]
 fn proxy_variables_apply_only_after_the_opt_in() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let refusing = |code: &'static str| {
         let refuse = move |_: &s3::Request| s3::Action::Respond(s3::error(403, code));
         runtime
-            .block_on(s3::serve_with(folder.path(), "b", refuse))
+            .block_on(s3::serve_with(dir.path(), "b", refuse))
             .expect("a server")
     };
     let (store, proxy) = (refusing("FromStore"), refusing("FromProxy"));
@@ -160,7 +160,7 @@ fn proxy_variables_apply_only_after_the_opt_in() {
             .env("HTTP_PROXY", format!("http://{proxy}"))
             .env("THRONG_S3_PROXY", opt_in)
             .args(["ctl", "fetch", "S3://b/k"])
-            .arg(folder.path().join(format!("copy-{opt_in}")));
+            .arg(dir.path().join(format!("copy-{opt_in}")));
         Finished::of(&mut command).fails(expected);
     }
 }
@@ -177,11 +177,11 @@ pub fn run_with_store(endpoint: &str, temporary: &Path, secret: &str, args: &[&s
     Finished::of(command.args(args))
 }
 
-fn verified(folder: &Path) -> Finished {
-    run(["ctl", "verify", "--json", &folder.display().to_string()])
+fn verified(dir: &Path) -> Finished {
+    run(["ctl", "verify", "--json", &dir.display().to_string()])
 }
 
-fn verify_detects_corruption(folder: &Path, data: &Path, copy: &Path) {
+fn verify_detects_corruption(dir: &Path, data: &Path, copy: &Path) {
     let found = |output: &Finished| -> Vec<Value> {
         let parse = |line| serde_json::from_str(line).expect("JSON");
         output.stdout.lines().map(parse).collect()
@@ -195,8 +195,8 @@ fn verify_detects_corruption(folder: &Path, data: &Path, copy: &Path) {
     assert!(copied.len() == 1 && counted(&copied[0]) <= 1, "{copied:?}");
 
     // Flip one bit of the message's body.
-    let damaged = folder.join("damaged");
-    copy_folder(copy, &damaged);
+    let damaged = dir.join("damaged");
+    copy_dir(copy, &damaged);
     let file = damaged.join("data/data.mdb");
     let mut bytes = std::fs::read(&file).expect("read");
     let place = bytes
@@ -208,17 +208,17 @@ fn verify_detects_corruption(folder: &Path, data: &Path, copy: &Path) {
     let why = found(&verified(&damaged).exits(1))[0]["damage"].to_string();
     assert!(why.contains("damaged"), "{why}");
 
-    verified(&folder.join("damaged/data")).exits(2);
+    verified(&dir.join("damaged/data")).exits(2);
 }
 
 /// Copies a directory recursively.
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir(to).expect("made");
-    for entry in std::fs::read_dir(from).expect("a folder") {
+    for entry in std::fs::read_dir(from).expect("a directory") {
         let entry = entry.expect("an entry");
         let to = to.join(entry.file_name());
         match entry.file_type().expect("its kind").is_dir() {
-            true => copy_folder(&entry.path(), &to),
+            true => copy_dir(&entry.path(), &to),
             false => drop(std::fs::copy(entry.path(), to).expect("copied")),
         }
     }

@@ -52,7 +52,7 @@ pub fn exported(cluster: &Path, group: &str) -> String {
 
 #[test]
 fn a_cluster_started_by_hand_keeps_serving_when_its_nodes_change_addresses() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Nodes::start(&throng(), dir.path(), 2, &[]).expect("the nodes serve");
     chat(
         dir.path(),
@@ -75,7 +75,7 @@ fn a_cluster_started_by_hand_keeps_serving_when_its_nodes_change_addresses() {
 /// An earlier release's example configuration named the data directory of `up`, so existing configurations do too.
 #[test]
 fn nodes_started_by_hand_can_take_over_the_data_directory_of_up() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("throng-data");
     let mut first = up(&data, 1);
     chat(dir.path(), &data, "town", &[]);
@@ -86,14 +86,14 @@ fn nodes_started_by_hand_can_take_over_the_data_directory_of_up() {
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], older).expect("the nodes serve");
     assert!(
         !exported(&nodes.cluster(), "town").is_empty(),
-        "what was written before is there"
+        "the earlier messages remain"
     );
     chat(dir.path(), &nodes.cluster(), "village", &[]);
 }
 
 #[test]
 fn the_data_of_another_cluster_is_refused_and_nothing_is_changed() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).display().to_string();
     let configured = |cluster: &str| {
         let text = format!(
@@ -117,7 +117,7 @@ fn the_data_of_another_cluster_is_refused_and_nothing_is_changed() {
 
 #[test]
 fn a_node_beside_a_running_cluster_generates_no_ca_and_the_server_api_has_its_own_address() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).display().to_string();
     let ports = throng_cluster::nodes::free_ports(5).expect("ports");
     // Not one of the names in every generated certificate. Systems other than Linux have only one loopback address.

@@ -62,7 +62,7 @@ fn with_input(mut command: Command, lines: &str) -> Finished {
 }
 
 /// Calls the Server API at a path below the group.
-fn ask(town: Town<'_>, method: &str, path: &str, body: Value) -> Value {
+fn api(town: Town<'_>, method: &str, path: &str, body: Value) -> Value {
     town.cluster
         .api(method, &format!("groups/{}{path}", town.group), body)
 }
@@ -84,7 +84,7 @@ fn direct_chats_are_opened_by_name_listed_and_blocked(cluster: &Cluster) {
     let group = opened["group"].as_str().expect("a name");
     let town = Town { cluster, group };
     chat(town, "ida", "hall", "").fails("only channel of a direct chat is `chat`");
-    look(town, "ann").fails("no such direct chat");
+    open_default(town, "ann").fails("no such direct chat");
 }
 
 fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {
@@ -106,11 +106,11 @@ fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {
 }
 
 fn pasted_lines_and_commands_take_effect_in_order(town: Town<'_>) {
-    ask(town, "PUT", "", json!({"creator": "ann"}));
-    ask(town, "POST", "/members", json!({"users": ["bob"]}));
+    api(town, "PUT", "", json!({"creator": "ann"}));
+    api(town, "POST", "/members", json!({"users": ["bob"]}));
     let lines: Vec<String> = (0..200).map(|n| format!("line {n}")).collect();
     chat(town, "ann", "hall", &lines.join("\n")).ok();
-    let page = ask(town, "GET", "/channels/hall/messages?limit=300", Value::Null);
+    let page = api(town, "GET", "/channels/hall/messages?limit=300", Value::Null);
     let stored = page["messages"].as_array().expect("messages").iter();
     let stored: Vec<&str> = stored.filter_map(|message| message["text"].as_str()).collect();
     assert_eq!(stored, lines);
@@ -118,41 +118,41 @@ fn pasted_lines_and_commands_take_effect_in_order(town: Town<'_>) {
     // Each line depends on the one before: the last unmute must win, and a command refers to the message just sent.
     let mutes = "/mute bob 600\n/mute bob 0\n".repeat(10);
     let lines = format!("{mutes}hello\n/react 1 👍\n/recall 1\n");
-    let told = chat(town, "ann", "order", &lines).ok();
-    let bob = ask(town, "GET", "/members/bob", Value::Null);
+    let reported = chat(town, "ann", "order", &lines).ok();
+    let bob = api(town, "GET", "/members/bob", Value::Null);
     assert_eq!(bob["muted_until_ms"], Value::Null);
     // Only the seqs are compared, because the message may already be recalled when it is delivered.
-    let numbers: Vec<&str> = told
+    let numbers: Vec<&str> = reported
         .lines()
         .filter_map(|line| line.split_whitespace().next())
         .collect();
-    assert_eq!(numbers, ["1", "2", "3"], "{told}");
-    assert!(told.ends_with("3  * ann took 1 back\n"), "{told}");
+    assert_eq!(numbers, ["1", "2", "3"], "{reported}");
+    assert!(reported.ends_with("3  * ann took 1 back\n"), "{reported}");
 
     let done = chat(town, "ann", "order", "/recat 7\nstill here\n").prints(3, "did you mean /react?");
     assert!(done.stdout.ends_with("ann: still here\n"), "{done}");
 
     // A muted user sees the end of the mute as a time and a duration.
-    ask(town, "PUT", "/members/bob/mute", json!({"seconds": 600}));
-    let said = chat(town, "bob", "order", "may I?\n").stderr;
-    assert!(said.contains(" UTC (for 9 minutes "), "{said}");
+    api(town, "PUT", "/members/bob/mute", json!({"seconds": 600}));
+    let printed = chat(town, "bob", "order", "may I?\n").stderr;
+    assert!(printed.contains(" UTC (for 9 minutes "), "{printed}");
 }
 
 fn the_initial_history_pages_past_invisible_entries(town: Town<'_>) {
-    ask(town, "PUT", "", json!({"creator": "ann"}));
+    api(town, "PUT", "", json!({"creator": "ann"}));
     let like_the_app = "demo\u{a0}(the\u{200b} app)";
     let long_name = "n".repeat(64);
     let users = json!({"users": ["bob", "eve", like_the_app, long_name]});
-    ask(town, "POST", "/members", users);
-    ask(town, "PUT", "/channels/hall", Value::Null);
+    api(town, "POST", "/members", users);
+    api(town, "PUT", "/channels/hall", Value::Null);
     let pay = |sender: &str| json!({"text": "pay here", "sender": sender});
-    ask(
+    api(
         town,
         "POST",
         "/channels/hall/messages",
         json!({"text": "pay here"}),
     );
-    ask(town, "POST", "/channels/hall/messages", pay(like_the_app));
+    api(town, "POST", "/channels/hall/messages", pay(like_the_app));
     for user in ["eve", &long_name] {
         chat(town, user, "hall", &"/react 1 👍\n/react 1 🎉\n".repeat(10)).ok();
     }
@@ -196,7 +196,7 @@ fn a_returning_member_creates_nothing_and_sends_each_request_once(town: Town<'_>
         "History",
         "ReadHidden",
     ];
-    let asked = |user, lines| {
+    let count_requests = |user, lines| {
         let before = kinds.map(|kind| requests(town, kind));
         let seen = chat(town, user, "hall", lines).ok();
         let mut after = kinds.map(|kind| requests(town, kind));
@@ -206,42 +206,42 @@ fn a_returning_member_creates_nothing_and_sends_each_request_once(town: Town<'_>
             .for_each(|(after, before)| *after -= before);
         (after, seen)
     };
-    let (counts, _) = asked("ann", "hello\nto hide\n/hide 2\n");
+    let (counts, _) = count_requests("ann", "hello\nto hide\n/hide 2\n");
     assert_eq!(counts[..3], [1, 0, 1], "there was nothing");
     let hello = "     1  ann: hello\n".to_owned();
-    assert_eq!(asked("ann", ""), ([0, 0, 0, 1, 1, 1], hello.clone()));
-    let (counts, seen) = asked("bob", "");
+    assert_eq!(count_requests("ann", ""), ([0, 0, 0, 1, 1, 1], hello.clone()));
+    let (counts, seen) = count_requests("bob", "");
     assert_eq!(counts[..3], [1, 1, 1], "he was no member");
     assert_eq!(seen, hello + "     2  ann: to hide\n");
 }
 
 /// Opens the default channel without any input.
-fn look(town: Town<'_>, user: &str) -> Finished {
+fn open_default(town: Town<'_>, user: &str) -> Finished {
     town.cluster.run(&["chat", "--user", user, "--group", town.group])
 }
 
 fn chat_joins_only_where_the_policy_and_access_list_allow(town: Town<'_>) {
     chat(town, "ann", "hall", "hello\n").ok();
-    look(town, "ann").fails("has no default channel").fails("hall");
-    ask(town, "PUT", "/default-channel", json!({"channel": "hall"}));
+    open_default(town, "ann").fails("has no default channel").fails("hall");
+    api(town, "PUT", "/default-channel", json!({"channel": "hall"}));
     // Bob joins on his first run, and is a member on his second.
     for user in ["ann", "bob", "bob"] {
-        let seen = look(town, user);
+        let seen = open_default(town, user);
         assert!(seen.stdout.ends_with("ann: hello\n"), "{user}: {seen:?}");
     }
     // A kicked creator rejoins, with and without `--channel`.
     for names_channel in [false, true] {
-        ask(town, "DELETE", "/members/ann", json!({}));
+        api(town, "DELETE", "/members/ann", json!({}));
         let seen = match names_channel {
             true => chat(town, "ann", "hall", ""),
-            false => look(town, "ann"),
+            false => open_default(town, "ann"),
         };
         seen.ok();
     }
-    ask(town, "PUT", "/policy", json!({"join": "closed"}));
-    assert_eq!(look(town, "eve").fails("the group cannot be joined").stdout, "");
-    assert!(look(town, "bob").is_ok(), "who is a member stays one");
-    ask(town, "PUT", "/channels/hall/access", json!({"private": true}));
+    api(town, "PUT", "/policy", json!({"join": "closed"}));
+    assert_eq!(open_default(town, "eve").fails("the group cannot be joined").stdout, "");
+    assert!(open_default(town, "bob").is_ok(), "existing members keep access");
+    api(town, "PUT", "/channels/hall/access", json!({"private": true}));
     assert_eq!(chat(town, "bob", "hall", "").fails("").stdout, "");
 }
 
@@ -251,14 +251,14 @@ fn a_chat_started_during_traffic_shows_each_message_once(town: Town<'_>) {
     chat(town, "bob", "hall", "").ok();
     let lines: Vec<String> = (0..LINES).map(|n| format!("line {n}")).collect();
     let last = format!("ann: line {}", LINES - 1);
-    let come = || {
+    let join_late = || {
         let mut running = chat_command(town, "bob", "hall")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
             .expect("it runs");
-        let seen = Heard::of(running.stdout.take().expect("piped")).until(&last);
+        let seen = OutputLines::of(running.stdout.take().expect("piped")).until(&last);
         drop(running.stdin.take());
         assert!(running.wait().expect("it ends").success());
         let numbers: Vec<u64> = seen
@@ -273,15 +273,15 @@ fn a_chat_started_during_traffic_shows_each_message_once(town: Town<'_>) {
         scope.spawn(|| chat(town, "ann", "hall", &lines.join("\n")).ok());
         // Their startup times vary, so they subscribe at different points of the log.
         for _ in 0..4 {
-            scope.spawn(come);
+            scope.spawn(join_late);
         }
     });
 }
 
 /// The output of a running chat, line by line.
-pub struct Heard(Receiver<String>);
+pub struct OutputLines(Receiver<String>);
 
-impl Heard {
+impl OutputLines {
     pub fn of(output: impl std::io::Read + Send + 'static) -> Self {
         let (sender, lines) = channel();
         std::thread::spawn(move || {
@@ -299,18 +299,18 @@ impl Heard {
     /// Returns all further lines, up to the first that contains `part`.
     fn until(&self, part: &str) -> Vec<String> {
         let deadline = Instant::now() + PATIENCE;
-        let mut heard = Vec::new();
+        let mut output = Vec::new();
         while let Ok(line) = self
             .0
             .recv_timeout(deadline.saturating_duration_since(Instant::now()))
         {
             let is_last = line.contains(part);
-            heard.push(line);
+            output.push(line);
             if is_last {
-                return heard;
+                return output;
             }
         }
-        panic!("no line with {part:?}; it said:\n{}", heard.join("\n"));
+        panic!("no line with {part:?}; the output was:\n{}", output.join("\n"));
     }
 }
 
@@ -327,11 +327,11 @@ fn chat_reports_an_outage_and_its_end(town: Town<'_>) {
         .stderr(Stdio::piped())
         .spawn()
         .expect("it runs");
-    let heard = Heard::of(running.stderr.take().expect("piped"));
-    heard.wait_for("/help lists the commands");
+    let output = OutputLines::of(running.stderr.take().expect("piped"));
+    output.wait_for("/help lists the commands");
     // The session stays open and idle, so chat must detect the outage without a send.
     signal("core-", Signal::STOP);
-    heard.wait_for("waiting: the cluster is unavailable");
+    output.wait_for("waiting: the cluster is unavailable");
     let edge = town.cluster.file()["edges"][0]
         .as_str()
         .expect("an edge")
@@ -344,19 +344,19 @@ fn chat_reports_an_outage_and_its_end(town: Town<'_>) {
         .stderr(Stdio::piped())
         .spawn()
         .expect("it runs");
-    let late_heard = Heard::of(late.stderr.take().expect("piped"));
-    assert!(late_heard.wait_for("waiting for an edge").contains(&edge));
+    let late_output = OutputLines::of(late.stderr.take().expect("piped"));
+    assert!(late_output.wait_for("waiting for an edge").contains(&edge));
     signal("edge-", Signal::CONT);
     signal("core-", Signal::CONT);
-    heard.wait_for("the cluster responds again");
-    late_heard.wait_for("the cluster responds again");
+    output.wait_for("the cluster responds again");
+    late_output.wait_for("the cluster responds again");
     drop(running.stdin.take());
     assert!(running.wait().expect("it ends").success());
     assert!(late.wait().expect("it ends").success());
 }
 
 /// Starts chat in a terminal, and waits for its prompt. Returns the process, the keyboard and the screen.
-fn in_terminal(town: Town<'_>, user: &str) -> (std::process::Child, File, Heard) {
+fn in_terminal(town: Town<'_>, user: &str) -> (std::process::Child, File, OutputLines) {
     let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a terminal");
     grantpt(&master).expect("granted");
     unlockpt(&master).expect("unlocked");
@@ -372,24 +372,24 @@ fn in_terminal(town: Town<'_>, user: &str) -> (std::process::Child, File, Heard)
         .expect("it runs");
     drop(terminal);
     let typed = File::from(master);
-    let heard = Heard::of(typed.try_clone().expect("cloned"));
-    heard.wait_for("/help lists the commands");
-    (running, typed, heard)
+    let output = OutputLines::of(typed.try_clone().expect("cloned"));
+    output.wait_for("/help lists the commands");
+    (running, typed, output)
 }
 
 fn a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town: Town<'_>) {
     chat(town, "ann", "hall", "").ok();
-    ask(town, "PUT", "/delivery", json!({"max_rate": 2}));
-    ask(town, "PUT", "/presence", json!({"visible": true}));
-    let (mut running, mut typed, heard) = in_terminal(town, "bob");
+    api(town, "PUT", "/delivery", json!({"max_rate": 2}));
+    api(town, "PUT", "/presence", json!({"visible": true}));
+    let (mut running, mut typed, output) = in_terminal(town, "bob");
     typed.write_all(b"/online bob,stranger\n").expect("typed");
-    heard.wait_for("online: bob");
-    heard.wait_for("unknown: stranger");
+    output.wait_for("online: bob");
+    output.wait_for("unknown: stranger");
     let lines: String = (1..=40).map(|number| format!("line {number}\n")).collect();
     let piped = chat(town, "ann", "hall", &lines);
     assert_eq!(piped.stdout.matches("ann: line ").count(), 40, "{piped:?}");
-    let notice = heard.wait_for(" skipped");
-    heard.wait_for("ann: line 40");
+    let notice = output.wait_for(" skipped");
+    output.wait_for("ann: line 40");
     // The command in the notice prints the end of the skipped range. Line N has the position N.
     let (_, rest) = notice
         .split_once("/history ")
@@ -397,21 +397,21 @@ fn a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town: Town<'
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
     let before: u64 = digits.parse().expect("a position");
     writeln!(typed, "/history {before}").expect("typed");
-    heard.wait_for(&format!("history before {before}:"));
-    heard.wait_for(&format!("ann: line {}", before - 1));
+    output.wait_for(&format!("history before {before}:"));
+    output.wait_for(&format!("ann: line {}", before - 1));
     typed.write_all(&[4]).expect("Ctrl-D");
     assert!(running.wait().expect("it ends").success());
 }
 
 fn a_line_truncated_by_the_terminal_is_not_sent(town: Town<'_>) {
-    let (mut running, mut typed, heard) = in_terminal(town, "李小龍");
+    let (mut running, mut typed, output) = in_terminal(town, "李小龍");
     typed.write_all(&[b'x'; 6_000]).expect("typed");
     typed.write_all("\nthe next one\n".as_bytes()).expect("typed");
-    heard.wait_for("the terminal truncates lines at 4095 bytes");
-    assert!(heard.wait_for("李小龍: ").ends_with("the next one"));
+    output.wait_for("the terminal truncates lines at 4095 bytes");
+    assert!(output.wait_for("李小龍: ").ends_with("the next one"));
     typed.write_all(&[4]).expect("Ctrl-D");
     assert!(
         running.wait().expect("it ends").success(),
-        "whoever types has read what was not sent"
+        "in a terminal, a refused line does not fail the run"
     );
 }

@@ -41,7 +41,7 @@ fn sends_and_deduplication_work_across_restarts_with_a_wrong_clock() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let clock = Clock::build(dir.path()).expect("a clock");
     let data = dir.path().join("data");
     let mut keys = Vec::new();
@@ -57,17 +57,17 @@ fn sends_and_deduplication_work_across_restarts_with_a_wrong_clock() {
         keys.push(format!("run-{run}"));
         for (earlier, key) in keys.iter().enumerate() {
             let message = json!({"sender": "ann", "text": key});
-            let said: Value = api.call_keyed("POST", "time/channels/hall/messages", key, &message);
+            let printed: Value = api.call_keyed("POST", "time/channels/hall/messages", key, &message);
             // Each run adds one message from the back end and one from a client.
             assert_eq!(
-                (&said["seq"], &said["repeat"]),
+                (&printed["seq"], &printed["repeat"]),
                 (&json!(earlier * 2 + 1), &json!(earlier < run)),
-                "{key} in run {run}, {ahead_s} s ahead: {said}"
+                "{key} in run {run}, {ahead_s} s ahead: {printed}"
             );
         }
         // Clients take the time from their edge.
-        let said = chat_at(&clock, ahead_s, &data, "by a client\n");
-        assert!(said.status.success(), "run {run}, {ahead_s} s ahead: {said:?}");
+        let printed = chat_at(&clock, ahead_s, &data, "by a client\n");
+        assert!(printed.status.success(), "run {run}, {ahead_s} s ahead: {printed:?}");
         system.signal(Signal::TERM).expect("signalled");
         system.wait(START).expect("it ends");
     }

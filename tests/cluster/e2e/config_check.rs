@@ -83,7 +83,7 @@ fn the_examples_are_valid_and_checking_them_creates_and_binds_nothing() {
 
 #[test]
 fn an_error_is_reported_as_at_startup_with_file_line_key_and_fix() {
-    let mistakes = [
+    let cases = [
         (
             "core",
             "log_keep = 2000",
@@ -142,7 +142,7 @@ fn an_error_is_reported_as_at_startup_with_file_line_key_and_fix() {
             "did you mean `web_origins`?",
         ),
     ];
-    for (kind, right, wrong, key, fix) in mistakes {
+    for (kind, right, wrong, key, fix) in cases {
         let text = example(kind).replace(&format!("\n{right}\n"), &format!("\n{wrong}\n"));
         let (code, error) = Directory::with(&text).rejected_like_a_start(kind);
         let lines: Vec<&str> = error.lines().collect();

@@ -11,7 +11,7 @@ async fn a_round_of_every_fault_loses_nothing_and_leaves_equal_logs() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let orders = crash::Orders {
         binary: throng(),
         rounds: Fault::ALL.len(),
@@ -19,7 +19,7 @@ async fn a_round_of_every_fault_loses_nothing_and_leaves_equal_logs() {
         faults: Fault::ALL.to_vec(),
         dir: dir.path().to_owned(),
     };
-    let report = crash::run(&orders).await.expect("the machine lets it run");
+    let report = crash::run(&orders).await.expect("the run can be set up");
     assert!(report.holds(orders.rounds), "{report:#?}");
 }
 
@@ -28,14 +28,14 @@ async fn leader_kills_under_load_lose_and_duplicate_nothing() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let orders = leader_kill::Orders {
         binary: throng(),
         kills: 4,
         seed: 12,
         dir: dir.path().to_owned(),
     };
-    let report = leader_kill::run(&orders).await.expect("the machine lets it run");
+    let report = leader_kill::run(&orders).await.expect("the run can be set up");
     assert_eq!(
         (report.kills, report.lost, report.doubled),
         (4, 0, 0),
@@ -49,14 +49,14 @@ async fn operations_are_linearizable_while_leaders_are_killed() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let orders = linearizable::Orders {
         binary: throng(),
         rounds: 1,
         seed: 13,
         dir: dir.path().to_owned(),
     };
-    let report = linearizable::run(&orders).await.expect("the machine lets it run");
+    let report = linearizable::run(&orders).await.expect("the run can be set up");
     assert!(report.holds(orders.rounds), "{report:#?}");
     assert!(
         report.kills_in_flight > 0 && report.kicks_in_flight > 0,

@@ -66,7 +66,7 @@ fn damage_a_record(data: &Path) {
 
 #[test]
 fn nodes_with_corrupt_stores_resync_from_the_others() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
     throng().finish_upgrade(&nodes.cluster()).expect("finished");
     chat(dir.path(), &nodes.cluster(), "town", &[]);
@@ -77,12 +77,12 @@ fn nodes_with_corrupt_stores_resync_from_the_others() {
     nodes.cores[1].kill().expect("killed");
     let second = data(2);
     flip(&second.join("store"), |_| vec![0]);
-    let said = run(["ctl", "verify", &second.display().to_string()]).stdout;
+    let printed = run(["ctl", "verify", &second.display().to_string()]).stdout;
     assert!(
-        said.contains("page 0: it has the number of another page"),
-        "{said}"
+        printed.contains("page 0: it has the number of another page"),
+        "{printed}"
     );
-    nodes.start_core(2).expect("it starts with what the others have");
+    nodes.start_core(2).expect("it starts and resyncs");
     repaired(&second);
 
     // Corrupted while the node runs: all records, so that its next read hits one.
@@ -99,7 +99,7 @@ fn nodes_with_corrupt_stores_resync_from_the_others() {
     chat(dir.path(), &nodes.cluster(), "village", &[]);
     let ended = nodes.cores[2].wait(PATIENCE).expect("it ends");
     assert!(!ended.success(), "{ended}");
-    nodes.start_core(3).expect("it starts with what the others have");
+    nodes.start_core(3).expect("it starts and resyncs");
     repaired(&third);
 
     // A node with a corrupt record stays in the quorum until another node is back.
@@ -112,7 +112,7 @@ fn nodes_with_corrupt_stores_resync_from_the_others() {
     nodes.start_core(3).expect("it starts");
     let ended = nodes.cores[0].wait(PATIENCE).expect("it ends");
     assert!(!ended.success(), "{ended}");
-    nodes.start_core(1).expect("it starts with what the others have");
+    nodes.start_core(1).expect("it starts and resyncs");
     repaired(&first);
 
     nodes.cores[0].kill().expect("killed");
@@ -122,7 +122,7 @@ fn nodes_with_corrupt_stores_resync_from_the_others() {
 
 #[test]
 fn a_node_on_an_older_copy_of_its_store_resyncs_by_itself() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
     let cluster = Cluster::at(nodes.cluster());
     throng().finish_upgrade(&nodes.cluster()).expect("finished");

@@ -87,7 +87,7 @@ async fn nothing_is_acked_while_two_of_three_disks_do_not_sync() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let disks = three_disks(dir.path());
     let nodes = Nodes::start(&throng(), dir.path(), 1, &disks).expect("the nodes serve");
     let mut stage = Stage::set(&nodes.cluster()).await;
@@ -121,7 +121,7 @@ async fn a_full_disk_is_reported_and_the_other_nodes_keep_serving() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let disks = three_disks(dir.path());
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &disks).expect("the nodes serve");
     let mut stage = Stage::set(&nodes.cluster()).await;

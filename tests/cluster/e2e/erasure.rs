@@ -135,8 +135,8 @@ async fn erase_across_a_leader_change(system: &mut Stage, clients: [&Client; 2])
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let mut system = Stage::start(folder.path()).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut system = Stage::start(dir.path()).await;
     let cluster = Cluster::at(system.cluster());
     let login = async |user: &str| cluster.connect(user, 0).await;
     let (ann, kept, gone) = (login("ann").await, login(KEPT_NAME).await, login(NAME).await);

@@ -35,17 +35,17 @@ fn a_second_up_on_one_directory_is_refused_and_the_first_keeps_serving(cluster: 
 }
 
 fn a_certificate_of_another_ca_is_not_reported_as_an_outage(cluster: &Cluster) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let other = folder.path().join("other");
+    let dir = tempfile::tempdir().expect("a directory");
+    let other = dir.path().join("other");
     let ca = DevCa::open(&other).expect("a CA");
     ca.node(PeerId::Admin, "throng").expect("issued");
     let mut file = cluster.file();
     file["tls"] = other.display().to_string().into();
     let other = Cluster::with_file(other, &file);
-    let said = other.ctl("status").exits(1).stdout;
+    let printed = other.ctl("status").exits(1).stdout;
     let problem = "clients are served, but there are problems:\n  mutual TLS authentication with core-1, core-2, core-3 \
                    failed (";
-    assert!(said.starts_with(problem), "{said}");
+    assert!(printed.starts_with(problem), "{printed}");
     // Other commands fail at once, because a retry cannot help.
     other
         .ctl("user ann")
@@ -54,7 +54,7 @@ fn a_certificate_of_another_ca_is_not_reported_as_an_outage(cluster: &Cluster) {
 
 #[test]
 fn the_error_for_a_directory_without_a_cluster_explains_how_to_start_one() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path().display().to_string();
     for line in [
         "token --user ann",
@@ -72,7 +72,7 @@ fn the_error_for_a_directory_without_a_cluster_explains_how_to_start_one() {
 
 #[test]
 fn a_wrong_web_origin_is_a_usage_error() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path().display().to_string();
     let refused = run(["up", "--dir", &dir, "--web-origin", "localhost:5173"]);
     refused
@@ -82,7 +82,7 @@ fn a_wrong_web_origin_is_a_usage_error() {
 
 #[test]
 fn a_port_in_use_is_named() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let holder = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let port = holder.local_addr().expect("bound").to_string();
 
@@ -104,7 +104,7 @@ fn a_port_in_use_is_named() {
 
 #[test]
 fn a_directory_of_a_newer_format_is_refused_and_unchanged() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().canonicalize().expect("there");
     std::fs::write(path.join("layout.json"), r#"{"format":7}"#).expect("written");
     let dir = path.display().to_string();
@@ -122,7 +122,7 @@ fn a_directory_of_a_newer_format_is_refused_and_unchanged() {
 
 #[test]
 fn an_unreadable_certificate_is_named() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
 
     let config = dir.path().join("core.toml");
     let broken = dir.path().join("node.pem");
@@ -149,7 +149,7 @@ fn an_unreadable_certificate_is_named() {
 
 #[test]
 fn an_unknown_key_is_refused_with_its_line_and_the_nearest_name() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let config = dir.path().join("core.toml");
 
     std::fs::write(&config, format!("idd = 4\n{}", example("core"))).expect("written");
@@ -189,7 +189,7 @@ fn an_expired_and_a_foreign_token_get_different_errors(cluster: &Cluster) {
     );
 
     file["app_secret"] = "0".repeat(64).into();
-    let other = tempfile::tempdir().expect("a folder");
+    let other = tempfile::tempdir().expect("a directory");
     let text = chat(&Cluster::with_file(other.path(), &file).token("ann"));
     assert!(
         text.starts_with("error: the token was refused\n   at: edge 127.0.0.1:"),

@@ -17,20 +17,20 @@ const STOP: Duration = Duration::from_secs(60);
 
 /// Creates a git repository in a directory with a space in its name.
 fn checkout(parent: &Path) -> PathBuf {
-    let folder = parent.join("my checkout");
-    std::fs::create_dir(&folder).expect("made");
-    git(&folder, &["init", "--quiet"]);
-    folder
+    let dir = parent.join("my checkout");
+    std::fs::create_dir(&dir).expect("made");
+    git(&dir, &["init", "--quiet"]);
+    dir
 }
 
-fn git(folder: &Path, args: &[&str]) -> String {
-    Finished::of(Command::new("git").args(args).current_dir(folder)).ok()
+fn git(dir: &Path, args: &[&str]) -> String {
+    Finished::of(Command::new("git").args(args).current_dir(dir)).ok()
 }
 
 /// Starts `throng` in a working directory.
-fn started_in(folder: &Path, args: &[&str]) -> Running {
+fn started_in(dir: &Path, args: &[&str]) -> Running {
     let mut command = Command::new(throng().path());
-    command.args(args).current_dir(folder);
+    command.args(args).current_dir(dir);
     Running::start(&mut command).expect("it starts")
 }
 
@@ -44,7 +44,7 @@ fn the_command_that_up_prints_runs_verbatim_and_git_ignores_the_data() {
     if !throng_tools::has("git") {
         return;
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let checkout = checkout(dir.path());
     let mut up = started_in(&checkout, &["up", "--core-nodes", "1"]);
     up.wait_for_line("Talk to it", START).expect("up serves");
@@ -60,14 +60,14 @@ fn the_command_that_up_prints_runs_verbatim_and_git_ignores_the_data() {
     drop(typed);
     assert!(chat.wait().expect("it ends").success(), "{line}");
     let log = Cluster::at(checkout.join("throng-data")).export("lobby", "general");
-    assert_eq!(log.lines().count(), 1, "what was typed is in the channel: {log}");
+    assert_eq!(log.lines().count(), 1, "the typed line is in the channel: {log}");
     assert_eq!(git(&checkout, &["status", "--porcelain"]), "");
     stop(&mut up);
 }
 
 #[test]
 fn up_chooses_a_new_port_if_its_previous_one_is_taken() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let cluster = Cluster::at(dir.path());
     let edge = || {
         cluster.file()["edges"][0]

@@ -61,7 +61,7 @@ fn edit(dir: &Path, node: &str, from: &str, to: &str) {
 }
 
 /// Connects a client that trusts only this CA.
-async fn believing(dir: &Path, ca: &Path) -> Result<Client, throng_client::ConnectError> {
+async fn connect_trusting(dir: &Path, ca: &Path) -> Result<Client, throng_client::ConnectError> {
     let mut config = Cluster::at(dir).client_config("bob", "laptop");
     config.trust = Trust::ca_file(ca).expect("a CA");
     Client::connect(config).await
@@ -90,15 +90,15 @@ fn the_cluster_file_follows_a_renewal(dir: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sighup_reloads_certificates_and_settings_without_dropping_clients() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let dir = folder.path().join("system");
+    let temp = tempfile::tempdir().expect("a directory");
+    let dir = temp.path().join("system");
     let mut system = up(&dir, 1);
     the_cluster_file_follows_a_renewal(&dir);
     let ann = Cluster::at(&dir).connect("ann", 0).await;
     ann.create_group(&group("town")).await.expect("made");
-    let new = DevCa::open(&folder.path().join("new")).expect("a CA");
+    let new = DevCa::open(&temp.path().join("new")).expect("a CA");
     let new = new.server("edge", &[]).expect("issued");
-    let (cert, key) = (folder.path().join("edge.pem"), folder.path().join("edge.key"));
+    let (cert, key) = (temp.path().join("edge.pem"), temp.path().join("edge.key"));
     std::fs::copy(&new.key, &key).expect("copied");
     std::fs::write(&cert, "half of a certificate").expect("written");
 
@@ -130,21 +130,21 @@ async fn sighup_reloads_certificates_and_settings_without_dropping_clients() {
     assert!(refused.contains("edge.pem holds no certificate"), "{refused}");
     core.await_line("reloaded settings: clients_create_groups");
     core.await_line("the certificate of the Server API: unchanged");
-    assert!(believing(&dir, &dir.join("tls/ca.pem")).await.is_ok());
+    assert!(connect_trusting(&dir, &dir.join("tls/ca.pem")).await.is_ok());
 
     std::fs::copy(&new.cert, &cert).expect("copied");
     hang_up(&system);
     edge.await_line("the certificate for clients: replaced");
     core.await_line("no setting has changed");
-    assert!(believing(&dir, &new.ca).await.is_ok());
-    assert!(believing(&dir, &dir.join("tls/ca.pem")).await.is_err());
+    assert!(connect_trusting(&dir, &new.ca).await.is_ok());
+    assert!(connect_trusting(&dir, &dir.join("tls/ca.pem")).await.is_err());
     for node in ["core-2", "core-3"] {
         Log::of(&dir, node).await_line("reloaded settings: clients_create_groups");
     }
 
     assert!(
         ann.create_group(&group("village")).await.is_err(),
-        "back ends alone make groups now"
+        "only back ends may create groups now"
     );
     let state = ann.state().borrow().clone();
     assert!(matches!(state, State::Open { connection: 1, .. }), "{state:?}");

@@ -23,7 +23,7 @@ fn of_15_shards(example: String) -> String {
 
 #[test]
 fn leaders_are_spread_over_all_nodes() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], of_15_shards).expect("the nodes serve");
     let cluster = Cluster::at(nodes.cluster());
     let began = Instant::now();
@@ -37,8 +37,8 @@ fn leaders_are_spread_over_all_nodes() {
     plan.reports(0, "core-2 would take shards");
     assert_eq!(led(&cluster), [15, 0, 0]);
     let spread = || cluster.ctl("leaders spread").exits(0).text();
-    let said = spread();
-    assert_eq!(led(&cluster), [5, 5, 5], "{said}");
+    let printed = spread();
+    assert_eq!(led(&cluster), [5, 5, 5], "{printed}");
     assert_eq!(
         spread(),
         "the leaders are already balanced; nothing was changed\n"
@@ -47,7 +47,7 @@ fn leaders_are_spread_over_all_nodes() {
 
 #[test]
 fn leaders_follow_the_configured_preference_and_can_be_moved() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let wish = |example: String| {
         let example = of_15_shards(example).replace("# region = \"eu\"", "region = \"eu\"");
         example.replace("# prefer = [\"eu\", 3]", "prefer = [\"eu\", 3]")
@@ -60,25 +60,25 @@ fn leaders_follow_the_configured_preference_and_can_be_moved() {
         assert!(began.elapsed() < SETTLED, "{:?}", led(&cluster));
         pause();
     }
-    let said = cluster.ctl("leaders").exits(0).text();
+    let printed = cluster.ctl("leaders").exits(0).text();
     assert!(
-        said.starts_with("core-1   eu           leads 15 of 15 shards: 0, 1, "),
-        "{said}"
+        printed.starts_with("core-1   eu           leads 15 of 15 shards: 0, 1, "),
+        "{printed}"
     );
     assert!(
-        said.ends_with("preferred: core-1, then core-3, then core-2\n"),
-        "{said}"
+        printed.ends_with("preferred: core-1, then core-3, then core-2\n"),
+        "{printed}"
     );
 
     let move_to = |flags: &str| cluster.ctl(&format!("leaders move {flags}"));
-    let said = move_to("--shard 101 --shard 0 --to 2").exits(0).text();
-    assert!(said.starts_with("core-2 leads shards 0, 101\n"), "{said}");
-    assert!(said.contains("ranks core-1 and core-3 higher"), "{said}");
-    let said = move_to("--all --to core-1").exits(0).text();
-    assert_eq!(said.lines().count(), 1, "{said}");
+    let printed = move_to("--shard 101 --shard 0 --to 2").exits(0).text();
+    assert!(printed.starts_with("core-2 leads shards 0, 101\n"), "{printed}");
+    assert!(printed.contains("ranks core-1 and core-3 higher"), "{printed}");
+    let printed = move_to("--all --to core-1").exits(0).text();
+    assert_eq!(printed.lines().count(), 1, "{printed}");
     assert_eq!(led(&cluster), [15, 0, 0]);
-    let said = move_to("--all --to core-1").exits(0).text();
-    assert!(said.ends_with("nothing was changed\n"), "{said}");
+    let printed = move_to("--all --to core-1").exits(0).text();
+    assert!(printed.ends_with("nothing was changed\n"), "{printed}");
 
     move_to("--shard 7 --to 2").reports(2, "there is no shard 7");
     move_to("--all --to 4").reports(2, "only core-1, core-2, core-3");

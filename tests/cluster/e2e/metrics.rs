@@ -176,9 +176,9 @@ fn families(text: &str) -> BTreeMap<String, Family> {
 fn faults(families: &BTreeMap<String, Family>) -> Vec<String> {
     let mut faults = Vec::new();
     for (name, family) in families {
-        let mut must = |holds: bool, what: &str| {
+        let mut must = |holds: bool, problem: &str| {
             if !holds {
-                faults.push(format!("{name}: {what}"));
+                faults.push(format!("{name}: {problem}"));
             }
         };
         must(family.help.len() > 8, "has no help text");
@@ -204,7 +204,7 @@ fn faults(families: &BTreeMap<String, Family>) -> Vec<String> {
                 [GAUGES, PUSH_GAUGES, BUSY_GAUGES, WEBHOOK_GAUGES]
                     .concat()
                     .contains(&&**name),
-                "is a gauge, and nobody says that it may fall",
+                "is a gauge, but is not listed as one that may fall",
             ),
             "histogram" => must(
                 name.ends_with("_seconds") || name.ends_with("_bytes"),
@@ -257,7 +257,7 @@ pub fn check_webhooks(system: &[Process]) {
 }
 
 /// Fails if a metric breaks a rule, or if one that is listed here or used in deploy/ is missing.
-pub fn keep_the_rules(system: &[Process]) {
+pub fn check_all(system: &[Process]) {
     let (mut seen, mut samples) = (BTreeSet::new(), BTreeSet::new());
     for process in system {
         let (status, text) = process.get("/metrics").expect("it answers");
@@ -275,16 +275,16 @@ pub fn keep_the_rules(system: &[Process]) {
     samples.extend(WEBHOOK_GAUGES.iter().map(|name| (*name).to_owned()));
     // It needs a flood; gateway/tests/edge/rate_limits/refusals.rs checks it.
     samples.insert("throng_gateway_rate_limit_cached_total".to_owned());
-    let asked: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();
-    assert!(asked.len() > 15, "{asked:?}");
-    let unknown: Vec<_> = asked.iter().filter(|name| !samples.contains(**name)).collect();
+    let used: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();
+    assert!(used.len() > 15, "{used:?}");
+    let unknown: Vec<_> = used.iter().filter(|name| !samples.contains(**name)).collect();
     assert!(
         unknown.is_empty(),
-        "asked for in deploy/ and not there: {unknown:?}"
+        "used in deploy/ but missing: {unknown:?}"
     );
     let listed = GAUGES.iter().chain(DOCUMENTED);
     let gone: Vec<_> = listed.filter(|name| !seen.contains(**name)).collect();
-    assert!(gone.is_empty(), "listed and not there: {gone:?}");
+    assert!(gone.is_empty(), "listed but missing: {gone:?}");
     // Deprecated names that dashboards may use. They stay until the release after 0.1.
     for old in ["store_commits", "store_batches", "store_bytes", "clock_ahead_ms"] {
         assert!(seen.contains(&format!("throng_core_{old}")), "{old}");

@@ -50,8 +50,8 @@ fn configure(dir: &Path, ports: &[SocketAddr]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_of_a_draining_edge_move_to_the_advertised_address_of_another() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (dir, ports) = (folder.path(), free_ports(5).expect("ports"));
+    let temp = tempfile::tempdir().expect("a directory");
+    let (dir, ports) = (temp.path(), free_ports(5).expect("ports"));
     configure(dir, &ports);
     let _core = start(dir, "core", "1");
     let mut edge = start(dir, "gateway", "1");

@@ -10,14 +10,14 @@ use crate::{steady, throng};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_are_added_replaced_drained_and_removed_under_load() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let orders = operate::Orders {
         binary: throng(),
         rounds: 6,
         seed: 1,
         dir: dir.path().to_owned(),
     };
-    let report = operate::run(&orders).await.expect("the machine lets it run");
+    let report = operate::run(&orders).await.expect("the run can be set up");
     assert!(report.is_sound(orders.rounds), "{report:#?}");
     let [gap, bound] = [report.gap_ms.max, operate::GAP_MS_MAX].map(Duration::from_millis);
     throng_tools::assert_timed("the longest gap in service", gap, bound);
@@ -26,7 +26,7 @@ async fn nodes_are_added_replaced_drained_and_removed_under_load() {
 
 #[test]
 fn an_invalid_membership_change_is_refused_with_advice_and_changes_nothing() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let at_first_level = |example| steady(example).replace("# initial_level = 2", "initial_level = 1");
     let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], at_first_level).expect("the nodes serve");
     let cluster = Cluster::at(nodes.cluster());
@@ -55,14 +55,14 @@ fn an_invalid_membership_change_is_refused_with_advice_and_changes_nothing() {
     }
     let add_member = format!("node add 3 --address {}", nodes.address(3));
     for command in ["upgrade finish --without-edge 1", &add_member] {
-        let said = cluster.ctl(command).ok();
-        assert!(said.ends_with("nothing was changed\n"), "{said}");
+        let printed = cluster.ctl(command).ok();
+        assert!(printed.ends_with("nothing was changed\n"), "{printed}");
     }
     cluster.ctl("node drain core-2 --dry-run").ok();
-    let told = cluster.ctl("node list --json").json();
-    let nodes = told["nodes"].as_array().expect("nodes");
+    let reported = cluster.ctl("node list --json").json();
+    let nodes = reported["nodes"].as_array().expect("nodes");
     assert!(
-        nodes.len() == 3 && nodes.iter().all(|node| node["votes"] == told["shards"]),
-        "{told}"
+        nodes.len() == 3 && nodes.iter().all(|node| node["votes"] == reported["shards"]),
+        "{reported}"
     );
 }

@@ -78,11 +78,11 @@ impl Process {
     }
 
     /// Waits until the body of `/readyz` contains `text`.
-    pub fn await_told(&self, text: &str, patience: Duration) {
+    pub fn await_readyz_text(&self, text: &str, patience: Duration) {
         let deadline = Instant::now() + patience;
         loop {
             let answer = self.get("/readyz");
-            if answer.as_ref().is_some_and(|(_, told)| told.contains(text)) {
+            if answer.as_ref().is_some_and(|(_, printed)| printed.contains(text)) {
                 return;
             }
             assert!(Instant::now() < deadline, "{} says {answer:?}", self.name);
@@ -94,13 +94,13 @@ impl Process {
     pub fn await_logged(&self, log: &Path, text: &str, count: usize, patience: Duration) {
         let deadline = Instant::now() + patience;
         loop {
-            let said = std::fs::read_to_string(log).expect("a log");
-            if said.lines().filter(|line| line.contains(text)).count() >= count {
+            let printed = std::fs::read_to_string(log).expect("a log");
+            if printed.lines().filter(|line| line.contains(text)).count() >= count {
                 return;
             }
             assert!(
                 Instant::now() < deadline,
-                "{} has not logged {text:?} {count} times: {said}",
+                "{} has not logged {text:?} {count} times: {printed}",
                 self.name
             );
             pause();

@@ -15,8 +15,8 @@ fn stop(mut system: Running) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_offline_app_shows_its_store_and_later_sends_its_queue_once() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (cluster, system) = (Cluster::at(folder.path()), up(folder.path(), 1));
+    let dir = tempfile::tempdir().expect("a directory");
+    let (cluster, system) = (Cluster::at(dir.path()), up(dir.path(), 1));
     let mut app = App::install(&cluster, "ann", "phone");
     let client = app.start();
     let hall @ Room { group, channel } = &Room::create("town", &client, &[]).await;
@@ -55,7 +55,7 @@ async fn an_offline_app_shows_its_store_and_later_sends_its_queue_once() {
     drop(client);
 
     // The app has been killed, and starts again when the cluster is back.
-    let system = up(folder.path(), 1);
+    let system = up(dir.path(), 1);
     app = app.reopened();
     let client = app.start();
     let restored = client.take_restored();

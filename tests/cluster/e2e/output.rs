@@ -57,7 +57,7 @@ fn unwritable_output_is_an_error_but_a_closed_pipe_is_not() {
 
 #[test]
 fn commands_report_lost_output_and_an_unprinted_api_key_is_removed() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let _system = small(dir.path());
     let (cluster, dir) = (Cluster::at(dir.path()), dir.path().display().to_string());
     let channel = ["--group", "town", "--channel", "hall"];
@@ -84,10 +84,10 @@ fn commands_report_lost_output_and_an_unprinted_api_key_is_removed() {
     }
     let add_key = ["ctl", "api-key", "add", "--cluster", &dir, "billing"];
     for nowhere in [full().into(), closed()] {
-        let told = into(nowhere, &add_key).exits(3).stderr;
+        let printed = into(nowhere, &add_key).exits(3).stderr;
         assert!(
-            told.starts_with("error: the key could not be printed, so it was removed: "),
-            "{told}"
+            printed.starts_with("error: the key could not be printed, so it was removed: "),
+            "{printed}"
         );
         assert_eq!(cluster.ctl("api-key list").stdout, "up\n");
     }

@@ -18,7 +18,7 @@ fn run(command: &mut Command) -> String {
 }
 
 /// Builds and extracts the package. Returns the root of its files.
-fn installed(folder: &Path) -> PathBuf {
+fn installed(dir: &Path) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/package.sh");
     let built = run(Command::new(script)
         // The default level takes several times as long.
@@ -26,14 +26,14 @@ fn installed(folder: &Path) -> PathBuf {
         .arg("--binary")
         .arg(throng().path())
         .arg("--out")
-        .arg(folder));
+        .arg(dir));
     let package = built
         .lines()
         .find(|line| line.ends_with(".deb"))
         .expect("a package");
     let depends = run(Command::new("dpkg-deb").args(["--field", package, "Depends"]));
     assert!(depends.contains("ca-certificates"), "{depends}");
-    let root = folder.join("root");
+    let root = dir.join("root");
     run(Command::new("dpkg-deb").arg("--extract").arg(package).arg(&root));
     if throng().path().with_file_name("throng-conformance").exists() {
         run(Command::new(root.join("usr/bin/throng-conformance")).arg("list"));
@@ -44,7 +44,7 @@ fn installed(folder: &Path) -> PathBuf {
 }
 
 /// Makes `nobody` the owner of a directory. Returns `false` if that is impossible; the current user then runs the package.
-fn given_away(home: &Path) -> bool {
+fn give_to_nobody(home: &Path) -> bool {
     let may_enter = |dir: &Path| fs::metadata(dir).is_ok_and(|found| found.permissions().mode() & 0o001 != 0);
     rustix::process::geteuid().is_root()
         && home.ancestors().all(may_enter)
@@ -52,7 +52,7 @@ fn given_away(home: &Path) -> bool {
 }
 
 /// A command of the packaged binary, run as `nobody` if `is_nobody`.
-fn ordinary(root: &Path, is_nobody: bool, args: &[&str]) -> Command {
+fn unprivileged(root: &Path, is_nobody: bool, args: &[&str]) -> Command {
     let program = root.join("usr/bin/throng");
     let mut command = if is_nobody {
         let mut command = Command::new("setpriv");
@@ -73,9 +73,9 @@ fn an_unprivileged_user_runs_a_cluster_and_chats_with_the_package() {
     if !["dpkg-deb", "setpriv"].into_iter().all(throng_tools::has) {
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("others may enter");
-    let root = installed(folder.path());
+    let dir = tempfile::tempdir().expect("a directory");
+    fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("others may enter");
+    let root = installed(dir.path());
     for file in [
         "etc/throng/core.toml",
         "usr/lib/systemd/system/throng-core@.service",
@@ -96,10 +96,10 @@ fn an_unprivileged_user_runs_a_cluster_and_chats_with_the_package() {
         assert!(config.contains(setting), "{config}");
     }
 
-    let home = folder.path().join("home");
+    let home = dir.path().join("home");
     fs::create_dir(&home).expect("made");
-    let is_nobody = given_away(&home);
-    let mut up = ordinary(&root, is_nobody, &["up", "--core-nodes", "1"]);
+    let is_nobody = give_to_nobody(&home);
+    let mut up = unprivileged(&root, is_nobody, &["up", "--core-nodes", "1"]);
     let mut up = Running::start(up.current_dir(&home)).expect("up starts");
     up.wait_for_line(SERVES, START).expect("up serves");
     let at = [
@@ -110,14 +110,14 @@ fn an_unprivileged_user_runs_a_cluster_and_chats_with_the_package() {
         "--channel",
         "general",
     ];
-    let lines = folder.path().join("lines");
+    let lines = dir.path().join("lines");
     fs::write(&lines, "good morning\n").expect("written");
-    let mut chat = ordinary(&root, is_nobody, &["chat", "--user", "ann"]);
+    let mut chat = unprivileged(&root, is_nobody, &["chat", "--user", "ann"]);
     run(chat
         .args(at)
         .current_dir(&home)
         .stdin(fs::File::open(lines).expect("opened")));
-    let stored = run(ordinary(&root, is_nobody, &["export"])
+    let stored = run(unprivileged(&root, is_nobody, &["export"])
         .args(at)
         .current_dir(&home));
     let one = stored.lines().count() == 1 && stored.contains("\"sender\":\"ann\"");
@@ -141,8 +141,8 @@ fn the_systemd_units_pass_verification() {
         throng_tools::tell("systemd is not installed");
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    let units = folder.path().join("etc/systemd/system");
+    let dir = tempfile::tempdir().expect("a directory");
+    let units = dir.path().join("etc/systemd/system");
     fs::create_dir_all(&units).expect("made");
     for name in ["throng-core@.service", "throng-edge@.service"] {
         let text = fs::read_to_string(
@@ -167,20 +167,20 @@ fn the_systemd_units_pass_verification() {
         let unit = units.join(name.replace('@', "@1"));
         fs::write(&unit, text).expect("written");
         let mut verify = Command::new("systemd-analyze");
-        let told = verify
+        let printed = verify
             .args(["verify", "--man=no"])
             .arg(&unit)
             .output()
             .expect("it runs");
         // Ignore warnings about this machine's other units.
-        let told_of_ours = String::from_utf8_lossy(&told.stderr)
+        let warnings = String::from_utf8_lossy(&printed.stderr)
             .lines()
             .filter(|line| line.contains("throng"))
             .map(str::to_owned)
             .collect::<Vec<_>>();
         assert!(
-            told.status.success() && told_of_ours.is_empty(),
-            "{name}: {told_of_ours:?}"
+            printed.status.success() && warnings.is_empty(),
+            "{name}: {warnings:?}"
         );
     }
 }

@@ -61,11 +61,11 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "target/planted/release/throng-cluster",
-        "needs a build with mistakes in it; .ci/run makes and runs one",
+        "needs a build with injected bugs; .ci/run makes and runs one",
     ),
     (
         "target/planted/release/throng-power",
-        "needs a build with mistakes in it; .ci/run makes and runs one",
+        "needs a build with injected bugs; .ci/run makes and runs one",
     ),
     (
         "target/dist/throng-bench",
@@ -89,7 +89,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "throng-sim",
-        "many minutes, and a build with mistakes in it; .ci/run makes and runs one",
+        "many minutes, and a build with injected bugs; .ci/run makes and runs one",
     ),
 ];
 
@@ -195,7 +195,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
 ];
 
 /// Runs the examples of the pages whose paths are `chosen`.
-fn type_examples(chosen: impl Fn(&str) -> bool) {
+fn run_examples(chosen: impl Fn(&str) -> bool) {
     if present("curl", Command::new("curl").arg("--version").output()).is_none() {
         return;
     }
@@ -205,12 +205,12 @@ fn type_examples(chosen: impl Fn(&str) -> bool) {
         .filter(|page| chosen(&page.path))
         .collect();
     assert!(!pages.is_empty(), "there are no such pages");
-    let shared = pages.iter().any(shell::takes_a_system).then(|| {
-        let folder = tempfile::tempdir().expect("a folder");
-        let system = up(folder.path(), 1);
-        (system, folder)
+    let shared = pages.iter().any(shell::needs_a_cluster).then(|| {
+        let dir = tempfile::tempdir().expect("a directory");
+        let system = up(dir.path(), 1);
+        (system, dir)
     });
-    let data = shared.as_ref().map(|(_, folder)| folder.path());
+    let data = shared.as_ref().map(|(_, dir)| dir.path());
     for page in pages {
         shell::run(root, &page, data);
     }
@@ -218,25 +218,25 @@ fn type_examples(chosen: impl Fn(&str) -> bool) {
 
 #[test]
 fn the_examples_of_the_readme_run_in_their_order() {
-    type_examples(|path| path == "README.md");
+    run_examples(|path| path == "README.md");
 }
 
 #[test]
 fn the_examples_of_the_server_api_run_in_their_order() {
-    type_examples(|path| path == "docs/backend/server-api.md");
+    run_examples(|path| path == "docs/backend/server-api.md");
 }
 
 #[test]
 fn the_examples_of_push_run_with_the_example_relay() {
     if throng_tools::has("python3") {
-        type_examples(|path| path == "docs/push.md");
+        run_examples(|path| path == "docs/push.md");
     }
 }
 
 #[test]
 fn the_examples_of_events_run_with_the_example_receiver() {
     if crate::events::interpreter().is_some() {
-        type_examples(|path| path == "docs/events.md");
+        run_examples(|path| path == "docs/events.md");
     }
 }
 
@@ -248,5 +248,5 @@ fn the_examples_of_every_other_page_run_in_their_order() {
         "docs/events.md",
         "docs/push.md",
     ];
-    type_examples(|path| !tested.contains(&path));
+    run_examples(|path| !tested.contains(&path));
 }

@@ -36,7 +36,7 @@ struct Network {
     traffic: Arc<Notify>,
     /// Drops packets from a new address until it begins a handshake, like a load balancer that tracks connections by address.
     /// This prevents connection migration.
-    forgets: Arc<AtomicBool>,
+    blocks_migration: Arc<AtomicBool>,
     _passing: JoinSet<()>,
 }
 
@@ -44,13 +44,13 @@ impl Network {
     async fn to(edge: SocketAddr) -> Self {
         let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a socket"));
         let addr = front.local_addr().expect("bound");
-        let (sent, forgets) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
+        let (sent, blocks_migration) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
         let mut passing = JoinSet::new();
-        let (counted, strict) = (Arc::clone(&sent), Arc::clone(&forgets));
+        let (counted, strict) = (Arc::clone(&sent), Arc::clone(&blocks_migration));
         let traffic = Arc::new(Notify::new());
         let passed = Arc::clone(&traffic);
         passing.spawn(async move {
-            let mut ways: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
+            let mut upstreams: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
             let mut back = JoinSet::new();
             let mut packet = vec![0; PACKET_BYTES];
             while let Ok((length, phone)) = front.recv_from(&mut packet).await {
@@ -58,26 +58,26 @@ impl Network {
                 passed.notify_one();
                 // Handshake packets have a long header (RFC 9000, section 17.2).
                 let begins = packet[0] & 0x80 != 0;
-                let way = match ways.entry(phone) {
-                    Entry::Occupied(way) => way.into_mut(),
+                let upstream = match upstreams.entry(phone) {
+                    Entry::Occupied(upstream) => upstream.into_mut(),
                     Entry::Vacant(_) if !begins && strict.load(Ordering::SeqCst) => continue,
                     Entry::Vacant(free) => {
-                        let way = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
-                        way.connect(edge).await.expect("connected");
-                        let way = Arc::new(way);
-                        back.spawn(pass_back(Arc::clone(&way), Arc::clone(&front), phone));
-                        free.insert(way)
+                        let upstream = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
+                        upstream.connect(edge).await.expect("connected");
+                        let upstream = Arc::new(upstream);
+                        back.spawn(pass_back(Arc::clone(&upstream), Arc::clone(&front), phone));
+                        free.insert(upstream)
                     }
                 };
                 // Errors are ignored: the phone detects a dead edge by its timeout.
-                let _ = way.send(&packet[..length]).await;
+                let _ = upstream.send(&packet[..length]).await;
             }
         });
         Self {
             addr,
             sent,
             traffic,
-            forgets,
+            blocks_migration,
             _passing: passing,
         }
     }
@@ -95,10 +95,10 @@ impl Network {
     }
 }
 
-async fn pass_back(way: Arc<UdpSocket>, front: Arc<UdpSocket>, phone: SocketAddr) {
+async fn pass_back(upstream: Arc<UdpSocket>, front: Arc<UdpSocket>, phone: SocketAddr) {
     let mut packet = vec![0; PACKET_BYTES];
     loop {
-        if let Ok(length) = way.recv(&mut packet).await {
+        if let Ok(length) = upstream.recv(&mut packet).await {
             let _ = front.send_to(&packet[..length], phone).await;
         }
     }
@@ -144,7 +144,7 @@ async fn messages_flow_within_a_second_of_a_new_network_and_nothing_is_sent_in_t
     let (migrated, connections) = moved(&phone, &mut entries, &sender, &hall).await;
     assert!(connections < 10, "no connection has migrated");
     assert_timed("a migration", migrated, MOVED);
-    network.forgets.store(true, Ordering::SeqCst);
+    network.blocks_migration.store(true, Ordering::SeqCst);
     let (resumed, connections) = moved(&phone, &mut entries, &sender, &hall).await;
     assert!(connections > 0, "the network has forced no new connection");
     assert_timed("a resumption", resumed, MOVED);

@@ -7,32 +7,32 @@ use crate::up;
 
 pub use throng_tools::present;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
+const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 
 /// An interpreter with the client's packages.
 pub fn interpreter() -> Option<PathBuf> {
     let place = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("python");
-    throng_tools::python(&place, &PathBuf::from(FOLDER).join("requirements.txt"))
+    throng_tools::python(&place, &PathBuf::from(PROJECT).join("requirements.txt"))
 }
 
 fn conformance(args: &[&str]) {
     let Some(python) = interpreter() else { return };
     let output = Command::new(python)
-        .arg(format!("{FOLDER}/conformance.py"))
+        .arg(format!("{PROJECT}/conformance.py"))
         .args(args)
         .output()
         .expect("runs");
-    let said = String::from_utf8_lossy(&output.stdout);
+    let printed = String::from_utf8_lossy(&output.stdout);
     assert!(
         output.status.success(),
-        "{said}\n{}",
+        "{printed}\n{}",
         String::from_utf8_lossy(&output.stderr)
     );
 }
 
 #[test]
 fn the_independent_client_reads_every_vector_and_works_with_a_cluster() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let _system = up(dir.path(), 1);
     let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/protocol/vectors");
     conformance(&[

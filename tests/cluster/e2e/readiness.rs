@@ -14,7 +14,7 @@ use crate::support::{Cluster, until};
 use crate::{START, up_for_failover};
 
 /// The target is 3 s, but a busy machine may take much longer. Only a hang exceeds this.
-const SECONDS: Duration = Duration::from_secs(30);
+const PROMPTLY: Duration = Duration::from_secs(30);
 
 /// The number of shards in a new cluster.
 const SHARDS: usize = 10;
@@ -27,11 +27,11 @@ fn status(dir: &Path) -> (Option<i32>, String, Value) {
 
 #[test]
 fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut system = up_for_failover(dir.path(), 1);
     let all = processes(dir.path());
     for process in &all {
-        assert_eq!(process.await_ready(200, SECONDS), "ready\n");
+        assert_eq!(process.await_ready(200, PROMPTLY), "ready\n");
     }
     let (code, text, json) = status(dir.path());
     assert_eq!((code, &json["serves"]), (Some(0), &true.into()), "{text}");
@@ -42,31 +42,31 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
     assert_eq!(
         text.lines().count(),
         8,
-        "a verdict, a line for each process, the cluster id, and what they run: {text}"
+        "a summary, a line per process, the cluster id and the versions: {text}"
     );
-    metrics::keep_the_rules(&all);
+    metrics::check_all(&all);
     let log = dir.path().join("logs/core-3.log");
-    all[2].await_logged(&log, "status_log: ready: ", 1, SECONDS);
+    all[2].await_logged(&log, "status_log: ready: ", 1, PROMPTLY);
 
     // Paused and not killed, because `up` would restart them.
     all[0].signal(Signal::STOP);
     all[1].signal(Signal::STOP);
     let (core, edge) = (&all[2], &all[3]);
-    let said = core.await_ready(503, SECONDS);
-    assert!(said.contains("do not answer: 1, 2. 2 of 3 must run"), "{said}");
-    let said = edge.await_ready(503, SECONDS);
-    assert!(said.contains("have no leader that this edge reaches"), "{said}");
+    let printed = core.await_ready(503, PROMPTLY);
+    assert!(printed.contains("do not answer: 1, 2. 2 of 3 must run"), "{printed}");
+    let printed = edge.await_ready(503, PROMPTLY);
+    assert!(printed.contains("have no leader that this edge reaches"), "{printed}");
     assert_eq!(core.get("/healthz"), Some((200, "ok\n".to_owned())));
     // It reports the shards as leaderless one by one, as each one's timeout expires.
-    core.await_told("none of the 10 shards has a leader", SECONDS);
-    let asked = Instant::now();
+    core.await_readyz_text("none of the 10 shards has a leader", PROMPTLY);
+    let began = Instant::now();
     let (code, text, json) = status(dir.path());
-    assert!(asked.elapsed() < SECONDS, "{:?}", asked.elapsed());
+    assert!(began.elapsed() < PROMPTLY, "{:?}", began.elapsed());
     assert_eq!((code, &json["serves"]), (Some(1), &false.into()), "{text}");
     assert!(text.starts_with("nothing is served:\n"), "{text}");
     assert!(text.contains("core-1, core-2 do not answer"), "{text}");
     let shards = json["shards"].as_array().expect("a list");
-    assert_eq!(shards.len(), SHARDS, "what the third says");
+    assert_eq!(shards.len(), SHARDS, "the replicas of the third node");
     assert!(shards.iter().all(|shard| shard["leader"].is_null()), "{json}");
     a_waiting_command_prints_the_reason(dir.path());
 
@@ -75,12 +75,12 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
     for process in &all {
         assert_eq!(process.await_ready(200, START), "ready\n");
     }
-    core.await_logged(&log, "status_log: ready: ", 2, SECONDS);
+    core.await_logged(&log, "status_log: ready: ", 2, PROMPTLY);
     system.signal(Signal::INT).expect("signalled");
     system.wait(START).expect("it ends");
     let log = std::fs::read_to_string(log).expect("a log");
-    let told = |text: &str| log.lines().filter(|line| line.contains(text)).count();
-    assert_eq!((told("core node 3 starts"), told(" stopped")), (1, 1), "{log}");
+    let reported = |text: &str| log.lines().filter(|line| line.contains(text)).count();
+    assert_eq!((reported("core node 3 starts"), reported(" stopped")), (1, 1), "{log}");
     // A node that takes more than a few seconds to start also logs what it waits for.
     let is_starting = |line: &&str| !line.contains("status_log: ready: ");
     let running: Vec<&str> = log.lines().skip_while(is_starting).collect();
@@ -97,12 +97,12 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
 fn a_waiting_command_prints_the_reason(dir: &Path) {
     let mut export = Cluster::at(dir).command(&["export", "--group", "town", "--channel", "hall"]);
     let mut waiting = export.stderr(Stdio::piped()).spawn().expect("started");
-    let mut said = String::new();
+    let mut printed = String::new();
     let stderr = waiting.stderr.take().expect("a pipe");
-    BufReader::new(stderr).read_line(&mut said).expect("a line");
+    BufReader::new(stderr).read_line(&mut printed).expect("a line");
     assert!(
-        said.starts_with("waiting: ") && said.contains("core-1, core-2"),
-        "{said}"
+        printed.starts_with("waiting: ") && printed.contains("core-1, core-2"),
+        "{printed}"
     );
     waiting.kill().expect("killed");
     waiting.wait().expect("ended");
@@ -110,14 +110,14 @@ fn a_waiting_command_prints_the_reason(dir: &Path) {
 
 #[test]
 fn a_cluster_stays_ready_without_one_node_and_status_reports_a_total_outage() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut system = up_for_failover(dir.path(), 1);
     let mut others = processes(dir.path());
     for process in &others {
         process.await_ready(200, START);
     }
     let leader = others.iter().position(|process| process.leads() > Some(0));
-    let stopped = others.remove(leader.expect("somebody leads"));
+    let stopped = others.remove(leader.expect("some node leads"));
     // Paused and not killed, because `up` would restart it, possibly before any election.
     stopped.signal(Signal::STOP);
     let led = || others.iter().filter_map(Process::leads).sum::<usize>();
@@ -136,9 +136,9 @@ fn status_reports_a_total_outage(dir: &Path) {
     for process in processes(dir) {
         until(|| process.get("/healthz"), Option::is_none);
     }
-    let asked = Instant::now();
+    let began = Instant::now();
     let (code, text, json) = status(dir);
-    assert!(asked.elapsed() < SECONDS, "{:?}", asked.elapsed());
+    assert!(began.elapsed() < PROMPTLY, "{:?}", began.elapsed());
     assert_eq!(code, Some(1), "{text}");
     assert!(
         text.starts_with("nothing is served:\n  no core node answers (core-1, core-2, core-3)"),

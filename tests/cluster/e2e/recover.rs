@@ -97,7 +97,7 @@ fn add_the_others(nodes: &mut Nodes, cluster: &Cluster) {
 
 #[test]
 fn a_backup_is_recovered_as_a_single_node_cluster_that_can_grow_again() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
     let cluster = Cluster::at(nodes.cluster());
     throng().finish_upgrade(&nodes.cluster()).expect("finished");
@@ -124,18 +124,18 @@ fn a_backup_is_recovered_as_a_single_node_cluster_that_can_grow_again() {
 
     root_is_refused_in_a_directory_of_another_user(&data(1), &[&recover[..], &["--copy", &copy]].concat());
     let with_copy = [&recover[..], &["--copy", &copy]].concat();
-    let told = run([&with_copy[..], &["--dry-run"]].concat()).ok();
+    let printed = run([&with_copy[..], &["--dry-run"]].concat()).ok();
     assert!(
-        told.contains("the newest message is from") && told.ends_with("nothing was changed\n"),
-        "{told}"
+        printed.contains("the newest message is from") && printed.ends_with("nothing was changed\n"),
+        "{printed}"
     );
     assert!(!data(1).join("store").exists());
     for written in ["journal-0", "data/lock.mdb", "spool"] {
         assert!(!Path::new(&copy).join(written).exists(), "{written}");
     }
     run(&with_copy).fails("no answer from core-2, core-3");
-    let told = run([&with_copy[..], &["--others-are-lost"]].concat()).ok();
-    assert!(told.contains("core-1 is now a single-node cluster"), "{told}");
+    let printed = run([&with_copy[..], &["--others-are-lost"]].concat()).ok();
+    assert!(printed.contains("core-1 is now a single-node cluster"), "{printed}");
     nodes.start_core(1).expect("it serves");
     // Every message keeps its seq. Its id has a new epoch, from which clients learn that the log was rebuilt.
     let after = exported(&nodes.cluster(), "town");

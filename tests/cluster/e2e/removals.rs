@@ -10,7 +10,7 @@ use throng_cluster::system::blocking;
 use tokio::time::timeout;
 
 use crate::START;
-use crate::chat::Heard;
+use crate::chat::OutputLines;
 use crate::support::{App, Cluster, Room, TempCluster, eventually, mention_of, position, until, until_shown};
 
 fn seqs(timeline: &Timeline) -> Vec<u64> {
@@ -48,11 +48,11 @@ fn until_first_stored(client: &Client, Room { group, channel }: &Room, first: u6
 }
 
 /// `throng chat` in the hall of a user's own group, ready for input, and its notes.
-fn terminal(cluster: &Cluster, user: &str) -> (Child, Heard) {
+fn terminal(cluster: &Cluster, user: &str) -> (Child, OutputLines) {
     let mut terminal = cluster.command(&["chat", "--user", user, "--group", user, "--channel", "hall"]);
     terminal.stdin(Stdio::piped()).stdout(Stdio::null());
     let mut terminal = terminal.stderr(Stdio::piped()).spawn().expect("it runs");
-    let notes = Heard::of(terminal.stderr.take().expect("piped"));
+    let notes = OutputLines::of(terminal.stderr.take().expect("piped"));
     blocking(|| notes.wait_for("/help lists the commands"));
     (terminal, notes)
 }

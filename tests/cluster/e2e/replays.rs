@@ -68,7 +68,7 @@ impl Recording {
         let (code, report) = replay(&[&[trace.as_str(), &to_cluster, &to_record], &flags[..]].concat());
         holds(&report, messages);
         assert_eq!(code, Some(0), "{report}");
-        std::fs::create_dir(&exports).expect("a folder");
+        std::fs::create_dir(&exports).expect("a directory");
         for name in (0..6).map(|channel| format!("channel-{channel}")) {
             let log = cluster.export("community", &name);
             std::fs::write(exports.join(format!("{name}.jsonl")), log).expect("written");
@@ -96,7 +96,7 @@ impl Recording {
 
 #[test]
 fn a_replay_passes_its_audit_and_the_independent_checker() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let _up = up(&dir.path().join("data"), 2);
     let (recording, report) = Recording::make(dir.path(), 1_000, 1, "--observers=10");
     assert!(
@@ -123,7 +123,7 @@ fn a_replay_passes_its_audit_and_the_independent_checker() {
 
 #[test]
 fn kicks_fence_every_channel_and_the_independent_checker_agrees() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let _up = up_for_failover(&dir.path().join("data"), 2);
     let flags = "--observers=4 --kicks=20 --chaos=leader-kill=1";
     let (recording, report) = Recording::make(dir.path(), 3_000, 3, flags);
@@ -155,7 +155,7 @@ fn move_fences(exports: &Path) {
     for place in 1..lines.len() {
         if is_fence(&lines[place]) && !is_fence(&lines[place - 1]) {
             let mut fence: Value = serde_json::from_str(&lines[place]).expect("json");
-            fence["seq"] = (fence["seq"].as_u64().expect("a place") - 1).into();
+            fence["seq"] = (fence["seq"].as_u64().expect("a seq") - 1).into();
             lines[place] = fence.to_string();
             lines.swap(place - 1, place);
             moved += 1;

@@ -30,7 +30,7 @@ fn stored(cluster: &Path) -> BTreeMap<(u8, u64), u32> {
 
 #[test]
 fn a_killed_cluster_loses_nothing_and_deduplicates_a_second_replay() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let (trace, data) = (write_trace(dir.path(), 3_000, 3), dir.path().join("data"));
     let record = dir.path().join("record");
     let cluster = format!("--cluster={}", data.display());
@@ -83,7 +83,7 @@ fn a_killed_cluster_loses_nothing_and_deduplicates_a_second_replay() {
 
 #[test]
 fn a_signal_drains_within_ten_seconds() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut system = up(dir.path(), 1);
     let began = std::time::Instant::now();
     system.signal(rustix::process::Signal::TERM).expect("signalled");

@@ -57,7 +57,7 @@ async fn a_screen_starts_from_the_store_and_catches_up(cluster: &Cluster) {
     let phone = ann.reopened().start();
     let chat = open(&phone, &hall);
     let held = chat.show(|timeline| timeline.messages().count());
-    assert_eq!(held, 3, "before anything was asked");
+    assert_eq!(held, 3, "before any request");
     until_shown(&chat, &["first", "gone", "three", "four"]).await;
     chat.hide(three.epoch, vec![three.seq]).await.expect("hidden");
     until_shown(&chat, &["first", "gone", "four"]).await;
@@ -79,7 +79,7 @@ async fn a_screen_starts_from_the_store_and_catches_up(cluster: &Cluster) {
             }
         }
     });
-    assert_eq!(ended.await.expect("told").code, Some(Code::NotMember));
+    assert_eq!(ended.await.expect("ended in time").code, Some(Code::NotMember));
 }
 
 async fn screens_share_a_channel_and_an_undrawn_one_blocks_no_other(cluster: &Cluster) {

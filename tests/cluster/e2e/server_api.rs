@@ -33,14 +33,14 @@ fn the_manuals_back_end_runs_verbatim(cluster: &Cluster) {
     assert!(script.lines().count() <= 10, "the page says ten lines");
     // Twice, because every request must be idempotent.
     for round in 0..2 {
-        let said = Finished::of(Command::new("sh").args(["-e", "-c", &script])).ok();
-        let answers: Vec<Value> = said
+        let printed = Finished::of(Command::new("sh").args(["-e", "-c", &script])).ok();
+        let answers: Vec<Value> = printed
             .lines()
             .filter(|line| !line.is_empty())
             .map(|line| serde_json::from_str(line).expect("JSON"))
             .collect();
         let [group, channel, joined, muted, sent, history] = &answers[..] else {
-            panic!("six answers: {said}");
+            panic!("six answers: {printed}");
         };
         assert_eq!(group["creator"], "ann");
         assert_eq!(channel["channel"], "hall");
@@ -54,11 +54,11 @@ fn the_manuals_back_end_runs_verbatim(cluster: &Cluster) {
 
 #[test]
 fn a_removed_api_key_stays_removed_after_a_restart() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let cluster = Cluster::at(folder.path());
+    let dir = tempfile::tempdir().expect("a directory");
+    let cluster = Cluster::at(dir.path());
     let keys = |line: &str| cluster.ctl(&format!("api-key {line}")).ok();
     {
-        let _system = up(folder.path(), 1);
+        let _system = up(dir.path(), 1);
         assert_eq!(keys("list"), "up\n");
         assert_eq!(
             keys("add billing").trim().split('.').count(),
@@ -68,7 +68,7 @@ fn a_removed_api_key_stays_removed_after_a_restart() {
         keys("remove up");
         assert!(keys("remove up").contains("nothing was changed"));
     }
-    let _system = up(folder.path(), 1);
+    let _system = up(dir.path(), 1);
     assert_eq!(keys("list"), "billing\n");
 }
 
@@ -121,11 +121,11 @@ fn ctl_mutes_and_kicks_in_an_adopted_cluster(cluster: &Cluster) {
         ctl("kick", "t o", "b/b").ok(),
         "b/b is removed from t o, in every channel\n"
     );
-    let said = ctl("kick", "t o", "b/b").ok();
-    assert!(said.ends_with("nothing was changed\n"), "{said}");
+    let printed = ctl("kick", "t o", "b/b").ok();
+    assert!(printed.ends_with("nothing was changed\n"), "{printed}");
     ctl("kick", "t o", "nobody").fails("not_member");
     // The user exists, and is no member of this group.
-    let said = ctl("kick", "village", "b/b").ok();
-    assert_eq!(said, "b/b is not a member of village; nothing was changed\n");
+    let printed = ctl("kick", "village", "b/b").ok();
+    assert_eq!(printed, "b/b is not a member of village; nothing was changed\n");
     assert!(!ctl("kick", "nowhere", "b/b").is_ok());
 }

@@ -14,7 +14,7 @@ use crate::throng;
 /// The timeout of one attempt. A signal normally takes milliseconds.
 const ATTEMPT: Duration = Duration::from_secs(2);
 
-async fn heard(signals: &mut Signals, content_type: &str) -> Signalled {
+async fn next_of_type(signals: &mut Signals, content_type: &str) -> Signalled {
     loop {
         let signal = signals.recv().await.expect("the client is open");
         if signal.content_type == content_type {
@@ -24,16 +24,16 @@ async fn heard(signals: &mut Signals, content_type: &str) -> Signalled {
 }
 
 /// Repeats a signal until it arrives: one may be lost on the way, or while feeds move to a leader.
-async fn until_heard(signals: &mut Signals, content_type: &str, mut signal: impl AsyncFnMut()) -> Signalled {
+async fn until_received(signals: &mut Signals, content_type: &str, mut signal: impl AsyncFnMut()) -> Signalled {
     let tried = async {
         loop {
             signal().await;
-            if let Ok(heard) = timeout(ATTEMPT, heard(signals, content_type)).await {
-                return heard;
+            if let Ok(received) = timeout(ATTEMPT, next_of_type(signals, content_type)).await {
+                return received;
             }
         }
     };
-    timeout(PATIENCE, tried).await.expect("a signal is heard")
+    timeout(PATIENCE, tried).await.expect("a signal arrives")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,7 +43,7 @@ async fn signals_of_members_and_the_back_end_reach_online_users_and_are_not_logg
     let room @ Room { group, channel: hall } = &Room::create("town", &ann, &[&bob]).await;
     let _subscriptions = [room.subscribe(&ann).await, room.subscribe(&bob).await];
     let (mut to_ann, mut to_bob) = (ann.signals(), bob.signals());
-    let typing = until_heard(&mut to_bob, "typing", async || {
+    let typing = until_received(&mut to_bob, "typing", async || {
         let typing = Signal::new("typing").body("…");
         ann.signal(group, Some(hall), typing).await.expect("passed on");
     });
@@ -52,14 +52,14 @@ async fn signals_of_members_and_the_back_end_reach_online_users_and_are_not_logg
         (typing.sender.as_str(), typing.channel.as_ref()),
         ("ann", Some(hall))
     );
-    let call = until_heard(&mut to_ann, "call", async || {
+    let call = until_received(&mut to_ann, "call", async || {
         bob.signal(group, None, Signal::new("call"))
             .await
             .expect("passed on");
     });
     let call = call.await;
     assert_eq!((call.sender.as_str(), call.channel), ("bob", None));
-    let notice = until_heard(&mut to_bob, "notice", async || {
+    let notice = until_received(&mut to_bob, "notice", async || {
         let notice = json!({"content_type": "notice", "users": ["bob"], "text": "soon"});
         assert_eq!(cluster.api("POST", "groups/town/signals", notice)["passed"], true);
     });
@@ -85,7 +85,7 @@ async fn typing_crosses_edges(cluster: &Cluster, room: &Room, ann: &Client, bob:
             .expect("accepted")
     };
     assert_eq!(
-        until_heard(&mut to_bob, "typing", &types).await.sender.as_str(),
+        until_received(&mut to_bob, "typing", &types).await.sender.as_str(),
         "ann"
     );
     let seen = async {
@@ -111,7 +111,7 @@ async fn a_signal_reaches_an_unsubscribed_member_after_a_session_shard_failover(
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let shape = Shape {
         edges: 2,
         regions: 0,
@@ -121,9 +121,9 @@ async fn a_signal_reaches_an_unsubscribed_member_after_a_session_shard_failover(
         log_keep: 2_000,
         settings: "",
     };
-    let mut system = System::start(&throng(), folder.path(), 1, shape)
+    let mut system = System::start(&throng(), dir.path(), 1, shape)
         .await
-        .expect("the machine lets it run");
+        .expect("the run can be set up");
     let cluster = Cluster::at(system.cluster());
     let (ann, bob) = (cluster.connect("ann", 0).await, cluster.connect("bob", 1).await);
     let group = group("town");
@@ -131,7 +131,7 @@ async fn a_signal_reaches_an_unsubscribed_member_after_a_session_shard_failover(
     bob.join(&group).await.expect("joined");
     let mut to_bob = bob.signals();
     let mut call = async |content_type| {
-        let heard = until_heard(&mut to_bob, content_type, async || {
+        let received = until_received(&mut to_bob, content_type, async || {
             let call = Signal {
                 users: vec![user("bob")],
                 ..Signal::new(content_type)
@@ -139,12 +139,12 @@ async fn a_signal_reaches_an_unsubscribed_member_after_a_session_shard_failover(
             // The signal may fail while the shard has no leader.
             let _ = ann.signal(&group, None, call).await;
         });
-        let heard = heard.await;
-        assert_eq!((heard.sender.as_str(), heard.channel), ("ann", None));
+        let received = received.await;
+        assert_eq!((received.sender.as_str(), received.channel), ("ann", None));
     };
     call("first call").await;
     for shard in SESSION_SHARDS {
-        let status = status::await_whole(system.binary(), &cluster.dir, PATIENCE).expect("a whole system");
+        let status = status::await_whole(system.binary(), &cluster.dir, PATIENCE).expect("all replicas catch up");
         let leader = status.leader(shard).expect("it has a leader");
         let leader = usize::try_from(leader).expect("a small number");
         system.kill_core(leader).expect("killed");

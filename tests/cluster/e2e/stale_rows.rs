@@ -65,7 +65,7 @@ impl Town {
                 return;
             }
         }
-        panic!("every message makes the client ask");
+        panic!("every message causes a list request");
     }
 
     async fn converges(&mut self) {

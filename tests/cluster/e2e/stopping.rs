@@ -25,7 +25,7 @@ fn handed_over(dir: &Path, node: &str) -> Option<(usize, usize, usize)> {
 
 #[test]
 fn a_whole_cluster_stops_without_retrying_handovers() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     // The order in which the nodes stop varies.
     for _ in 0..3 {
         let mut system = up(dir.path(), 1);
@@ -46,14 +46,14 @@ fn a_whole_cluster_stops_without_retrying_handovers() {
 
 #[test]
 fn a_node_that_stops_alone_hands_its_shards_over_first() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let _system = up(dir.path(), 1);
     let all = processes(dir.path());
     for process in &all {
         process.await_ready(200, START);
     }
     let leader = all.iter().find(|process| process.leads() > Some(0));
-    let leader = leader.expect("somebody leads");
+    let leader = leader.expect("some node leads");
     leader.signal(Signal::TERM);
     let logged = until(|| handed_over(dir.path(), &leader.name), Option::is_some);
     let (handed, led, _) = logged.expect("a line");

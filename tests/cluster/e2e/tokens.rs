@@ -72,7 +72,7 @@ impl Example {
     }
 
     /// Runs the example next to `throng-data`, and returns its token. `None` if the language is not installed, or too old.
-    fn token(&self, folder: &Path) -> Option<String> {
+    fn token(&self, dir: &Path) -> Option<String> {
         let tool = self.run[0];
         let version = present(tool, Command::new(tool).arg(self.version).output())?;
         let version = String::from_utf8_lossy(&version.stdout);
@@ -84,23 +84,23 @@ impl Example {
             ));
             return None;
         }
-        std::fs::write(folder.join(self.file), self.text()).expect("written");
+        std::fs::write(dir.join(self.file), self.text()).expect("written");
         let mut command = Command::new(tool);
-        command.args(&self.run[1..]).arg(self.file).current_dir(folder);
+        command.args(&self.run[1..]).arg(self.file).current_dir(dir);
         Some(Finished::of(&mut command).ok().trim_end().to_owned())
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edge_accepts_the_token_of_each_example_in_the_manual() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let data = folder.path().join("throng-data");
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = dir.path().join("throng-data");
     let _system = up(&data, 1);
     let languages = PAGE.matches("\n```\n").count();
     assert_eq!(languages, EXAMPLES.len(), "every block of the page is run");
     assert!(PAGE.contains(&format!("Node {NODE} or later")));
     for example in EXAMPLES {
-        let Some(token) = example.token(folder.path()) else {
+        let Some(token) = example.token(dir.path()) else {
             continue;
         };
         let ann = connect_with(&data, token, 0).await.expect(example.file);
@@ -115,12 +115,12 @@ async fn an_edge_accepts_the_token_of_each_example_in_the_manual() {
 
 #[test]
 fn the_token_command_refuses_an_invalid_user_or_lifetime() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let file = serde_json::json!({
         "edges": [], "server_api": null, "ca_cert": "ca.pem", "app_id": "demo", "app_secret": "0".repeat(64),
         "cluster": "throng", "tls": "tls", "nodes": [],
     });
-    let cluster = Cluster::with_file(folder.path(), &file);
+    let cluster = Cluster::with_file(dir.path(), &file);
     for (user, seconds, words) in [
         ("ann", "90000", "1 to 86400"),
         ("ann", "0", "1 to 86400"),

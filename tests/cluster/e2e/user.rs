@@ -28,27 +28,27 @@ async fn a_user_is_found_at_each_of_their_edges_until_they_leave() {
     for (place, edge) in edges.iter().enumerate() {
         assert_eq!(user["edges"][place]["id"], *edge.name, "{user}");
     }
-    let said = ctl_user(NAME).ok();
+    let printed = ctl_user(NAME).ok();
     assert!(
-        said.starts_with("\"Zoë \\\"1/2\\\" $x\" is online at 2 edges\nedge-1 "),
-        "{said}"
+        printed.starts_with("\"Zoë \\\"1/2\\\" $x\" is online at 2 edges\nedge-1 "),
+        "{printed}"
     );
 
     let hall = Room::create("town", &clients[0], &[]).await;
-    let mut heard = hall.subscribe(&clients[1]).await;
+    let mut received = hall.subscribe(&clients[1]).await;
     hall.send(&clients[0], "hello").await;
-    heard.recv().await.expect("delivered");
+    received.recv().await.expect("delivered");
     await_timed(&edges[0], "ack");
     await_timed(&edges[1], "delivery");
 
-    drop((clients, heard));
+    drop((clients, received));
     assert_eq!(await_edges(&cluster, 0)["online"], false);
 }
 
 /// Waits until an edge's histogram has a sample. All samples must be at most 10 s, because the processes share one clock.
-fn await_timed(edge: &Process, what: &str) {
+fn await_timed(edge: &Process, metric: &str) {
     let figure = |metrics: &str, name: &str| -> u64 {
-        let name = format!("throng_gateway_{what}_seconds_{name} ");
+        let name = format!("throng_gateway_{metric}_seconds_{name} ");
         let value = metrics.lines().find_map(|line| line.strip_prefix(&name));
         value.expect("it is there").parse().expect("a number")
     };

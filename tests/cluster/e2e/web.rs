@@ -12,10 +12,10 @@ use throng_cluster::process::Running;
 
 use crate::{START, STEADY_ELECTION_MS, throng};
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/web");
+const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/web");
 
 /// Whether the npm packages of the lock file are installed. The first use installs them.
-static PACKAGES: LazyLock<bool> = LazyLock::new(|| throng_tools::npm_packages(Path::new(FOLDER)));
+static PACKAGES: LazyLock<bool> = LazyLock::new(|| throng_tools::npm_packages(Path::new(PROJECT)));
 
 /// Held by the test that is running a browser.
 static BROWSER: Mutex<()> = Mutex::new(());
@@ -25,7 +25,7 @@ fn script(args: &[&str], environment: &[(&str, &str)]) {
     let output = Command::new("node")
         .args(args)
         .envs(environment.iter().copied())
-        .current_dir(FOLDER)
+        .current_dir(PROJECT)
         .output()
         .expect("node runs");
     assert!(
@@ -47,7 +47,7 @@ fn in_a_browser_with(file: &str, test: &str, flags: &[&str], variables: &[(&str,
         return;
     }
     let _browser = BROWSER.lock();
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut command = Command::new(throng().path());
     command.args(["up", "--dir"]).arg(dir.path()).args(flags);
     command.arg(format!("--election-min-ms={STEADY_ELECTION_MS}"));
@@ -165,8 +165,8 @@ fn a_browser_observes_a_replay() {
     let in_browsers = |command: &&str| command.starts_with("node ");
     for command in observers.expect("a list").lines().filter(in_browsers) {
         let output = replay(command);
-        let told = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{told}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{printed}");
         let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!(report["observers"], 2);
         assert_eq!(report["delivered"], report["expected"]);
@@ -177,10 +177,10 @@ fn a_browser_observes_a_replay() {
 fn an_observer_with_malformed_output_is_named_in_the_error() {
     let output = replay("echo good morning; cat");
     assert!(!output.status.success());
-    let told = String::from_utf8(output.stderr).expect("text");
+    let printed = String::from_utf8(output.stderr).expect("text");
     assert!(
-        told.contains("outsider-001") && told.contains("good morning"),
-        "{told}"
+        printed.contains("outsider-001") && printed.contains("good morning"),
+        "{printed}"
     );
 }
 

@@ -83,7 +83,7 @@ fn channel_log(audited: &mut Audited, name: &str, acked: &BTreeMap<u64, Acked>, 
     for line in lines.iter().filter(|line| line.kind == "message") {
         if line.seq != seq + 1 || line.ts <= ts {
             audited.name(format!(
-                "{name}: entry {} of {} stands behind entry {seq} of {ts}",
+                "{name}: entry {} at {} follows entry {seq} at {ts}",
                 line.seq, line.ts
             ));
         }
@@ -98,7 +98,7 @@ fn channel_log(audited: &mut Audited, name: &str, acked: &BTreeMap<u64, Acked>, 
         let before = newest.insert(sender, client_id);
         if before.is_some_and(|before| before > client_id) {
             audited.name(format!(
-                "{name}: message {client_id} of {sender} stands behind {before:?}"
+                "{name}: message {client_id} of {sender} is stored after {before:?}"
             ));
         }
     }

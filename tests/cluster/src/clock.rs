@@ -15,8 +15,8 @@ pub struct Clock(PathBuf);
 
 impl Clock {
     /// Compiles the library into a directory. It needs a C compiler, as building throng does.
-    pub fn build(folder: &Path) -> Result<Self> {
-        preload::build(folder, "clock", SOURCE).map(Self)
+    pub fn build(dir: &Path) -> Result<Self> {
+        preload::build(dir, "clock", SOURCE).map(Self)
     }
 
     /// Sets a command's wall clock `ahead_s` seconds ahead, or behind if that is negative.

@@ -5,7 +5,7 @@
 //! a violation.
 
 mod fault;
-pub(crate) mod strike;
+pub(crate) mod inject;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,14 +17,14 @@ use serde::Serialize;
 use throng_protocol::ids::ShardId;
 
 pub use self::fault::{Fault, plan};
-use self::strike::{Strike, Struck};
+use self::inject::{Injector, Injected};
 use crate::figures::Gaps;
 use crate::ledger::ChannelIndex;
 use crate::load::Load;
 use crate::logs;
 use crate::process::Binary;
 use crate::system::{Shape, System};
-use crate::tell;
+use crate::progress;
 use crate::{PATIENCE, audit};
 
 /// Rounds per cluster: by default one of each fault. With more, the logs would get too long to compare after every round.
@@ -37,7 +37,7 @@ const USERS: usize = 4;
 const CHANNELS: usize = 4;
 
 /// A fault is injected after a random number of acks per channel, up to this.
-const MOMENT_MAX: usize = 8;
+const WAIT_ACKS_MAX: usize = 8;
 
 const SHAPE: Shape = Shape::SHORT_LOGS;
 
@@ -109,21 +109,21 @@ pub struct Report {
 }
 
 impl Report {
-    fn count(&mut self, struck: Struck) {
-        self.kills += struck.kills;
-        self.pauses += struck.pauses;
-        self.partitions += struck.partitions;
-        self.held_disks += struck.held;
-        self.emptied_disks += struck.emptied;
-        self.flipped_bits += struck.flipped;
-        self.stale_disks += struck.stale;
-        self.foreign_disks += struck.foreign;
-        self.falsely_ready += struck.falsely_ready;
+    fn count(&mut self, injected: Injected) {
+        self.kills += injected.kills;
+        self.pauses += injected.pauses;
+        self.partitions += injected.partitions;
+        self.held_disks += injected.held;
+        self.emptied_disks += injected.emptied;
+        self.flipped_bits += injected.flipped;
+        self.stale_disks += injected.stale;
+        self.foreign_disks += injected.foreign;
+        self.falsely_ready += injected.falsely_ready;
     }
 
     /// Whether all rounds ran without a violation, and exercised acks, comparisons and leader changes.
-    pub fn holds(&self, asked: usize) -> bool {
-        self.rounds == asked
+    pub fn holds(&self, requested: usize) -> bool {
+        self.rounds == requested
             && self.violations.is_empty()
             && self.lost + self.doubled + self.divergent + self.falsely_ready == 0
             && self.acked > 0
@@ -148,9 +148,9 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     let (mut next, mut number) = (0, 0);
     while next < plan.len() {
         let rounds = &plan[next..plan.len().min(next + ROUNDS_EACH)];
-        let folder = orders.dir.join(format!("system-{number}"));
+        let dir = orders.dir.join(format!("system-{number}"));
         number += 1;
-        next += run.system(orders, &folder, next, rounds).await?;
+        next += run.system(orders, &dir, next, rounds).await?;
     }
     let mut report = run.report;
     report.gap_ms = Gaps::of(&run.gaps);
@@ -171,13 +171,13 @@ impl Run {
     async fn system(
         &mut self,
         orders: &Orders,
-        folder: &Path,
+        dir: &Path,
         first: usize,
         rounds: &[Fault],
     ) -> Result<usize> {
         let mut random = fault::of_round(orders.seed, first);
-        let mut system = System::start(&orders.binary, folder, random.random(), SHAPE).await?;
-        // At the first cluster version, a node with a wiped store is not refilled.
+        let mut system = System::start(&orders.binary, dir, random.random(), SHAPE).await?;
+        // A new cluster of an older `--binary` may start below its newest cluster version.
         system.finish_upgrade()?;
         let channels = (0..CHANNELS).map(|n| format!("channel-{n}")).collect();
         let (binary, cluster) = (orders.binary.clone(), system.cluster());
@@ -191,7 +191,7 @@ impl Run {
                 .await?;
             done += 1;
             broken = self.report.violations.len() > before;
-            self.tell(number, *fault, broken);
+            self.log_round(number, *fault, broken);
             if broken {
                 break;
             }
@@ -211,10 +211,10 @@ impl Run {
         Ok(done)
     }
 
-    fn tell(&self, number: usize, fault: Fault, broken: bool) {
+    fn log_round(&self, number: usize, fault: Fault, broken: bool) {
         let verdict = if broken { "BROKEN" } else { "sound" };
         let gap = self.gaps.last().map_or(0, Duration::as_millis);
-        tell(format_args!(
+        progress(format_args!(
             "round {number}, {}: {verdict}, longest gap {gap} ms, {} pairs of entries compared so far",
             fault.name(),
             self.report.entries_compared
@@ -233,21 +233,21 @@ impl Run {
         let mut random = fault::of_round(seed, number);
         self.report.rounds += 1;
         *self.report.faults.entry(fault.name()).or_default() += 1;
-        let moment = random.random_range(1..=MOMENT_MAX);
-        if let Err(silent) = load.served(moment).await {
+        let acks = random.random_range(1..=WAIT_ACKS_MAX);
+        if let Err(silent) = load.served(acks).await {
             return self.broken(number, fault, format!("before the fault: {silent}"));
         }
         let at = Instant::now();
-        let mut strike = Strike {
+        let mut injector = Injector {
             system,
             ledger: &load.ledger,
             random: &mut random,
-            struck: Struck::default(),
+            injected: Injected::default(),
         };
-        let struck = strike.strike(fault).await;
-        self.report.count(strike.struck);
-        let recovered = match struck.and_then(|()| system.await_cores()) {
-            Ok(()) => load.served(random.random_range(1..=MOMENT_MAX)).await,
+        let result = injector.inject(fault).await;
+        self.report.count(injector.injected);
+        let recovered = match result.and_then(|()| system.await_cores()) {
+            Ok(()) => load.served(random.random_range(1..=WAIT_ACKS_MAX)).await,
             Err(error) => Err(error),
         };
         if let Err(silent) = recovered {
@@ -285,14 +285,14 @@ impl Run {
         for (shard, terms) in compared.terms {
             self.terms.entry(shard).or_default().extend(terms);
         }
-        let (told, doubled) = load.ledger.take_violations();
+        let (recorded, doubled) = load.ledger.take_violations();
         let audited = audit::replicas(&nodes, &load.ledger)?;
         self.report.lost += audited.lost;
         self.report.doubled += doubled + audited.doubled;
         let all = compared
             .violations
             .into_iter()
-            .chain(told)
+            .chain(recorded)
             .chain(audited.violations);
         for violation in all {
             self.broken(number, fault, violation)?;
@@ -317,7 +317,7 @@ impl Run {
 
     fn broken(&mut self, number: usize, fault: Fault, violation: String) -> Result<()> {
         let violation = format!("round {number}, {}: {violation}", fault.name());
-        tell(format_args!("{violation}"));
+        progress(format_args!("{violation}"));
         self.report.violations.push(violation);
         Ok(())
     }

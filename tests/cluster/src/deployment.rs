@@ -12,7 +12,7 @@ use throng_client::{Client, ClientConfig, DeviceId, StaticToken};
 
 use crate::ctl::{Addresses, Ctl};
 use crate::process::{Binary, Running, log_file};
-use crate::system::{Places, blocking};
+use crate::system::{AddressPlan, blocking};
 use crate::{PATIENCE, sdk};
 
 /// The minimum that lets one shard of a plane fail alone.
@@ -34,7 +34,7 @@ pub struct Deployment {
     tables: String,
     binary: Binary,
     dir: PathBuf,
-    places: Places,
+    addresses: AddressPlan,
     cores: BTreeMap<usize, Running>,
     edges: Vec<Running>,
 }
@@ -55,7 +55,7 @@ impl Deployment {
             tables,
             binary: binary.clone(),
             dir: dir.to_owned(),
-            places: Places::new(),
+            addresses: AddressPlan::new(),
             cores: BTreeMap::new(),
             edges: Vec::new(),
         };
@@ -72,7 +72,7 @@ impl Deployment {
             self.tables
         );
         for id in 1..=self.roles.len() {
-            let (addr, api) = (self.places.at(id), self.places.at(API_PORTS + id));
+            let (addr, api) = (self.addresses.at(id), self.addresses.at(API_PORTS + id));
             writeln!(
                 shared,
                 "[[nodes]]\nid = {id}\naddr = '{addr}'\nserver_api = '{api}'"
@@ -91,10 +91,10 @@ impl Deployment {
     pub fn start_edges(&mut self, settings: [&str; EDGES]) -> Result<()> {
         for (id, own) in (1..).zip(settings) {
             // Each edge's configuration lists no other edge, so that its clients do not move.
-            let listen = self.places.at(EDGE_PORTS + id);
+            let listen = self.addresses.at(EDGE_PORTS + id);
             let mut text = format!("{own}\n[[edges]]\nid = {id}\nlisten = '{listen}'\n");
             for id in 1..=self.roles.len() {
-                writeln!(text, "[[nodes]]\nid = {id}\naddr = '{}'", self.places.at(id))?;
+                writeln!(text, "[[nodes]]\nid = {id}\naddr = '{}'", self.addresses.at(id))?;
             }
             self.edges.push(self.spawn("gateway", id, &text)?);
         }
@@ -108,7 +108,7 @@ impl Deployment {
 
     /// Registers an app.
     pub fn adopt(&self, name: &str) -> Result<App> {
-        let at = |offset, count| (1..=count).map(|id| self.places.at(offset + id)).collect();
+        let at = |offset, count| (1..=count).map(|id| self.addresses.at(offset + id)).collect();
         let nodes = Addresses {
             cores: at(0, self.roles.len()),
             server_apis: at(API_PORTS, self.roles.len()),

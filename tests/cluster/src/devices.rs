@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use crate::process::Binary;
 use crate::status::Status;
 use crate::system::{Shape, System};
-use crate::{PATIENCE, sdk, tell};
+use crate::{PATIENCE, sdk, progress};
 
 /// Logs that have not grown for this long are idle: longer than the retry interval of an outbox.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
@@ -91,8 +91,8 @@ impl Report {
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut random = StdRng::seed_from_u64(orders.seed);
-    let folder = orders.dir.join("devices");
-    let mut system = System::start(&orders.binary, &folder, random.random(), SHAPE).await?;
+    let dir = orders.dir.join("devices");
+    let mut system = System::start(&orders.binary, &dir, random.random(), SHAPE).await?;
     let mut report = Report {
         seed: orders.seed,
         ..Report::default()
@@ -112,7 +112,7 @@ async fn reconnect(system: &System, clients: usize, report: &mut Report) -> Resu
     let start = commands(system)?;
     visit(system, &tokens, clients).await?;
     let registered = commands(system)?;
-    tell(format_args!("{clients} devices are registered"));
+    progress(format_args!("{clients} devices are registered"));
     report.reconnected = visit(system, &tokens, clients).await?;
     report.first_commands = registered.saturating_sub(start);
     report.reconnect_commands = commands(system)?.saturating_sub(registered);
@@ -217,7 +217,7 @@ async fn contest(
             }
             report.kills += 1;
             report.kills_inflight += usize::from(!claims.is_empty());
-            tell(format_args!(
+            progress(format_args!(
                 "killed core node {leader} with {} claims unanswered",
                 claims.len()
             ));

@@ -11,8 +11,8 @@ use crate::preload;
 const SOURCE: &str = include_str!("../interposer/disk.c");
 
 /// Compiles the library into a directory. It needs a C compiler, as building throng does.
-pub fn build(folder: &Path) -> Result<PathBuf> {
-    preload::build(folder, "disk", SOURCE)
+pub fn build(dir: &Path) -> Result<PathBuf> {
+    preload::build(dir, "disk", SOURCE)
 }
 
 /// The fault switches of one node's disk. Each is on while its marker file exists.
@@ -25,8 +25,8 @@ pub struct Disk {
 
 impl Disk {
     /// Names the marker files in a directory, without creating them.
-    pub fn new(library: &Path, folder: &Path, name: &str) -> Self {
-        let file = |what: &str| folder.join(format!("{name}.{what}"));
+    pub fn new(library: &Path, dir: &Path, name: &str) -> Self {
+        let file = |switch: &str| dir.join(format!("{name}.{switch}"));
         Self {
             library: library.to_owned(),
             hold: file("hold"),

@@ -16,7 +16,7 @@ use crate::figures::Gaps;
 use crate::load::{APP, GROUP, Load};
 use crate::process::Binary;
 use crate::system::{CORES, Shape, System};
-use crate::tell;
+use crate::progress;
 
 /// Each user sends to every channel.
 const USERS: usize = 2;
@@ -24,7 +24,7 @@ const USERS: usize = 2;
 const CHANNELS_PER_SHARD: usize = 1;
 
 /// A leader is killed after a random number of acks per channel, up to this.
-const MOMENT_MAX: usize = 6;
+const WAIT_ACKS_MAX: usize = 6;
 
 /// The documented bound on the 99th percentile of the failover time.
 pub const P99_MS_MAX: u64 = 2_000;
@@ -65,8 +65,8 @@ pub struct Report {
 
 impl Report {
     /// Whether all kills were done without a violation, and the failover time is within [`P99_MS_MAX`].
-    pub fn holds(&self, asked: usize) -> bool {
-        self.kills == asked
+    pub fn holds(&self, requested: usize) -> bool {
+        self.kills == requested
             && self.acked > 0
             && self.lost + self.doubled == 0
             && self.violations.is_empty()
@@ -78,8 +78,8 @@ impl Report {
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut random = StdRng::seed_from_u64(orders.seed);
-    let folder = orders.dir.join("leader-kill");
-    let mut system = System::start(&orders.binary, &folder, random.random(), SHAPE).await?;
+    let dir = orders.dir.join("leader-kill");
+    let mut system = System::start(&orders.binary, &dir, random.random(), SHAPE).await?;
     let placed = channels(SHAPE, CHANNELS_PER_SHARD)?;
     let names = placed.iter().map(|(_, name)| name.clone()).collect();
     let mut load = Load::start(&orders.binary, &system.cluster(), USERS, names, random.random()).await?;
@@ -89,9 +89,9 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     };
     let mut gaps = Vec::new();
     for kill in 1..=orders.kills {
-        match one(&mut system, &load, &placed, &mut random).await {
+        match kill_once(&mut system, &load, &placed, &mut random).await {
             Ok((shard, gap)) => {
-                tell(format_args!("kill {kill}, shard {shard}: {} ms", gap.as_millis()));
+                progress(format_args!("kill {kill}, shard {shard}: {} ms", gap.as_millis()));
                 gaps.push(gap);
                 report.kills += 1;
             }
@@ -114,14 +114,14 @@ pub async fn run(orders: &Orders) -> Result<Report> {
 }
 
 /// Kills and restarts the leader of a random message shard. Returns the shard and its gap in acks.
-async fn one(
+async fn kill_once(
     system: &mut System,
     load: &Load,
     placed: &[(u32, String)],
     random: &mut StdRng,
 ) -> Result<(u32, Duration)> {
     let status = system.await_whole()?;
-    load.served(random.random_range(1..=MOMENT_MAX)).await?;
+    load.served(random.random_range(1..=WAIT_ACKS_MAX)).await?;
     let shard = placed.choose(random).map_or(0, |(shard, _)| *shard);
     let leader = status
         .leader(shard)

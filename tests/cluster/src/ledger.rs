@@ -65,21 +65,21 @@ impl Ledger {
         let known = &mut inner.channels[channel];
         known.number = Some(number);
         known.at.push(Instant::now());
-        let mut told = Vec::new();
+        let mut found = Vec::new();
         if let Some(before) = known.acked.insert(acked.seq, acked) {
-            told.push(format!(
+            found.push(format!(
                 "channel {channel}: position {} was acked for {} and for {}",
                 acked.seq, before.client_id, acked.client_id
             ));
         }
         if !known.keys.insert((acked.sender, acked.client_id)) {
-            told.push(format!(
+            found.push(format!(
                 "channel {channel}: message {} was acked twice",
                 acked.client_id
             ));
         }
-        inner.doubled += told.len() as u64;
-        inner.violations.extend(told);
+        inner.doubled += found.len() as u64;
+        inner.violations.extend(found);
         drop(inner);
         self.acked.send_modify(|acked| *acked += 1);
     }

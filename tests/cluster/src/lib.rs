@@ -44,12 +44,12 @@ fn clean_up(dir: &Path, has_passed: bool) -> Result<()> {
     if has_passed {
         return std::fs::remove_dir_all(dir).with_context(|| format!("removing {}", dir.display()));
     }
-    tell(format_args!("the nodes' data and logs are in {}", dir.display()));
+    progress(format_args!("the nodes' data and logs are in {}", dir.display()));
     Ok(())
 }
 
 /// Prints a line of progress to stderr, and ignores write errors.
-fn tell(text: std::fmt::Arguments<'_>) {
+fn progress(text: std::fmt::Arguments<'_>) {
     use std::io::Write as _;
     let _ = writeln!(std::io::stderr(), "{text}");
 }

@@ -3,8 +3,8 @@
 //!
 //! A round also fails if its faults hit no operation in flight, or if the search is inconclusive.
 
+mod checker;
 mod clients;
-mod judge;
 mod recorder;
 mod recording;
 mod round;
@@ -18,11 +18,11 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::Serialize;
 
-use self::judge::Judgement;
+use self::checker::RoundVerdict;
 use self::recording::Recording;
 use crate::process::Binary;
 use crate::system::blocking;
-use crate::tell;
+use crate::progress;
 
 /// The file name of a round's history, in the round's directory.
 const HISTORY: &str = "history.jsonl";
@@ -73,18 +73,18 @@ pub struct Report {
 
 impl Report {
     /// Whether all rounds ran and passed.
-    pub fn holds(&self, asked: usize) -> bool {
-        self.rounds == asked && self.linearizable == asked && asked > 0 && self.failures.is_empty()
+    pub fn holds(&self, requested: usize) -> bool {
+        self.rounds == requested && self.linearizable == requested && requested > 0 && self.failures.is_empty()
     }
 
     /// Checks a round and counts it. Returns whether it passed.
     fn add(&mut self, recording: &Recording) -> bool {
         self.rounds += 1;
-        for asked in &recording.asked {
-            let outcomes = self.operations.entry(asked.ask.name()).or_default();
-            *outcomes.entry(asked.answer.name()).or_default() += 1;
+        for call in &recording.calls {
+            let outcomes = self.operations.entry(call.ask.name()).or_default();
+            *outcomes.entry(call.answer.name()).or_default() += 1;
         }
-        let faults = judge::faults(recording);
+        let faults = checker::faults(recording);
         self.kills += faults.kills;
         self.kills_in_flight += faults.kills_in_flight;
         self.operations_in_flight += faults.operations_in_flight;
@@ -93,17 +93,17 @@ impl Report {
         for fault in &recording.faults {
             *self.faults.entry(fault.kind.clone()).or_default() += 1;
         }
-        let (count, why) = match judge::judge(recording) {
-            Judgement::Linearizable => (&mut self.linearizable, None),
-            Judgement::Violated(why) => (&mut self.violated, Some(("violated", why))),
-            Judgement::Unknown(why) => (&mut self.unknown, Some(("unknown", why))),
-            Judgement::Faultless(why) => (&mut self.faultless, Some(("faultless", why))),
+        let (count, why) = match checker::check_round(recording) {
+            RoundVerdict::Linearizable => (&mut self.linearizable, None),
+            RoundVerdict::Violated(why) => (&mut self.violated, Some(("violated", why))),
+            RoundVerdict::Unknown(why) => (&mut self.unknown, Some(("unknown", why))),
+            RoundVerdict::Faultless(why) => (&mut self.faultless, Some(("faultless", why))),
         };
         *count += 1;
         let seed = recording.head.seed;
         let Some((verdict, why)) = why else {
-            let count = recording.asked.len();
-            tell(format_args!(
+            let count = recording.calls.len();
+            progress(format_args!(
                 "round of seed {seed}: linearizable, {count} operations, {faults:?}"
             ));
             return true;
@@ -111,7 +111,7 @@ impl Report {
         let text = format!(
             "round of seed {seed}: {verdict}: {why}; again with `throng-cluster linearizable --rounds 1 --seed {seed}`"
         );
-        tell(format_args!("{text}"));
+        progress(format_args!("{text}"));
         self.failures.push(text);
         false
     }
@@ -133,16 +133,16 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         ..Report::default()
     };
     for number in 0..orders.rounds {
-        let folder = orders.dir.join(format!("round-{number}"));
+        let dir = orders.dir.join(format!("round-{number}"));
         let seed = of_round(orders.seed, number);
-        let recording = round::round(&orders.binary, &folder, seed).await?;
-        let history = folder.join(HISTORY);
+        let recording = round::round(&orders.binary, &dir, seed).await?;
+        let history = dir.join(HISTORY);
         recording.write(&history)?;
         if blocking(|| report.add(&recording)) {
-            std::fs::remove_dir_all(&folder).context("removing a round's folder")?;
+            std::fs::remove_dir_all(&dir).context("removing a round's directory")?;
         } else {
-            tell(format_args!(
-                "its history is judged again by `throng-cluster linearizable --judge {}`",
+            progress(format_args!(
+                "check its history again with `throng-cluster linearizable --judge {}`",
                 history.display()
             ));
         }

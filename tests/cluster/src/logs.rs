@@ -41,19 +41,19 @@ pub struct Compared {
 }
 
 /// Reads the replicas in each store, in the order of the directories.
-pub fn read(folders: &[impl AsRef<Path>]) -> Result<Vec<Vec<Replica>>> {
-    folders.iter().map(|folder| read_one(folder.as_ref())).collect()
+pub fn read(dirs: &[impl AsRef<Path>]) -> Result<Vec<Vec<Replica>>> {
+    dirs.iter().map(|dir| read_one(dir.as_ref())).collect()
 }
 
-fn read_one(folder: &Path) -> Result<Vec<Replica>> {
+fn read_one(dir: &Path) -> Result<Vec<Replica>> {
     let store =
-        HeedStore::open(folder, MAP_BYTES).with_context(|| format!("opening {}", folder.display()))?;
-    inspect::replicas(&store).with_context(|| format!("reading {}", folder.display()))
+        HeedStore::open(dir, MAP_BYTES).with_context(|| format!("opening {}", dir.display()))?;
+    inspect::replicas(&store).with_context(|| format!("reading {}", dir.display()))
 }
 
 /// Makes a replica of a stopped node diverge, by a record with a valid checksum that no log entry has written.
-pub async fn diverge(folder: &Path, shard: ShardId) -> Result<()> {
-    let store = HeedStore::open(folder, MAP_BYTES)?;
+pub async fn diverge(dir: &Path, shard: ShardId) -> Result<()> {
+    let store = HeedStore::open(dir, MAP_BYTES)?;
     let replicas = inspect::replicas(&store)?;
     let replica = replicas.iter().find(|replica| replica.shard == shard);
     let (key, record) = replica.context("no such shard")?.framed(&[0xee], b"extra");

@@ -205,7 +205,7 @@ fn main() -> ExitCode {
 }
 
 /// Prints a report, and returns the exit code: 0 if it holds, and otherwise 1.
-fn tell(report: &impl Serialize, json: bool, holds: bool) -> Result<ExitCode> {
+fn conclude(report: &impl Serialize, json: bool, holds: bool) -> Result<ExitCode> {
     print(report, json)?;
     Ok(ExitCode::from(u8::from(!holds)))
 }
@@ -234,14 +234,14 @@ fn run(command: Command) -> Result<ExitCode> {
                 dir: common.dir()?,
             };
             let report = runtime.block_on(crash::run(&orders))?;
-            tell(&report, common.json, report.holds(rounds))
+            conclude(&report, common.json, report.holds(rounds))
         }
         Command::PowerCut(args) => Ok(throng_power::cli::run(&args)),
         Command::Linearizable {
             rounds,
             judge,
             common,
-        } => runtime.block_on(explain(rounds, judge, common)),
+        } => runtime.block_on(check_linearizability(rounds, judge, common)),
         Command::Regions {
             clients,
             seconds,
@@ -249,9 +249,9 @@ fn run(command: Command) -> Result<ExitCode> {
             common,
         } => {
             let json = common.json;
-            let orders = of_regions((clients, seconds), phases, common)?;
+            let orders = regions_orders((clients, seconds), phases, common)?;
             let report = runtime.block_on(regions::run(&orders))?;
-            tell(&report, json, report.holds())
+            conclude(&report, json, report.holds())
         }
         Command::LeaderKill { kills, common } => {
             let orders = leader_kill::Orders {
@@ -261,13 +261,13 @@ fn run(command: Command) -> Result<ExitCode> {
                 dir: common.dir()?,
             };
             let report = runtime.block_on(leader_kill::run(&orders))?;
-            tell(&report, common.json, report.holds(kills))
+            conclude(&report, common.json, report.holds(kills))
         }
         Command::Operate(args) => runtime.block_on(args.run()),
         Command::Upgrade(args) => {
             let (json, orders) = (args.common.json, args.orders()?);
             let report = runtime.block_on(upgrade::run(&orders))?;
-            tell(&report, json, report.holds(&orders.phases))
+            conclude(&report, json, report.holds(&orders.phases))
         }
         Command::Devices(args) => runtime.block_on(args.run()),
         Command::Raid(args) => runtime.block_on(args.run()),
@@ -277,10 +277,10 @@ fn run(command: Command) -> Result<ExitCode> {
 }
 
 /// Checks the history file `judge` if there is one, and otherwise records and checks new rounds.
-async fn explain(rounds: usize, judge: Option<PathBuf>, common: Common) -> Result<ExitCode> {
+async fn check_linearizability(rounds: usize, judge: Option<PathBuf>, common: Common) -> Result<ExitCode> {
     if let Some(file) = judge {
         let report = linearizable::judge(&file)?;
-        return tell(&report, common.json, report.holds(1));
+        return conclude(&report, common.json, report.holds(1));
     }
     let orders = linearizable::Orders {
         binary: common.binary()?,
@@ -289,10 +289,10 @@ async fn explain(rounds: usize, judge: Option<PathBuf>, common: Common) -> Resul
         dir: common.dir()?,
     };
     let report = linearizable::run(&orders).await?;
-    tell(&report, common.json, report.holds(rounds))
+    conclude(&report, common.json, report.holds(rounds))
 }
 
-fn of_regions(
+fn regions_orders(
     (clients, seconds): (usize, usize),
     phases: Vec<Phase>,
     common: Common,
@@ -327,7 +327,7 @@ impl Operate {
             dir: self.common.dir()?,
         };
         let report = operate::run_with(&orders, layout).await?;
-        tell(&report, self.common.json, report.holds(self.rounds))
+        conclude(&report, self.common.json, report.holds(self.rounds))
     }
 }
 
@@ -342,7 +342,7 @@ impl Devices {
             dir: self.common.dir()?,
         };
         let report = devices::run(&orders).await?;
-        tell(&report, self.common.json, report.holds(&orders))
+        conclude(&report, self.common.json, report.holds(&orders))
     }
 }
 
@@ -356,7 +356,7 @@ impl Raid {
             dir: self.common.dir()?,
         };
         let report = raid::run(&orders).await?;
-        tell(&report, self.common.json, report.holds())
+        conclude(&report, self.common.json, report.holds())
     }
 }
 
@@ -369,7 +369,7 @@ impl Planes {
             dir: self.common.dir()?,
         };
         let report = planes::run(&orders).await?;
-        tell(&report, self.common.json, report.holds())
+        conclude(&report, self.common.json, report.holds())
     }
 }
 
@@ -383,7 +383,7 @@ impl Pools {
             dir: self.common.dir()?,
         };
         let report = pools::run(&orders).await?;
-        tell(&report, self.common.json, report.holds())
+        conclude(&report, self.common.json, report.holds())
     }
 }
 
@@ -434,7 +434,7 @@ impl Common {
             None => Ok(tempfile::Builder::new()
                 .prefix("throng-cluster-")
                 .tempdir()
-                .context("making a temporary folder")?
+                .context("creating a temporary directory")?
                 .keep()),
         }
     }

@@ -20,7 +20,7 @@ use crate::load::Load;
 use crate::nodes::Nodes;
 use crate::process::{Binary, Running};
 use crate::status::{self, Status};
-use crate::tell;
+use crate::progress;
 use crate::{PATIENCE, audit};
 
 /// Each user sends to every channel.
@@ -29,10 +29,10 @@ const USERS: usize = 2;
 const CHANNELS: usize = 4;
 
 /// Acks per channel that are awaited before and after each change.
-const MOMENT: usize = 10;
+const WAIT_ACKS: usize = 10;
 
 /// During a change, a leader is killed after a random number of acks per channel, up to this.
-const MOMENT_MAX: usize = 40;
+const WAIT_ACKS_MAX: usize = 40;
 
 /// The bound on the time that a channel goes without an ack during a change.
 pub const GAP_MS_MAX: u64 = 3_000;
@@ -78,13 +78,13 @@ pub struct Report {
 
 impl Report {
     /// Whether all changes completed without a violation, and no gap exceeds [`GAP_MS_MAX`].
-    pub fn holds(&self, asked: usize) -> bool {
-        self.is_sound(asked) && self.gap_ms.max <= GAP_MS_MAX
+    pub fn holds(&self, requested: usize) -> bool {
+        self.is_sound(requested) && self.gap_ms.max <= GAP_MS_MAX
     }
 
     /// [`Self::holds`] without the bound on gaps, which a busy machine can exceed.
-    pub fn is_sound(&self, asked: usize) -> bool {
-        self.rounds == asked && self.acked > 0 && self.lost + self.doubled == 0 && self.violations.is_empty()
+    pub fn is_sound(&self, requested: usize) -> bool {
+        self.rounds == requested && self.acked > 0 && self.lost + self.doubled == 0 && self.violations.is_empty()
     }
 }
 
@@ -138,9 +138,9 @@ pub async fn run(orders: &Orders) -> Result<Report> {
 pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report> {
     let began = Instant::now();
     let mut random = StdRng::seed_from_u64(orders.seed);
-    let folder = orders.dir.join("operate");
-    std::fs::create_dir_all(&folder).context("making a folder")?;
-    let mut system = System::new(&orders.binary, &folder, layout)?;
+    let dir = orders.dir.join("operate");
+    std::fs::create_dir_all(&dir).context("creating a directory")?;
+    let mut system = System::new(&orders.binary, &dir, layout)?;
     let (channels, schedule) = match layout {
         Some(_) => (Layout::channels()?, Layout::schedule(orders.rounds, &mut random)),
         None => (
@@ -168,7 +168,7 @@ pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report>
         }
         let silences = (0..CHANNELS).map(|channel| load.ledger.longest_silence(channel, at));
         let gap = silences.max().unwrap_or_default();
-        tell(format_args!(
+        progress(format_args!(
             "round {round}, {}: {} ms",
             change.name(),
             gap.as_millis()
@@ -192,7 +192,7 @@ pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report>
     report.gap_ms = Gaps::of(&gaps);
     report.wall_s = began.elapsed().as_secs_f64();
     drop(system);
-    crate::clean_up(&folder, report.violations.is_empty())?;
+    crate::clean_up(&dir, report.violations.is_empty())?;
     Ok(report)
 }
 
@@ -245,7 +245,7 @@ impl System {
         report: &mut Report,
     ) -> Result<()> {
         let status = status::await_whole(&self.binary, &self.nodes.cluster(), PATIENCE)?;
-        load.served(MOMENT).await?;
+        load.served(WAIT_ACKS).await?;
         let mut ids: Vec<usize> = self.cores.keys().copied().collect();
         // No zone may lose its last node.
         ids.retain(|id| change != Change::Remove || self.zone_of(*id).len() > 1);
@@ -260,7 +260,7 @@ impl System {
         if let Some(layout) = self.layout {
             self.check_placement(layout)?;
         }
-        load.served(MOMENT).await
+        load.served(WAIT_ACKS).await
     }
 
     async fn carry_out(&mut self, change: Change, old: usize, mut round: Round<'_>) -> Result<()> {
@@ -302,8 +302,8 @@ impl System {
     /// Starts a command, sometimes interrupts it, and kills a shard's leader unless that is `leaves`. Then repeats it to completion.
     async fn command(&mut self, args: &[&str], leaves: Option<usize>, round: &mut Round<'_>) -> Result<()> {
         let mut command = Running::start(&mut self.ctl().command(&[&["ctl"], args].concat()))?;
-        let moment = round.random.random_range(1..=MOMENT_MAX);
-        round.load.served(moment).await?;
+        let acks = round.random.random_range(1..=WAIT_ACKS_MAX);
+        round.load.served(acks).await?;
         if round.random.random_bool(0.3) {
             command.kill()?;
             round.report.interrupted += 1;

@@ -28,7 +28,7 @@ use self::watcher::Watcher;
 use crate::deployment::{App, Deployment, SHARDS_PER_PLANE, eventually};
 use crate::load::{APP, GROUP, Load};
 use crate::process::Binary;
-use crate::{PATIENCE, audit, shards, status, tell};
+use crate::{PATIENCE, audit, shards, status, progress};
 
 const MANAGEMENT_NODES: &[usize] = &[1, 2, 3];
 const MESSAGE_NODES: &[usize] = &[4, 5, 6];
@@ -213,7 +213,7 @@ impl Run {
             let pair = try_join_all([0, 1].map(prepare)).await;
             actors.extend(pair.with_context(|| format!("preparing {probe:?}"))?);
         }
-        tell(format_args!("{}, for {length:?}", outage.name()));
+        progress(format_args!("{}, for {length:?}", outage.name()));
         self.cluster.kill(outage.nodes());
         let killed = Instant::now();
         sleep(length).await;
@@ -228,7 +228,7 @@ impl Run {
             .iter()
             .filter_map(|row| row.mismatch(outage, outcome))
             .collect();
-        wrong.iter().for_each(|cell| tell(format_args!("  {cell}")));
+        wrong.iter().for_each(|cell| progress(format_args!("  {cell}")));
         self.report.outages.push(OutageReport {
             outage: outage.name(),
             cells: table.len(),

@@ -15,7 +15,7 @@ use crate::ledger::Ledger;
 use crate::load::{APP, GROUP, Load};
 use crate::logs::{self, ReplicaWrites};
 use crate::process::Binary;
-use crate::{audit, shards, tell};
+use crate::{audit, shards, progress};
 
 const SHARED_NODES: [usize; 3] = [1, 2, 3];
 const POOL_NODES: [usize; 3] = [4, 5, 6];
@@ -140,7 +140,7 @@ async fn check(
     }
     pool_load.finish().await.map_err(Error::msg)?;
 
-    tell(format_args!(
+    progress(format_args!(
         "killing the pool after {} messages",
         pool_load.ledger.total()
     ));

@@ -24,9 +24,9 @@ use tokio::task::JoinSet;
 
 pub use self::link::{Fate, Link, Weather};
 
-mod post;
+mod delay_queue;
 
-use self::post::{Letter, Post};
+use self::delay_queue::{DelayedPacket, DelayQueue};
 
 const PACKET_BYTES_MAX: usize = 65_536;
 
@@ -62,8 +62,8 @@ struct Shared {
     seed: u64,
     links: Mutex<BTreeMap<(Party, Party), Link>>,
     parties: Mutex<HashMap<SocketAddr, Party>>,
-    heard: Mutex<BTreeMap<Party, Instant>>,
-    post: Post,
+    first_packets: Mutex<BTreeMap<Party, Instant>>,
+    queue: DelayQueue,
     passed: AtomicU64,
     lost: AtomicU64,
     delayed: AtomicU64,
@@ -71,7 +71,7 @@ struct Shared {
 
 /// The destination to which a front forwards.
 #[derive(Debug, Clone, Copy)]
-struct Behind {
+struct Target {
     party: Party,
     address: SocketAddr,
 }
@@ -80,15 +80,15 @@ impl Net {
     /// A proxy without fronts or faults. Must be called inside a tokio runtime.
     pub fn new(seed: u64) -> Self {
         let mut tasks = JoinSet::new();
-        let (post, delivering) = Post::open();
+        let (queue, delivering) = DelayQueue::open();
         tasks.spawn(delivering);
         Self {
             shared: Arc::new(Shared {
                 seed,
                 links: Mutex::default(),
                 parties: Mutex::default(),
-                heard: Mutex::default(),
-                post,
+                first_packets: Mutex::default(),
+                queue,
                 passed: AtomicU64::new(0),
                 lost: AtomicU64::new(0),
                 delayed: AtomicU64::new(0),
@@ -111,9 +111,9 @@ impl Net {
         of: Option<Party>,
     ) -> Result<()> {
         let socket = Arc::new(bind(listen).await?);
-        let behind = Behind { party, address };
+        let target = Target { party, address };
         self.tasks
-            .spawn(serve(Arc::clone(&self.shared), socket, behind, of));
+            .spawn(serve(Arc::clone(&self.shared), socket, target, of));
         Ok(())
     }
 
@@ -131,12 +131,12 @@ impl Net {
 
     /// Resets [`Self::first_heard`] for a party.
     pub fn forget(&self, party: Party) {
-        self.shared.heard.lock().remove(&party);
+        self.shared.first_packets.lock().remove(&party);
     }
 
     /// When the first packet of a party arrived at one of its dedicated fronts.
     pub fn first_heard(&self, party: Party) -> Option<Instant> {
-        self.shared.heard.lock().get(&party).copied()
+        self.shared.first_packets.lock().get(&party).copied()
     }
 
     /// The number of packets that a link has delayed.
@@ -180,18 +180,18 @@ impl Shared {
             &self.passed
         };
         counter.fetch_add(1, Ordering::Relaxed);
-        let later = |after| Letter::new(after, socket, at, packet);
+        let later = |after| DelayedPacket::new(after, socket, at, packet);
         match fate {
             Fate::Lost => {}
             // A full socket buffer drops the packet, as a network would.
             Fate::Arrives(Duration::ZERO) => drop(socket.try_send_to(packet, at)),
             Fate::Arrives(after) => {
                 self.delayed.fetch_add(1, Ordering::Relaxed);
-                self.post.take(later(after));
+                self.queue.push(later(after));
             }
             Fate::Twice(one, two) => {
-                self.post.take(later(one));
-                self.post.take(later(two));
+                self.queue.push(later(one));
+                self.queue.push(later(two));
             }
         }
     }
@@ -208,10 +208,10 @@ fn number(party: Party) -> u64 {
 /// One sender at a front: the socket from which its packets are forwarded, and a guard whose drop ends the task for the replies.
 struct Sender {
     back: Arc<UdpSocket>,
-    _answers: mpsc::Sender<()>,
+    _guard: mpsc::Sender<()>,
 }
 
-async fn serve(shared: Arc<Shared>, front: Arc<UdpSocket>, behind: Behind, of: Option<Party>) {
+async fn serve(shared: Arc<Shared>, front: Arc<UdpSocket>, target: Target, of: Option<Party>) {
     let mut senders: HashMap<SocketAddr, Sender> = HashMap::new();
     let mut buffer = vec![0; PACKET_BYTES_MAX];
     loop {
@@ -225,20 +225,20 @@ async fn serve(shared: Arc<Shared>, front: Arc<UdpSocket>, behind: Behind, of: O
             };
             if let Some(party) = of {
                 shared.parties.lock().insert(from, party);
-                shared.heard.lock().entry(party).or_insert_with(Instant::now);
+                shared.first_packets.lock().entry(party).or_insert_with(Instant::now);
             }
             if !senders.contains_key(&from) {
                 if senders.len() >= SENDERS_MAX {
                     senders.clear();
                 }
-                let Ok(sender) = open(&shared, &front, behind, from).await else {
+                let Ok(sender) = open(&shared, &front, target, from).await else {
                     continue;
                 };
                 senders.insert(from, sender);
             }
             let party = shared.parties.lock().get(&from).copied();
             let back = &senders[&from].back;
-            shared.pass(party, Some(behind.party), back, behind.address, &buffer[..bytes]);
+            shared.pass(party, Some(target.party), back, target.address, &buffer[..bytes]);
         }
     }
 }
@@ -247,32 +247,32 @@ async fn serve(shared: Arc<Shared>, front: Arc<UdpSocket>, behind: Behind, of: O
 async fn open(
     shared: &Arc<Shared>,
     front: &Arc<UdpSocket>,
-    behind: Behind,
+    target: Target,
     from: SocketAddr,
 ) -> Result<Sender> {
     let back = Arc::new(bind(SocketAddr::new(front.local_addr()?.ip(), 0)).await?);
-    let (answers, mut forgotten) = mpsc::channel::<()>(1);
-    let (shared, front, answering) = (Arc::clone(shared), Arc::clone(front), Arc::clone(&back));
+    let (guard, mut forgotten) = mpsc::channel::<()>(1);
+    let (shared, front, replies) = (Arc::clone(shared), Arc::clone(front), Arc::clone(&back));
     tokio::spawn(async move {
         let mut buffer = vec![0; PACKET_BYTES_MAX];
         loop {
             tokio::select! {
-                readable = answering.readable() => if readable.is_err() { return },
+                readable = replies.readable() => if readable.is_err() { return },
                 // The channel closes when the front forgets the sender, or is dropped.
                 _ = forgotten.recv() => return,
             }
             for _ in 0..BURST {
-                let Ok((bytes, _)) = answering.try_recv_from(&mut buffer) else {
+                let Ok((bytes, _)) = replies.try_recv_from(&mut buffer) else {
                     break;
                 };
                 let party = shared.parties.lock().get(&from).copied();
-                shared.pass(Some(behind.party), party, &front, from, &buffer[..bytes]);
+                shared.pass(Some(target.party), party, &front, from, &buffer[..bytes]);
             }
         }
     });
     Ok(Sender {
         back,
-        _answers: answers,
+        _guard: guard,
     })
 }
 
@@ -327,7 +327,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(SOON, counted).await.expect("judged in time");
+        tokio::time::timeout(SOON, counted).await.expect("dropped in time");
     }
 
     async fn next(socket: &UdpSocket) -> (Vec<u8>, SocketAddr) {
@@ -351,7 +351,7 @@ mod tests {
         assert_ne!(
             back,
             peer.local_addr().expect("bound"),
-            "the node sees the proxy alone"
+            "the node sees only the proxy"
         );
 
         net.set(Party::Core(2), Party::Core(1), Weather::CUT);
@@ -368,7 +368,7 @@ mod tests {
         assert_eq!(
             next(&node).await,
             (b"open".to_vec(), back),
-            "what was cut does not come later"
+            "dropped packets do not arrive later"
         );
         node.send_to(b"never", back).await.expect("sent");
         lost(&net, 3).await;
@@ -433,16 +433,16 @@ mod tests {
         let client = bind("127.0.0.1:0".parse().expect("an address"))
             .await
             .expect("bound");
-        let mut heard = Vec::new();
+        let mut first_packets = Vec::new();
         for packet in [b"one", b"two"] {
             client.send_to(packet, own).await.expect("sent");
             assert_eq!(next(&node).await.0, packet);
-            heard.push(net.first_heard(clients).expect("heard"));
+            first_packets.push(net.first_heard(clients).expect("a packet"));
         }
-        assert_eq!(heard[0], heard[1]);
+        assert_eq!(first_packets[0], first_packets[1]);
         net.forget(clients);
         client.send_to(b"three", own).await.expect("sent");
         assert_eq!(next(&node).await.0, b"three");
-        assert!(net.first_heard(clients).expect("heard") > heard[0]);
+        assert!(net.first_heard(clients).expect("a packet") > first_packets[0]);
     }
 }

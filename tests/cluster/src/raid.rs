@@ -18,7 +18,7 @@ use crate::figures::Gaps;
 use crate::process::Binary;
 use crate::proxy::{Party, Weather};
 use crate::system::{CORES, Shape, System};
-use crate::tell;
+use crate::progress;
 
 /// The threshold for the mean size of an outbox batch.
 const RECORDS_PER_ROUND_TRIP_MIN: f64 = 50.0;
@@ -117,8 +117,8 @@ impl Report {
 
 /// Starts a system, raids a group and undoes the raid.
 pub async fn run(orders: &Orders) -> Result<Report> {
-    let folder = orders.dir.join("raid");
-    let system = System::start(&orders.binary, &folder, orders.seed, SHAPE).await?;
+    let dir = orders.dir.join("raid");
+    let system = System::start(&orders.binary, &dir, orders.seed, SHAPE).await?;
     separate_leaders(&system, orders.latency_ms).await?;
     let report = measure(&system, orders).await?;
     system.finish(report.holds())?;
@@ -159,7 +159,7 @@ async fn measure(system: &System, orders: &Orders) -> Result<Report> {
     ctl.import(OTHER, &raiders[..KEPT.min(orders.users)]).await?;
     ctl.import(OTHER, &names("target", 0..TARGETS)).await?;
     let mut others: BTreeSet<String> = ctl.export(OTHER).await?.into_iter().collect();
-    tell(format_args!("{} users have joined; removing them", orders.users));
+    progress(format_args!("{} users have joined; removing them", orders.users));
 
     let before = system.status()?;
     let (records_before, round_trips_before) = outbox_counters(system).await?;
@@ -186,7 +186,7 @@ async fn measure(system: &System, orders: &Orders) -> Result<Report> {
     let (records, round_trips) = outbox_counters(system).await?;
 
     if let Err(error) = &removed {
-        tell(format_args!("{error:#}"));
+        progress(format_args!("{error:#}"));
     }
     let (records, round_trips) = (records - records_before, round_trips - round_trips_before);
     Ok(Report {
@@ -243,7 +243,7 @@ async fn kick_until(ctl: &Ctl, has_ended: &AtomicBool, members: &mut BTreeSet<St
             }
             Err(error) => {
                 kicks.refused += 1;
-                tell(format_args!("{error:#}"));
+                progress(format_args!("{error:#}"));
             }
         }
         latencies.push(began.elapsed());

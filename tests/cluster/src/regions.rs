@@ -7,11 +7,11 @@
 //! ```
 
 mod chat;
-mod diary;
-mod journey;
-mod map;
-mod people;
+mod client_log;
+mod clients;
+mod phases;
 mod report;
+mod topology;
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -19,9 +19,9 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-use self::journey::Journey;
-use self::map::{Map, REGIONS};
-use self::people::People;
+use self::phases::PhaseRunner;
+use self::topology::{Topology, REGIONS};
+use self::clients::Clients;
 pub use self::report::Report;
 use crate::PATIENCE;
 use crate::process::Binary;
@@ -124,7 +124,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         untimed: !orders.timed,
         ..Report::default()
     };
-    let (mut travels, mut spread) = (Vec::new(), Vec::new());
+    let (mut single_region, mut spread) = (Vec::new(), Vec::new());
     for phase in Phase::ALL
         .into_iter()
         .filter(|phase| orders.phases.contains(phase))
@@ -132,13 +132,13 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         match phase {
             Phase::Chat => {}
             Phase::Spread => spread.push(phase),
-            _ => travels.push(phase),
+            _ => single_region.push(phase),
         }
     }
-    journey(orders, &mut report, Map::ONE_HOME, &travels).await?;
+    run_phases(orders, &mut report, Topology::SINGLE_REGION, &single_region).await?;
     if orders.phases.contains(&Phase::Chat) {
-        let folder = orders.dir.join(Phase::Chat.name());
-        let system = System::start(&orders.binary, &folder, orders.seed, SHAPE).await?;
+        let dir = orders.dir.join(Phase::Chat.name());
+        let system = System::start(&orders.binary, &dir, orders.seed, SHAPE).await?;
         match chat::watch(&system).await {
             Ok((shown, chats)) => {
                 report.shown_ms = Some(shown);
@@ -146,9 +146,9 @@ pub async fn run(orders: &Orders) -> Result<Report> {
             }
             Err(error) => report.failures.push(format!("chat: {error:#}")),
         }
-        leave(system, &report, &[Phase::Chat])?;
+        finish(system, &report, &[Phase::Chat])?;
     }
-    journey(orders, &mut report, Map::SPREAD, &spread).await?;
+    run_phases(orders, &mut report, Topology::SPREAD, &spread).await?;
     let broken = report.broken(&orders.phases);
     report.failures.extend(broken);
     report.wall_s = began.elapsed().as_secs_f64();
@@ -156,36 +156,36 @@ pub async fn run(orders: &Orders) -> Result<Report> {
 }
 
 /// Runs phases on a new cluster, whose clients send throughout.
-async fn journey(orders: &Orders, report: &mut Report, map: Map, phases: &[Phase]) -> Result<()> {
+async fn run_phases(orders: &Orders, report: &mut Report, topology: Topology, phases: &[Phase]) -> Result<()> {
     if phases.is_empty() {
         return Ok(());
     }
-    let folder = orders.dir.join(map.name());
-    let shape = if map == Map::SPREAD { SPREAD } else { SHAPE };
-    let mut system = System::start(&orders.binary, &folder, orders.seed, shape).await?;
-    map.calm(&system.net);
+    let dir = orders.dir.join(topology.name());
+    let shape = if topology == Topology::SPREAD { SPREAD } else { SHAPE };
+    let mut system = System::start(&orders.binary, &dir, orders.seed, shape).await?;
+    topology.heal(&system.net);
     let edges: Vec<usize> = (1..=REGIONS).collect();
     let clusters = edges.iter().map(|region| system.cluster_of(*region, &edges));
     let clusters: Vec<PathBuf> = clusters.collect::<Result<_>>()?;
-    match People::start(&orders.binary, &clusters, orders.clients, orders.seed).await {
-        Ok(people) => {
-            let mut journey = Journey {
+    match Clients::start(&orders.binary, &clusters, orders.clients, orders.seed).await {
+        Ok(clients) => {
+            let mut runner = PhaseRunner {
                 system: &mut system,
-                map,
-                people,
+                topology,
+                clients,
                 report,
                 seconds: orders.seconds,
             };
-            journey.all(phases).await;
-            journey.end().await?;
+            runner.all(phases).await;
+            runner.end().await?;
         }
-        Err(error) => report.failures.push(format!("{}: {error:#}", map.name())),
+        Err(error) => report.failures.push(format!("{}: {error:#}", topology.name())),
     }
     report.packets_lost += system.net.counted().1;
-    leave(system, report, phases)
+    finish(system, report, phases)
 }
 
 /// Stops a cluster after its phases. Its directory is kept after a failure.
-fn leave(system: System, report: &Report, phases: &[Phase]) -> Result<()> {
+fn finish(system: System, report: &Report, phases: &[Phase]) -> Result<()> {
     system.finish(report.failures.is_empty() && report.broken(phases).is_empty())
 }

@@ -89,7 +89,7 @@ pub fn await_whole(binary: &Binary, cluster: &Path, patience: Duration) -> Resul
             return Ok(status);
         }
         if Instant::now() > deadline {
-            bail!("the system is not whole after {patience:?}: {status:?}");
+            bail!("the cluster has not caught up after {patience:?}: {status:?}");
         }
     }
 }
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(deposed.leader(101), Some(2));
         assert_eq!(deposed.lead(101), Some((2, 4)));
         assert_eq!(deposed.leader(102), None);
-        assert!(!deposed.has_caught_up(&deposed), "node 1 follows nobody else yet");
+        assert!(!deposed.has_caught_up(&deposed), "node 1 still claims to lead");
     }
 
     #[test]

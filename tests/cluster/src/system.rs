@@ -90,8 +90,8 @@ impl Shape {
 const PAGE: usize = 4_096;
 
 /// LMDB's page flags for branch pages and for the two meta pages.
-const PAGE_LEADS: u8 = 1;
-const PAGE_BEGINS: u8 = 8;
+const PAGE_BRANCH: u8 = 1;
+const PAGE_META: u8 = 8;
 
 /// A running cluster. Dropping it kills every process.
 #[derive(Debug)]
@@ -102,19 +102,19 @@ pub struct System {
     shape: Shape,
     ctl: Ctl,
     dir: PathBuf,
-    places: Places,
+    addresses: AddressPlan,
     cores: Vec<Option<Running>>,
     edges: Vec<Option<Running>>,
 }
 
 /// Assigns the addresses of a cluster.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Places {
+pub(crate) struct AddressPlan {
     ip: IpAddr,
     first: u16,
 }
 
-impl Places {
+impl AddressPlan {
     /// Takes a loopback address that is derived from the process id, and the next range of ports.
     pub(crate) fn new() -> Self {
         static SYSTEMS: AtomicU16 = AtomicU16::new(0);
@@ -152,7 +152,7 @@ impl Places {
     }
 
     /// The front of an edge that is dedicated to the clients of a region.
-    fn door(self, region: usize, edge: usize) -> SocketAddr {
+    fn client_front(self, region: usize, edge: usize) -> SocketAddr {
         self.at(28 + region * REGIONS_MAX + edge)
     }
 
@@ -172,8 +172,8 @@ impl Places {
 impl System {
     /// Starts a new cluster in `dir`, and registers an app.
     pub async fn start(binary: &Binary, dir: &Path, seed: u64, shape: Shape) -> Result<Self> {
-        fs::create_dir_all(dir).context("making the folder")?;
-        let places = Places::new();
+        fs::create_dir_all(dir).context("creating the directory")?;
+        let addresses = AddressPlan::new();
         let library = disk::build(dir)?;
         let mut system = Self {
             net: Net::new(seed),
@@ -183,7 +183,7 @@ impl System {
             shape,
             ctl: Ctl::new(binary, &dir.join(CLUSTER)),
             dir: dir.to_owned(),
-            places,
+            addresses,
             cores: (0..CORES).map(|_| None).collect(),
             edges: (0..shape.edges).map(|_| None).collect(),
         };
@@ -199,39 +199,39 @@ impl System {
         for id in 1..=shape.edges {
             system.await_edge(id)?;
         }
-        let edges: Vec<SocketAddr> = (1..=shape.edges).map(|id| places.edge(id)).collect();
+        let edges: Vec<SocketAddr> = (1..=shape.edges).map(|id| addresses.edge(id)).collect();
         system.adopt(CLUSTER, edges)?;
         Ok(system)
     }
 
     async fn open_fronts(&mut self) -> Result<()> {
-        let places = self.places;
+        let addresses = self.addresses;
         for id in 1..=CORES {
-            let (core, node) = (Party::Core(id), places.core(id));
+            let (core, node) = (Party::Core(id), addresses.core(id));
             self.net.know(node, core);
-            self.net.front(places.front(id), core, node, None).await?;
+            self.net.front(addresses.front(id), core, node, None).await?;
             for edge in 1..=self.shape.edges {
                 let of = Some(Party::Edge(edge));
-                self.net.front(places.front_of(edge, id), core, node, of).await?;
+                self.net.front(addresses.front_of(edge, id), core, node, of).await?;
             }
         }
-        for (region, edge) in self.doors() {
-            let (door, at) = (places.door(region, edge), places.edge(edge));
+        for (region, edge) in self.client_fronts() {
+            let (client_front, at) = (addresses.client_front(region, edge), addresses.edge(edge));
             let of = Some(Party::Clients(region));
-            self.net.front(door, Party::Edge(edge), at, of).await?;
+            self.net.front(client_front, Party::Edge(edge), at, of).await?;
         }
         Ok(())
     }
 
     /// All pairs of a region and an edge.
-    fn doors(&self) -> impl Iterator<Item = (usize, usize)> + use<> {
+    fn client_fronts(&self) -> impl Iterator<Item = (usize, usize)> + use<> {
         let Shape { edges, regions, .. } = self.shape;
         (1..=regions).flat_map(move |region| (1..=edges).map(move |edge| (region, edge)))
     }
 
     /// Writes one configuration for all core nodes, and one per edge.
     fn configure(&self) -> Result<()> {
-        let (dir, places) = (self.dir.display(), self.places);
+        let (dir, addresses) = (self.dir.display(), self.addresses);
         let Shape {
             management,
             message,
@@ -246,8 +246,8 @@ impl System {
              replicas = {CORES}\n[storage]\nsnapshot_every = {snapshot_every}\nlog_keep = {log_keep}\n{settings}"
         );
         for id in 1..=CORES {
-            let (addr, front) = (places.core(id), places.front(id));
-            let (observe, api) = (places.observe_core(id), places.server_api(id));
+            let (addr, front) = (addresses.core(id), addresses.front(id));
+            let (observe, api) = (addresses.observe_core(id), addresses.server_api(id));
             write!(
                 core,
                 "[[nodes]]\nid = {id}\naddr = \"{addr}\"\nadvertise = \"{front}\"\nobserve = \"{observe}\"\n\
@@ -260,17 +260,17 @@ impl System {
             for id in 1..=self.shape.edges {
                 // An edge passes these addresses on to its clients, who must reach other edges through their region's fronts.
                 let listen = match id == edge || edge > self.shape.regions {
-                    true => places.edge(id),
-                    false => places.door(edge, id),
+                    true => addresses.edge(id),
+                    false => addresses.client_front(edge, id),
                 };
-                let observe = places.observe_edge(id);
+                let observe = addresses.observe_edge(id);
                 write!(
                     text,
                     "[[edges]]\nid = {id}\nlisten = \"{listen}\"\nobserve = \"{observe}\"\n"
                 )?;
             }
             for id in 1..=CORES {
-                let front = places.front_of(edge, id);
+                let front = addresses.front_of(edge, id);
                 write!(text, "[[nodes]]\nid = {id}\naddr = \"{front}\"\n")?;
             }
             fs::write(self.dir.join(format!("edge-{edge}.toml")), text).context("writing a configuration")?;
@@ -283,8 +283,8 @@ impl System {
     fn adopt(&self, name: &str, edges: Vec<SocketAddr>) -> Result<PathBuf> {
         let apis = (1..=CORES).filter(|_| name == CLUSTER);
         let nodes = Addresses {
-            cores: (1..=CORES).map(|id| self.places.core(id)).collect(),
-            server_apis: apis.map(|id| self.places.server_api(id)).collect(),
+            cores: (1..=CORES).map(|id| self.addresses.core(id)).collect(),
+            server_apis: apis.map(|id| self.addresses.server_api(id)).collect(),
             edges,
         };
         let ctl = Ctl::new(self.binary(), &self.dir.join(name));
@@ -294,9 +294,9 @@ impl System {
 
     /// Writes a `cluster.json` with which a region's clients reach these edges through the proxy, and returns its directory.
     pub fn cluster_of(&self, region: usize, edges: &[usize]) -> Result<PathBuf> {
-        let doors: Vec<SocketAddr> = edges.iter().map(|edge| self.places.door(region, *edge)).collect();
+        let client_fronts: Vec<SocketAddr> = edges.iter().map(|edge| self.addresses.client_front(region, *edge)).collect();
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
-        self.adopt(&format!("cluster-of-{region}-at-{}", names.join("-")), doors)
+        self.adopt(&format!("cluster-of-{region}-at-{}", names.join("-")), client_fronts)
     }
 
     pub fn binary(&self) -> &Binary {
@@ -387,28 +387,28 @@ impl System {
     pub fn lose_disk(&self, id: usize) -> Result<()> {
         let (store, aside) = self.disk_of(id);
         if aside.exists() {
-            fs::remove_dir_all(&aside).context("removing what was lost before")?;
+            fs::remove_dir_all(&aside).context("removing the previously lost store")?;
         }
-        fs::rename(store, aside).context("taking a store away")
+        fs::rename(store, aside).context("moving a store aside")
     }
 
     /// Replaces a stopped core node's store by the one that [`Self::lose_disk`] last moved aside.
     pub fn find_disk(&self, id: usize) -> Result<()> {
         let (store, aside) = self.disk_of(id);
-        fs::remove_dir_all(&store).context("removing what came after")?;
-        fs::rename(aside, store).context("giving a store back")
+        fs::remove_dir_all(&store).context("removing the new store")?;
+        fs::rename(aside, store).context("moving a store back")
     }
 
     /// Flips a random bit in a stopped core node's LMDB file: half of the time in a branch or meta page, and otherwise anywhere.
     pub fn flip_bit(&self, id: usize, random: &mut StdRng) -> Result<()> {
         let path = self.disk_of(id).0.join("data/data.mdb");
         let bytes = fs::read(&path).context("reading a store")?;
-        let leads = |page: &[u8]| {
+        let is_structural = |page: &[u8]| {
             page.get(10)
-                .is_some_and(|kind| kind & (PAGE_LEADS | PAGE_BEGINS) != 0)
+                .is_some_and(|kind| kind & (PAGE_BRANCH | PAGE_META) != 0)
         };
         let pages: Vec<usize> = (0..bytes.len() / PAGE)
-            .filter(|page| leads(&bytes[page * PAGE..]))
+            .filter(|page| is_structural(&bytes[page * PAGE..]))
             .collect();
         let anywhere = random.random_range(0..bytes.len());
         let at = match pages.choose(random) {
@@ -440,7 +440,7 @@ impl System {
 
     /// The same for any path of its `observe` address.
     pub async fn observe(&self, id: usize, path: &str) -> Option<(bool, String)> {
-        let address = self.places.observe_core(id).to_string();
+        let address = self.addresses.observe_core(id).to_string();
         let response = timeout(Duration::from_secs(2), observe::get(&address, path)).await;
         let (status, text) = response.ok()?.ok()?;
         Some((status == 200, text))

@@ -12,8 +12,8 @@ pub mod released;
 mod replays;
 mod report;
 mod rolling;
-mod talk;
-mod town;
+mod traffic;
+mod workload;
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -26,7 +26,7 @@ use self::released::Released;
 pub use self::report::Report;
 use crate::process::Binary;
 use crate::system::{Shape, System};
-use crate::{PATIENCE, tell};
+use crate::{PATIENCE, progress};
 
 /// Short Raft logs, so that snapshots are sent between the builds.
 const SHAPE: Shape = Shape::SHORT_LOGS;
@@ -105,9 +105,9 @@ pub struct Orders {
 
 impl Orders {
     /// Starts a cluster of the released build at the newest cluster version that it supports, as its operators run it.
-    async fn start_released(&self, folder: &Path, seed: u64, shape: Shape) -> Result<System> {
+    async fn start_released(&self, dir: &Path, seed: u64, shape: Shape) -> Result<System> {
         let old = &self.released.binary;
-        let system = System::start(old, &folder.join("system"), seed, shape).await?;
+        let system = System::start(old, &dir.join("system"), seed, shape).await?;
         if self.released.release.level > Level::FIRST {
             system.finish_upgrade()?;
         }
@@ -127,27 +127,27 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         .into_iter()
         .filter(|phase| orders.phases.contains(phase))
     {
-        let folder = orders.dir.join(phase.name());
-        std::fs::create_dir_all(&folder).context("making a folder")?;
+        let dir = orders.dir.join(phase.name());
+        std::fs::create_dir_all(&dir).context("creating a directory")?;
         let before = report.failures.len();
         let shown = match phase {
-            Phase::Rolling => rolling::run(orders, &folder, &mut report).await,
-            Phase::Records => records::run(orders, &folder, &mut report).await,
-            Phase::Killed => killed::run(orders, &folder, &mut report).await,
-            Phase::Clients => clients::run(orders, &folder, &mut report).await,
-            Phase::Limits => limits::run(orders, &folder, &mut report).await,
-            Phase::Programs => programs::run(orders, &folder, &mut report),
-            Phase::Finish => finish::run(orders, &folder, &mut report).await,
+            Phase::Rolling => rolling::run(orders, &dir, &mut report).await,
+            Phase::Records => records::run(orders, &dir, &mut report).await,
+            Phase::Killed => killed::run(orders, &dir, &mut report).await,
+            Phase::Clients => clients::run(orders, &dir, &mut report).await,
+            Phase::Limits => limits::run(orders, &dir, &mut report).await,
+            Phase::Programs => programs::run(orders, &dir, &mut report),
+            Phase::Finish => finish::run(orders, &dir, &mut report).await,
         };
         if let Err(error) = shown {
             report.failures.push(format!("{}: {error:#}", phase.name()));
         }
         let wrong = &report.failures[before..];
-        tell(format_args!("{}: {}", phase.name(), report.line(phase)));
+        progress(format_args!("{}: {}", phase.name(), report.line(phase)));
         for failure in wrong {
-            tell(format_args!("  {failure}"));
+            progress(format_args!("  {failure}"));
         }
-        crate::clean_up(&folder, wrong.is_empty())?;
+        crate::clean_up(&dir, wrong.is_empty())?;
     }
     report.wall_s = began.elapsed().as_secs_f64();
     Ok(report)

@@ -21,18 +21,18 @@ const EDGE_UNIT: &str = include_str!("../../../../deploy/systemd/throng-edge@.se
 struct Site {
     /// The running processes, by machine.
     running: BTreeMap<u8, Vec<Running>>,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Site {
     fn state(&self, machine: u8) -> PathBuf {
-        self.folder.path().join(format!("machine-{machine}"))
+        self.dir.path().join(format!("machine-{machine}"))
     }
 
     /// Substitutes a machine's paths, and loopback addresses that only this process uses.
     fn on(&self, machine: u8, text: &str) -> String {
         let [_, _, high, low] = std::process::id().to_be_bytes();
-        let (state, operator) = (self.state(machine), self.folder.path().join("operator"));
+        let (state, operator) = (self.state(machine), self.dir.path().join("operator"));
         text.replace("10.0.0.", &format!("127.{}.{low}.", 128 | high))
             .replace("/var/lib/throng", &state.display().to_string())
             .replace("/etc/throng", &state.display().to_string())
@@ -122,7 +122,7 @@ fn the_install_guide_leads_to_unread_counts_and_survives_a_lost_machine() {
     };
     let mut site = Site {
         running: BTreeMap::new(),
-        folder: tempfile::tempdir().expect("a folder"),
+        dir: tempfile::tempdir().expect("a directory"),
     };
     for machine in 1..=3 {
         site.install(machine, 3);
@@ -132,11 +132,11 @@ fn the_install_guide_leads_to_unread_counts_and_survives_a_lost_machine() {
     let assert_unread = |printed: String| {
         let answer = serde_json::from_str(printed.lines().last().expect("an answer")).expect("JSON");
         let expected = shown::read(check.answer.as_deref().expect("the guide shows the answer"));
-        assert!(shown::is_as(&expected, &answer), "{printed}");
+        assert!(shown::is_match(&expected, &answer), "{printed}");
     };
     assert_unread(site.output(&check.commands));
 
-    let path = site.folder.path().join("operator/cluster.json");
+    let path = site.dir.path().join("operator/cluster.json");
     let first_file = fs::read_to_string(&path).expect("readable");
     site.running.remove(&3);
     site.install(4, 4);

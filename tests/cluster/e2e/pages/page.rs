@@ -96,15 +96,15 @@ fn untracked_pages_are_skipped() {
     if !throng_tools::has("git") {
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     for name in ["page.md", "notes.md"] {
-        std::fs::write(folder.path().join(name), "```sh\ntrue\n```\n").expect("written");
+        std::fs::write(dir.path().join(name), "```sh\ntrue\n```\n").expect("written");
     }
     for args in [["init", "--quiet"], ["add", "page.md"]] {
-        let done = Command::new("git").args(args).current_dir(folder.path()).status();
+        let done = Command::new("git").args(args).current_dir(dir.path()).status();
         assert!(done.expect("git runs").success());
     }
-    let found = all(folder.path());
+    let found = all(dir.path());
     let paths: Vec<&str> = found.iter().map(|page| page.path.as_str()).collect();
     assert_eq!(paths, ["page.md"]);
 }

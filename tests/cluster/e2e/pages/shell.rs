@@ -21,13 +21,13 @@ const PATIENCE: Duration = Duration::from_secs(420);
 const DATA: &str = "throng-data";
 
 /// The script prints this marker and the line number before each example.
-const BEGINS: &str = "@@@ ";
+const MARKER: &str = "@@@ ";
 
 /// Runs before the first example. Commands get no input. Background processes are killed when this process closes the shell's stdin.
 const PRELUDE: &str = r#"
 exec 9<&0 </dev/null
 observed() { grep -o '"observe": *"[^"]*"' throng-data/cluster.json | head -n 1 | cut -d '"' -f 4; }
-# The first directory of PATH has a stand-in for python3.
+# The first directory of PATH has a stub for python3.
 example_relay() { example_server env PATH="${PATH#*:}" python3 docs/push-relay.py throng-data/push-relay.secret 0; }
 example_receiver() { example_server "$EVENTS_PYTHON" docs/events-receiver.py webhook.json 0; }
 example_server() {
@@ -48,12 +48,12 @@ case "$1" in
 up | core | gateway) ;;
 *) exec "$BINARY" "$@" ;;
 esac
-said="$STARTED/$$"
-mkfifo "$said"
-"$BINARY" "$@" >"$said" 2>>"$STARTED/errors" </dev/null 9<&- &
+fifo="$STARTED/$$"
+mkfifo "$fifo"
+"$BINARY" "$@" >"$fifo" 2>>"$STARTED/errors" </dev/null 9<&- &
 node=$!
 (cat <&9; kill -KILL "$node") >/dev/null 2>&1 &
-exec 3<"$said"
+exec 3<"$fifo"
 [ "$1" = up ] && while read -r line <&3; do
     printf '%s\n' "$line"
     case "$line" in "$SERVES"*) ready=1; break ;; esac
@@ -72,7 +72,7 @@ fi
 "#;
 
 /// Whether a page uses a cluster in `throng-data` without starting it.
-pub fn takes_a_system(page: &Page) -> bool {
+pub fn needs_a_cluster(page: &Page) -> bool {
     let commands = commands_of(page);
     let has = |text: &str| commands.iter().any(|(_, commands, _)| commands.contains(text));
     has(DATA) && !has("throng up") && !has("-- up")
@@ -81,20 +81,20 @@ pub fn takes_a_system(page: &Page) -> bool {
 /// Runs a page's examples, and panics if one fails or its response differs from the page. `data` is the directory of the shared
 /// cluster, for pages that need it.
 pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (here, started) = (folder.path().join("here"), folder.path().join("started"));
-    let commands = folder.path().join("commands");
+    let dir = tempfile::tempdir().expect("a directory");
+    let (here, started) = (dir.path().join("here"), dir.path().join("started"));
+    let commands = dir.path().join("commands");
     for made in [&here, &started, &commands] {
         fs::create_dir(made).expect("made");
     }
-    stand_ins(&here, &commands);
-    lend(root, &here);
-    if let Some(data) = data.filter(|_| takes_a_system(page)) {
+    install_stubs(&here, &commands);
+    link_repository(root, &here);
+    if let Some(data) = data.filter(|_| needs_a_cluster(page)) {
         symlink(data, here.join(DATA)).expect("linked");
     }
-    let script = folder.path().join("page.sh");
+    let script = dir.path().join("page.sh");
     fs::write(&script, script_of(page)).expect("written");
-    let errors = folder.path().join("errors");
+    let errors = dir.path().join("errors");
     let path = std::env::var("PATH").unwrap_or_default();
     let mut shell = Command::new("sh");
     shell
@@ -108,16 +108,16 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
         .env("EVENTS_PYTHON", crate::events::venv().join("bin/python3"))
         .stderr(File::create(&errors).expect("made"));
     let mut typed = Running::start(&mut shell).expect("a shell");
-    let (status, said) = typed.rest(PATIENCE).unwrap_or_else(|error| {
-        panic!("{}: {error:#}\n{}", page.path, end_of(&errors));
+    let (status, printed) = typed.rest(PATIENCE).unwrap_or_else(|error| {
+        panic!("{}: {error:#}\n{}", page.path, tail_of(&errors));
     });
-    let answers = answers(&said);
+    let answers = answers(&printed);
     let last = answers.keys().next_back().copied().unwrap_or_default();
     assert!(
         status.success(),
-        "{}:{last}: the example fails ({status}). If it cannot run here, it belongs into a table of tests/cluster/e2e/pages.rs.\n{}",
+        "{}:{last}: the example fails ({status}). If it cannot run here, add it to a table in tests/cluster/e2e/pages.rs.\n{}",
         page.path,
-        end_of(&errors)
+        tail_of(&errors)
     );
     // The responses of examples that run elsewhere are checked there.
     let typed: BTreeSet<usize> = commands_of(page).into_iter().map(|(line, ..)| line).collect();
@@ -169,41 +169,41 @@ fn script_of(page: &Page) -> String {
         } else {
             ("", "")
         };
-        script += &format!("echo '{BEGINS}{line}'\n{before}{commands}{after}\n");
+        script += &format!("echo '{MARKER}{line}'\n{before}{commands}{after}\n");
     }
     script
 }
 
 /// Splits the script's stdout by example, keyed by line number.
-fn answers(said: &str) -> BTreeMap<usize, String> {
-    let parts = said.split(BEGINS).skip(1);
+fn answers(printed: &str) -> BTreeMap<usize, String> {
+    let parts = printed.split(MARKER).skip(1);
     let part = |part: &str| {
-        let (line, said) = part.split_once('\n')?;
-        Some((line.parse().ok()?, said.to_owned()))
+        let (line, printed) = part.split_once('\n')?;
+        Some((line.parse().ok()?, printed.to_owned()))
     };
     parts.filter_map(part).collect()
 }
 
 /// Compares the last JSON line of an example's output with the response that the page shows.
-fn check(page: &Page, example: &Example, said: &str) {
+fn check(page: &Page, example: &Example, printed: &str) {
     let Some(answer) = &example.answer else { return };
     let shown = shown::read(answer);
     let json = |line: &str| serde_json::from_str::<Value>(line).ok();
-    let last = said
+    let last = printed
         .lines()
         .rev()
         .filter(|line| !line.trim().is_empty())
         .find_map(json);
     assert!(
-        last.as_ref().is_some_and(|last| shown::is_as(&shown, last)),
-        "{}:{}: the page shows\n{answer}\nand the answer is\n{said}",
+        last.as_ref().is_some_and(|last| shown::is_match(&shown, last)),
+        "{}:{}: the page shows\n{answer}\nand the answer is\n{printed}",
         page.path,
         example.line
     );
 }
 
 /// Installs the `throng` wrapper and a stub for each program in [`LEFT_OUT`]. A stub skips the listed commands, and fails on unknown ones.
-fn stand_ins(here: &Path, commands: &Path) {
+fn install_stubs(here: &Path, commands: &Path) {
     let mut written = BTreeMap::from([("throng", THRONG.to_owned())]);
     let names = LEFT_OUT
         .iter()
@@ -215,7 +215,7 @@ fn stand_ins(here: &Path, commands: &Path) {
         let patterns: Vec<String> = of_name.map(|(command, _)| format!("'{command}'*")).collect();
         let own = if name == "cargo" { CARGO } else { "" };
         let script = format!(
-            "#!/bin/sh\ncase \"{name} $*\" in {}) exit 0 ;; esac\n{own}\necho \"no table says what to do for: {name} $*\" >&2\nexit 1\n",
+            "#!/bin/sh\ncase \"{name} $*\" in {}) exit 0 ;; esac\n{own}\necho \"no table has an entry for: {name} $*\" >&2\nexit 1\n",
             patterns.join(" | ")
         );
         written.insert(name, script);
@@ -226,14 +226,14 @@ fn stand_ins(here: &Path, commands: &Path) {
         } else {
             commands.join(name)
         };
-        fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+        fs::create_dir_all(path.parent().expect("a directory")).expect("made");
         fs::write(&path, script).expect("written");
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("made a command");
     }
 }
 
 /// Symlinks the repository's top-level entries into `here`, except for build output, `.git`, cluster data and those with a stub.
-fn lend(root: &Path, here: &Path) {
+fn link_repository(root: &Path, here: &Path) {
     for entry in fs::read_dir(root).expect("readable") {
         let name = entry.expect("readable").file_name();
         let theirs = ["target", ".git", DATA].iter().any(|theirs| name == *theirs);
@@ -244,7 +244,7 @@ fn lend(root: &Path, here: &Path) {
 }
 
 /// The last 20 lines of a file, for failure messages.
-fn end_of(file: &Path) -> String {
+fn tail_of(file: &Path) -> String {
     let text = fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().collect();

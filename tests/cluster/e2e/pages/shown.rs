@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-const ANYTHING: char = '…';
+const WILDCARD: char = '…';
 
 /// Parses the JSON of a page. A bare `…` becomes the string `"…"`.
 pub fn read(shown: &str) -> Value {
     let (mut json, mut in_text, mut escaped) = (String::new(), false, false);
     for character in shown.chars() {
         match character {
-            ANYTHING if !in_text => json.push_str("\"…\""),
+            WILDCARD if !in_text => json.push_str("\"…\""),
             _ => json.push(character),
         }
         in_text ^= character == '"' && !escaped;
@@ -19,11 +19,11 @@ pub fn read(shown: &str) -> Value {
 }
 
 /// Whether a response matches the pattern `shown`.
-pub fn is_as(shown: &Value, answer: &Value) -> bool {
+pub fn is_match(shown: &Value, answer: &Value) -> bool {
     match (shown, answer) {
         (Value::String(shown), _) if shown == "…" => true,
         (Value::String(shown), Value::String(answer)) => {
-            let mut parts = shown.split(ANYTHING);
+            let mut parts = shown.split(WILDCARD);
             let Some(rest) = answer.strip_prefix(parts.next().unwrap_or_default()) else {
                 return false;
             };
@@ -38,11 +38,11 @@ pub fn is_as(shown: &Value, answer: &Value) -> bool {
                 && shown
                     .iter()
                     .zip(answer)
-                    .all(|(shown, answer)| is_as(shown, answer))
+                    .all(|(shown, answer)| is_match(shown, answer))
         }
         (Value::Object(shown), Value::Object(answer)) => {
             let same =
-                |(name, shown): (&String, &Value)| answer.get(name).is_some_and(|value| is_as(shown, value));
+                |(name, shown): (&String, &Value)| answer.get(name).is_some_and(|value| is_match(shown, value));
             shown.len() == answer.len() && shown.iter().all(same)
         }
         _ => shown == answer,
@@ -53,9 +53,9 @@ pub fn is_as(shown: &Value, answer: &Value) -> bool {
 fn a_wildcard_matches_anything_and_the_rest_must_be_equal() {
     let shown = read(r#"{"at": …, "list": ["a \" … z", …], "none": null}"#);
     let with = |text: &str, none| serde_json::json!({"at": 7, "list": [text, {}], "none": none});
-    assert!(is_as(&shown, &with("a \" to z", Value::Null)));
-    assert!(!is_as(&shown, &with("a \" to y", Value::Null)));
-    assert!(!is_as(&shown, &with("a \" to z", Value::from(0))));
-    assert!(!is_as(&shown, &Value::Null));
-    assert!(!is_as(&read(r#"{"a": 1}"#), &read(r#"{"a": 1, "b": 2}"#)));
+    assert!(is_match(&shown, &with("a \" to z", Value::Null)));
+    assert!(!is_match(&shown, &with("a \" to y", Value::Null)));
+    assert!(!is_match(&shown, &with("a \" to z", Value::from(0))));
+    assert!(!is_match(&shown, &Value::Null));
+    assert!(!is_match(&read(r#"{"a": 1}"#), &read(r#"{"a": 1, "b": 2}"#)));
 }

@@ -16,8 +16,8 @@ pub struct Reader {
 impl Reader {
     /// Records a delivery by its seq and idempotency key.
     pub fn take(&mut self, seq: u64, client_id: u64) {
-        let is_news = self.keys.insert(client_id);
-        if !is_news || self.messages.contains_key(&seq) {
+        let is_new = self.keys.insert(client_id);
+        if !is_new || self.messages.contains_key(&seq) {
             self.doubled += 1;
         } else if self.newest() > seq {
             self.reordered += 1;
@@ -47,8 +47,8 @@ impl Reader {
 
     /// The number of acked messages that were not delivered at their acked seq.
     pub fn lost(&self, acked: &BTreeMap<u64, Acked>) -> u64 {
-        let came = |acked: &&Acked| self.messages.get(&acked.seq) != Some(&acked.client_id);
-        acked.values().filter(came).count() as u64
+        let is_missing = |acked: &&Acked| self.messages.get(&acked.seq) != Some(&acked.client_id);
+        acked.values().filter(is_missing).count() as u64
     }
 }
 

@@ -29,10 +29,10 @@ use crate::sdk;
 const DEADLINE: Duration = Duration::from_secs(3);
 
 /// How often a send with an unknown outcome is retried under the same idempotency key.
-const SENDS_AGAIN: usize = 3;
+const SEND_RETRIES: usize = 3;
 
 /// Join attempts in a row. If all fail, the next `not_member` refusal starts another series.
-const JOINS_AGAIN: usize = 3;
+const JOIN_ATTEMPTS: usize = 3;
 
 /// The ranges from which the intervals between a user's sends to a channel, and between a user's reads, are drawn. They keep
 /// many operations in flight, and the history small enough for the checker.
@@ -84,10 +84,10 @@ impl Clients {
                 channels: Arc::clone(&names),
                 ledger: Arc::clone(&clients.ledger),
                 recorder: Arc::clone(&clients.recorder),
-                out: Arc::default(),
+                not_member: Arc::default(),
             };
             if number == 0 {
-                user.found().await?;
+                user.create_group().await?;
             } else {
                 let joined = user.join(number).await;
                 ensure!(joined == Answer::Done, "user {number} cannot join: {joined:?}");
@@ -106,16 +106,16 @@ impl Clients {
             for channel in 0..user.channels.len() {
                 let sending = user
                     .clone()
-                    .send_on(channel, random.random(), self.stop.subscribe());
+                    .send_loop(channel, random.random(), self.stop.subscribe());
                 self.tasks.spawn(sending);
             }
-            let reading = user.clone().read_on(random.random(), self.stop.subscribe());
+            let reading = user.clone().read_loop(random.random(), self.stop.subscribe());
             self.tasks.spawn(reading);
             if user.number == 0 {
-                let kicking = user.kick_on(others.clone(), random.random(), self.stop.subscribe());
+                let kicking = user.kick_loop(others.clone(), random.random(), self.stop.subscribe());
                 self.tasks.spawn(kicking);
             } else {
-                let moving = user.come_and_go(random.random(), self.stop.subscribe());
+                let moving = user.rejoin_loop(random.random(), self.stop.subscribe());
                 self.tasks.spawn(moving);
             }
         }
@@ -161,11 +161,11 @@ struct User {
     ledger: Arc<Ledger>,
     recorder: Arc<Recorder>,
     /// Notified when an operation of this user is refused with `not_member`.
-    out: Arc<Notify>,
+    not_member: Arc<Notify>,
 }
 
 impl User {
-    async fn found(&self) -> Result<()> {
+    async fn create_group(&self) -> Result<()> {
         let client = &self.devices[0];
         client
             .create_group(&self.group)
@@ -187,26 +187,26 @@ impl User {
     async fn ask(&self, edge: usize, ask: Ask, answer: impl Future<Output = Answer>) -> Answer {
         let answer = self.recorder.ask(self.number, edge, ask, answer).await;
         if answer == Answer::NotMember {
-            self.out.notify_one();
+            self.not_member.notify_one();
         }
         answer
     }
 
     async fn join(&self, turn: usize) -> Answer {
         let (edge, client) = self.device(turn);
-        let asking = async { done(client.join(&self.group).await) };
-        self.ask(edge, Ask::Join, asking).await
+        let request = async { done(client.join(&self.group).await) };
+        self.ask(edge, Ask::Join, request).await
     }
 
     async fn leave(&self, turn: usize) -> Answer {
         let (edge, client) = self.device(turn);
-        let asking = async { done(client.leave(&self.group).await) };
-        self.ask(edge, Ask::Leave, asking).await
+        let request = async { done(client.leave(&self.group).await) };
+        self.ask(edge, Ask::Leave, request).await
     }
 
     async fn kick(&self, turn: usize, number: UserIndex, user: &UserId) -> Answer {
         let (edge, client) = self.device(turn);
-        let asking = async {
+        let request = async {
             match client.kick(&self.group, user).await {
                 Ok(fenced) => Answer::Kicked {
                     pending: fenced
@@ -219,7 +219,7 @@ impl User {
                 Err(error) => refusal(&error),
             }
         };
-        self.ask(edge, Ask::Kick { user: number }, asking).await
+        self.ask(edge, Ask::Kick { user: number }, request).await
     }
 
     /// Reads the page after the seq `behind`, or the newest page.
@@ -229,7 +229,7 @@ impl User {
             Some(seq) => (Anchor::Seq(Seq(seq)), Direction::After),
             None => (Anchor::Seq(Seq(0)), Direction::Before),
         };
-        let asking = async {
+        let request = async {
             let name = &self.channels[channel];
             match client.history(&self.group, name, anchor, direction, PAGE).await {
                 Ok(page) => Answer::Page {
@@ -239,7 +239,7 @@ impl User {
                 Err(error) => refusal(&error),
             }
         };
-        self.ask(edge, Ask::Read { channel, behind }, asking).await
+        self.ask(edge, Ask::Read { channel, behind }, request).await
     }
 
     async fn send(&self, turn: usize, channel: usize, key: u64) -> Answer {
@@ -251,7 +251,7 @@ impl User {
             body: short(hash),
         };
         let (edge, client) = self.device(turn);
-        let asking = async {
+        let request = async {
             let name = &self.channels[channel];
             let id = ClientMessageId(key);
             match client.send_with_id(&self.group, name, id, body).await {
@@ -269,20 +269,20 @@ impl User {
                 Err(error) => refusal(&error),
             }
         };
-        self.ask(edge, ask, asking).await
+        self.ask(edge, ask, request).await
     }
 
     /// Sends messages sequentially. A send with an unknown outcome is retried through the other edge.
-    async fn send_on(self, channel: usize, seed: u64, stop: watch::Receiver<bool>) {
+    async fn send_loop(self, channel: usize, seed: u64, stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(SEND_PACE_MS));
         for message in 1.. {
-            if over(&mut pace, &stop).await {
+            if tick_or_stop(&mut pace, &stop).await {
                 return;
             }
             let key = (self.number as u64) << 48 | (channel as u64) << 40 | message;
             let turn = random.random_range(0..self.devices.len());
-            for attempt in 0..=SENDS_AGAIN {
+            for attempt in 0..=SEND_RETRIES {
                 let answer = self.send(turn + attempt, channel, key).await;
                 if !matches!(answer, Answer::Unknown { .. }) || *stop.borrow() {
                     break;
@@ -292,11 +292,11 @@ impl User {
     }
 
     /// Reads random channels: mostly the newest page, and sometimes the page after a random seq.
-    async fn read_on(self, seed: u64, stop: watch::Receiver<bool>) {
+    async fn read_loop(self, seed: u64, stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(READ_PACE_MS));
         let mut heads = vec![0; self.channels.len()];
-        while !over(&mut pace, &stop).await {
+        while !tick_or_stop(&mut pace, &stop).await {
             let channel = random.random_range(0..self.channels.len());
             let from = random.random_range(0..=heads[channel]);
             let behind = random.random_ratio(1, 4).then_some(from);
@@ -308,7 +308,7 @@ impl User {
     }
 
     /// Leaves and rejoins periodically. Also rejoins after each `not_member` refusal.
-    async fn come_and_go(self, seed: u64, mut stop: watch::Receiver<bool>) {
+    async fn rejoin_loop(self, seed: u64, mut stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(LEAVE_PACE_MS));
         pace.tick().await;
@@ -316,13 +316,13 @@ impl User {
             let turn = random.random_range(0..self.devices.len());
             let leaves = tokio::select! {
                 _ = stop.changed() => return,
-                () = self.out.notified() => false,
+                () = self.not_member.notified() => false,
                 _ = pace.tick() => true,
             };
             if leaves {
                 self.leave(turn).await;
             }
-            for attempt in 1..=JOINS_AGAIN {
+            for attempt in 1..=JOIN_ATTEMPTS {
                 if *stop.borrow() || self.join(turn + attempt).await == Answer::Done {
                     break;
                 }
@@ -331,13 +331,13 @@ impl User {
     }
 
     /// Kicks random other users periodically.
-    async fn kick_on(self, others: Vec<UserId>, seed: u64, stop: watch::Receiver<bool>) {
+    async fn kick_loop(self, others: Vec<UserId>, seed: u64, stop: watch::Receiver<bool>) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut pace = pace(random.random_range(KICK_PACE_MS));
-        while !over(&mut pace, &stop).await {
+        while !tick_or_stop(&mut pace, &stop).await {
             let turn = random.random_range(0..self.devices.len());
-            let whom = random.random_range(0..others.len());
-            self.kick(turn, whom + 1, &others[whom]).await;
+            let target = random.random_range(0..others.len());
+            self.kick(turn, target + 1, &others[target]).await;
         }
     }
 }
@@ -349,7 +349,7 @@ fn pace(ms: u64) -> Interval {
 }
 
 /// Waits for the next tick, and returns whether the workload has been stopped.
-async fn over(pace: &mut Interval, stop: &watch::Receiver<bool>) -> bool {
+async fn tick_or_stop(pace: &mut Interval, stop: &watch::Receiver<bool>) -> bool {
     pace.tick().await;
     *stop.borrow()
 }

@@ -7,12 +7,12 @@ use anyhow::{Context, Result};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::recording::{Answer, Ask, Asked, UserIndex};
+use super::recording::{Answer, Ask, Call, UserIndex};
 
 #[derive(Debug)]
 pub struct Recorder {
     began: Instant,
-    asked: Mutex<Vec<Asked>>,
+    calls: Mutex<Vec<Call>>,
     /// The number of sends and reads in flight, by channel.
     open: watch::Sender<BTreeMap<usize, usize>>,
 }
@@ -22,7 +22,7 @@ impl Recorder {
     pub fn new() -> Self {
         Self {
             began: Instant::now(),
-            asked: Mutex::default(),
+            calls: Mutex::default(),
             open: watch::Sender::default(),
         }
     }
@@ -41,9 +41,9 @@ impl Recorder {
         answer: impl Future<Output = Answer>,
     ) -> Answer {
         let channel = ask.channel();
-        let place = {
-            let mut all = self.asked.lock();
-            all.push(Asked {
+        let index = {
+            let mut all = self.calls.lock();
+            all.push(Call {
                 user,
                 edge,
                 from_us: self.now_us(),
@@ -58,8 +58,8 @@ impl Recorder {
         self.count(channel, |open| *open += 1);
         let answer = answer.await;
         let to_us = self.now_us();
-        let mut all = self.asked.lock();
-        (all[place].to_us, all[place].answer) = (Some(to_us), answer.clone());
+        let mut all = self.calls.lock();
+        (all[index].to_us, all[index].answer) = (Some(to_us), answer.clone());
         drop(all);
         self.count(channel, |open| *open = open.saturating_sub(1));
         answer
@@ -83,13 +83,13 @@ impl Recorder {
             more && now >= count
         });
         let found = tokio::time::timeout(patience, busy).await;
-        let found = found.with_context(|| format!("never were {count} operations in flight"))?;
-        found.map(drop).context("nobody asks any more")
+        let found = found.with_context(|| format!("there were never {count} operations in flight"))?;
+        found.map(drop).context("the recorder was dropped")
     }
 
     /// Takes the operations recorded so far.
-    pub fn take(&self) -> Vec<Asked> {
-        std::mem::take(&mut self.asked.lock())
+    pub fn take(&self) -> Vec<Call> {
+        std::mem::take(&mut self.calls.lock())
     }
 }
 
@@ -101,15 +101,15 @@ mod tests {
     async fn an_invocation_is_recorded_before_its_response() {
         let recorder = Recorder::new();
         let during = async {
-            let open = recorder.asked.lock().clone();
+            let open = recorder.calls.lock().clone();
             assert_eq!(open.len(), 1);
             assert_eq!((open[0].to_us, open[0].answer.name()), (None, "unknown"));
             Answer::Done
         };
         recorder.ask(1, 0, Ask::Join, during).await;
-        let asked = recorder.take();
-        assert_eq!((asked[0].user, &asked[0].answer), (1, &Answer::Done));
-        assert!(asked[0].to_us.expect("answered") >= asked[0].from_us);
+        let calls = recorder.take();
+        assert_eq!((calls[0].user, &calls[0].answer), (1, &Answer::Done));
+        assert!(calls[0].to_us.expect("answered") >= calls[0].from_us);
         assert!(recorder.take().is_empty());
     }
 
@@ -152,7 +152,7 @@ mod tests {
         let recorder = Recorder::new();
         let given_up = recorder.ask(1, 0, Ask::Leave, std::future::pending());
         drop(tokio::time::timeout(Duration::ZERO, given_up).await);
-        let asked = recorder.take();
-        assert_eq!((asked[0].to_us, asked[0].answer.name()), (None, "unknown"));
+        let calls = recorder.take();
+        assert_eq!((calls[0].to_us, calls[0].answer.name()), (None, "unknown"));
     }
 }

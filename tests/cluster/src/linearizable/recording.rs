@@ -16,7 +16,7 @@ pub type UserIndex = usize;
 pub struct Recording {
     pub head: Head,
     /// In the order of their invocation.
-    pub asked: Vec<Asked>,
+    pub calls: Vec<Call>,
     pub kills: Vec<Kill>,
     /// Faults other than those in `kills`.
     pub faults: Vec<Fault>,
@@ -36,7 +36,7 @@ pub struct Head {
 
 /// An operation with its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Asked {
+pub struct Call {
     pub user: UserIndex,
     /// The index of the edge, from 0.
     pub edge: usize,
@@ -188,7 +188,7 @@ pub struct Fault {
 #[serde(rename_all = "snake_case")]
 enum Line {
     Round(Head),
-    Asked(Asked),
+    Asked(Call),
     Kill(Kill),
     Fault(Fault),
     Log(Vec<Stored>),
@@ -199,7 +199,7 @@ impl Recording {
         let file = File::create(path).with_context(|| format!("creating {}", path.display()))?;
         let mut out = BufWriter::new(file);
         let lines = std::iter::once(Line::Round(self.head.clone()))
-            .chain(self.asked.iter().cloned().map(Line::Asked))
+            .chain(self.calls.iter().cloned().map(Line::Asked))
             .chain(self.kills.iter().cloned().map(Line::Kill))
             .chain(self.faults.iter().cloned().map(Line::Fault))
             .chain(self.logs.iter().cloned().map(Line::Log));
@@ -220,13 +220,13 @@ impl Recording {
                 serde_json::from_str(&line).with_context(|| format!("line {number} of the history"))?;
             match line {
                 Line::Round(round) => head = Some(round),
-                Line::Asked(asked) => recording.asked.push(asked),
+                Line::Asked(call) => recording.calls.push(call),
                 Line::Kill(kill) => recording.kills.push(kill),
                 Line::Fault(fault) => recording.faults.push(fault),
                 Line::Log(log) => recording.logs.push(log),
             }
         }
-        recording.head = head.ok_or_else(|| anyhow!("the history does not say which round it is of"))?;
+        recording.head = head.ok_or_else(|| anyhow!("the history has no `round` line"))?;
         ensure!(
             recording.logs.len() == recording.head.channels.len(),
             "the history has the logs of {} of {} channels",

@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use super::clients::{Clients, user_of};
 use super::recording::{Fault, Head, Kill, Led, Recording, Stored};
 use crate::audit::{self, Line};
-use crate::crash::strike::{Strike, Struck};
+use crate::crash::inject::{Injector, Injected};
 use crate::leader_kill;
 use crate::process::Binary;
 use crate::system::{Shape, System};
@@ -24,7 +24,7 @@ const SHAPE: Shape = Shape::SHORT_LOGS;
 const CHANNELS_PER_SHARD: usize = 1;
 
 /// The range of the number of acks per channel that are awaited before, during and after the faults.
-const MOMENT: std::ops::Range<usize> = 15..30;
+const WAIT_ACKS: std::ops::Range<usize> = 15..30;
 
 /// A leader is killed when one of its channels has at least this many operations in flight.
 const IN_FLIGHT: usize = 3;
@@ -41,11 +41,11 @@ const OTHERS: [Option<crash::Fault>; 7] = [
 ];
 
 /// Runs a round. Once the workload has started, an error is stored in the recording instead of being returned.
-pub async fn round(binary: &Binary, folder: &Path, seed: u64) -> Result<Recording> {
+pub async fn round(binary: &Binary, dir: &Path, seed: u64) -> Result<Recording> {
     let mut random = StdRng::seed_from_u64(seed);
     let placed = leader_kill::channels(SHAPE, CHANNELS_PER_SHARD)?;
     let channels: Vec<String> = placed.iter().map(|(_, name)| name.clone()).collect();
-    let mut system = System::start(binary, folder, random.random(), SHAPE).await?;
+    let mut system = System::start(binary, dir, random.random(), SHAPE).await?;
     let clients = Clients::start(binary, &system.cluster(), USERS, &channels, random.random()).await?;
     let mut round = Round {
         system: &mut system,
@@ -79,10 +79,10 @@ struct Round<'a> {
 impl Round<'_> {
     /// Injects the faults, stops the workload and exports the logs. The operations are recorded even after an error.
     async fn all(&mut self) -> Result<()> {
-        let struck = self.faults().await;
+        let result = self.faults().await;
         let finished = self.clients.finish(PATIENCE).await;
-        self.recording.asked = self.clients.recorder.take();
-        let logs = match struck {
+        self.recording.calls = self.clients.recorder.take();
+        let logs = match result {
             Ok(()) => self.logs(),
             Err(error) => Err(error),
         };
@@ -103,14 +103,14 @@ impl Round<'_> {
         self.served().await.context("before the first fault")?;
         self.kill_leader().await.context("killing a leader")?;
         match OTHERS.choose(&mut self.random).copied().flatten() {
-            Some(fault) => self.strike(fault).await.context(fault.name())?,
+            Some(fault) => self.inject(fault).await.context(fault.name())?,
             None => self.kill_leader().await.context("killing another leader")?,
         }
-        self.served().await.context("behind the last fault")
+        self.served().await.context("after the last fault")
     }
 
     async fn served(&mut self) -> Result<()> {
-        let count = self.random.random_range(MOMENT);
+        let count = self.random.random_range(WAIT_ACKS);
         let served = self.clients.ledger.all_more(count, PATIENCE).await;
         served.map_err(|silent| anyhow!(silent))
     }
@@ -118,8 +118,8 @@ impl Round<'_> {
     /// Kills the leader of a random channel's shard, waits for acks without it, and restarts it.
     async fn kill_leader(&mut self) -> Result<()> {
         let status = self.system.await_whole()?;
-        let struck = self.random.random_range(0..self.placed.len());
-        let shard = self.placed[struck].0;
+        let victim = self.random.random_range(0..self.placed.len());
+        let shard = self.placed[victim].0;
         let (node, _) = status
             .lead(shard)
             .ok_or_else(|| anyhow!("shard {shard} has no leader"))?;
@@ -132,7 +132,7 @@ impl Round<'_> {
             })
         });
         let mut led: Vec<Led> = led.collect();
-        self.clients.recorder.busy(struck, IN_FLIGHT, PATIENCE).await?;
+        self.clients.recorder.busy(victim, IN_FLIGHT, PATIENCE).await?;
         let at_us = self.clients.recorder.now_us();
         self.system.kill_core(node as usize)?;
         let gone_us = self.clients.recorder.now_us();
@@ -153,15 +153,15 @@ impl Round<'_> {
     }
 
     /// Injects a fault, and waits until all core nodes are up again.
-    async fn strike(&mut self, fault: crash::Fault) -> Result<()> {
+    async fn inject(&mut self, fault: crash::Fault) -> Result<()> {
         let at_us = self.clients.recorder.now_us();
-        let mut strike = Strike {
+        let mut injector = Injector {
             system: &mut *self.system,
             ledger: &self.clients.ledger,
             random: &mut self.random,
-            struck: Struck::default(),
+            injected: Injected::default(),
         };
-        strike.strike(fault).await?;
+        injector.inject(fault).await?;
         self.system.await_cores()?;
         self.recording.faults.push(Fault {
             kind: fault.name().to_owned(),

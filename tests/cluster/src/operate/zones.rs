@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use throng_protocol::placement::{META_SHARD, SHARDS_PER_PLANE_MAX};
 
-use super::{CHANNELS, Change, MOMENT, PATIENCE, Round, System};
+use super::{CHANNELS, Change, WAIT_ACKS, PATIENCE, Round, System};
 use crate::load::Load;
 use crate::nodes::Nodes;
 use crate::process::Binary;
@@ -106,7 +106,7 @@ impl System {
         zone.iter().try_for_each(|id| self.kill(*id))?;
         let deadline = Instant::now() + PATIENCE;
         loop {
-            load.served(MOMENT).await?;
+            load.served(WAIT_ACKS).await?;
             let status = Status::ask(&self.binary, &self.nodes.cluster())?;
             let Some(shard) = shards.iter().find(|shard| !status.has_quorum(shard)) else {
                 return zone.iter().try_for_each(|id| self.start(*id));

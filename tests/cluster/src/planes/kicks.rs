@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::probe::DEADLINE;
 use super::{MANAGEMENT_NODES, MESSAGE_NODES, Run, channels};
-use crate::{PATIENCE, tell};
+use crate::{PATIENCE, progress};
 
 /// The results of the kicked members' sends: `acked`, or an error code.
 #[derive(Debug, Default, Serialize)]
@@ -31,7 +31,7 @@ impl Kicks {
 }
 
 pub(super) async fn check(run: &mut Run) -> Result<Kicks> {
-    tell(format_args!("kicks before a management outage"));
+    progress(format_args!("kicks before a management outage"));
     let group = GroupId::new("kicks")?;
     let [channel, _] = channels(&group, "hall")?;
     let owner = run.app.connect("moderator", 0).await?;

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use throng_client::{ChannelId, GroupId};
 
 use super::PATIENCE;
-use super::map::{FAR, round_trip, way};
+use super::topology::{FAR, round_trip, link};
 use super::report::Shown;
 use crate::figures::Gaps;
 use crate::load::GROUP;
@@ -40,13 +40,13 @@ pub async fn watch(system: &System) -> Result<(Shown, u64)> {
     let far = round_trip(1, FAR);
     let near = chats.several(1, Duration::ZERO)?;
     for core in (1..=CORES).map(Party::Core) {
-        chats.part(core, way(far));
+        chats.set_link(core, link(far));
     }
     let far_core = chats.several(1 + CHATS, Duration::ZERO)?;
     for core in (1..=CORES).map(Party::Core) {
-        chats.part(core, Weather::default());
+        chats.set_link(core, Weather::default());
     }
-    chats.part(Party::Clients(HERE), way(far));
+    chats.set_link(Party::Clients(HERE), link(far));
     let far_edge = chats.several(1 + 2 * CHATS, far)?;
     let shown = Shown {
         near,
@@ -92,7 +92,7 @@ struct Chats<'a> {
 
 impl Chats<'_> {
     /// Sets the link conditions in both directions between the measured edge and `other`.
-    fn part(&self, other: Party, weather: Weather) {
+    fn set_link(&self, other: Party, weather: Weather) {
         let edge = Party::Edge(HERE);
         self.system.net.set(edge, other, weather);
         self.system.net.set(other, edge, weather);

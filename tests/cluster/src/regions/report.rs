@@ -70,7 +70,7 @@ pub struct Shown {
 }
 
 impl Shown {
-    /// Whether both far medians are within the processing time, the allowed round trips and [`BUSY_MS`].
+    /// Whether both far medians are within the processing time, the allowed round trips and `BUSY_MS`.
     pub fn holds(&self) -> bool {
         let allowed = self.round_trips + self.near.max + BUSY_MS;
         let far = [self.far_core, self.far_edge];
@@ -133,13 +133,13 @@ impl Report {
         self.moved_ms.insert(phase.name(), taken);
     }
 
-    /// Describes each phase of `asked` that did not run, and each missed threshold.
-    pub fn broken(&self, asked: &[Phase]) -> Vec<String> {
+    /// Describes each phase of `requested` that did not run, and each missed threshold.
+    pub fn broken(&self, requested: &[Phase]) -> Vec<String> {
         let mut failures = Vec::new();
-        for phase in asked.iter().map(|phase| phase.name()) {
+        for phase in requested.iter().map(|phase| phase.name()) {
             match self.phases.get(phase) {
                 None => failures.push(format!("{phase}: not done")),
-                Some(0) => failures.push(format!("{phase}: nobody sent anything")),
+                Some(0) => failures.push(format!("{phase}: no message was acked")),
                 Some(_) => {}
             }
         }
@@ -149,12 +149,12 @@ impl Report {
                 self.lost, self.doubled, self.reordered
             ));
         }
-        for (what, all) in [("served again", &self.recovered_ms), ("moved", &self.moved_ms)] {
+        for (outcome, all) in [("served again", &self.recovered_ms), ("moved", &self.moved_ms)] {
             for (phase, taken) in all.iter().filter(|(_, taken)| !taken.holds(self.untimed)) {
-                failures.push(format!("{phase}: not {what} in time: {taken:?}"));
+                failures.push(format!("{phase}: not {outcome} in time: {taken:?}"));
             }
         }
-        if self.near_edge_ratio.is_some_and(|near| near < NEAR_MIN) && asked.contains(&Phase::Near) {
+        if self.near_edge_ratio.is_some_and(|near| near < NEAR_MIN) && requested.contains(&Phase::Near) {
             failures.push("clients are not at their nearest edges".to_owned());
         }
         if self.shown_ms.is_some_and(|shown| !shown.holds()) {
@@ -197,13 +197,13 @@ mod tests {
 
     #[test]
     fn a_report_fails_on_a_missing_phase_or_a_missed_threshold() {
-        let judged = |breakage: &dyn Fn(&mut Report)| {
+        let evaluate = |breakage: &dyn Fn(&mut Report)| {
             let mut report = report();
             breakage(&mut report);
             report.failures = report.broken(&Phase::ALL);
             report
         };
-        let sound = judged(&|_| {});
+        let sound = evaluate(&|_| {});
         assert!(sound.holds(), "{:?}", sound.failures);
         let broken: [&dyn Fn(&mut Report); 11] = [
             &|r| r.phases.retain(|phase, _| *phase != "short-cut"),
@@ -219,7 +219,7 @@ mod tests {
             &|r| r.shown_ms.iter_mut().for_each(|shown| shown.far_core.median += 1),
         ];
         for (case, breakage) in broken.iter().enumerate() {
-            let report = judged(*breakage);
+            let report = evaluate(*breakage);
             assert!(
                 !report.holds() && report.failures.len() == 1,
                 "case {case}: {report:?}"

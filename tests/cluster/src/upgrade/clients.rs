@@ -16,13 +16,13 @@ use crate::process::{Binary, Running, succeed};
 const PLACE: [&str; 4] = ["--group", "lobby", "--channel", "general"];
 
 /// Starts the new build with `throng up`, and runs the released clients against it.
-pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
+pub async fn run(orders: &Orders, root: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
-    let cluster = folder.join("data");
+    let cluster = root.join("data");
     let dir = cluster.display().to_string();
     let mut up = new.up(&cluster, &["--edges", "1"])?;
     let clients = report.clients.insert(Clients::default());
-    chat(old, new, &dir, folder).context("the released chat")?;
+    chat(old, new, &dir, root).context("the released chat")?;
     clients.chat = true;
     tools(old, new, &dir).context("the released tools")?;
     clients.tools = true;
@@ -41,25 +41,25 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
 }
 
 /// The released chat shows history and live messages that the new one sent, and can send too.
-fn chat(old: &Binary, new: &Binary, dir: &str, folder: &Path) -> Result<()> {
-    let say = |build: &Binary, user: &str, text: &str| -> Result<()> {
-        let typed = folder.join(format!("{user}.txt"));
-        std::fs::write(&typed, format!("{text}\n")).context("writing what is typed")?;
+fn chat(old: &Binary, new: &Binary, dir: &str, root: &Path) -> Result<()> {
+    let send = |build: &Binary, user: &str, text: &str| -> Result<()> {
+        let typed = root.join(format!("{user}.txt"));
+        std::fs::write(&typed, format!("{text}\n")).context("writing the input")?;
         let mut chat = Command::new(build.path());
         chat.args(["chat", "--cluster", dir, "--user", user]).args(PLACE);
         succeed(chat.stdin(File::open(&typed).context("typing")?)).map(drop)
     };
-    say(new, "bob", "said before")?;
+    send(new, "bob", "said before")?;
     let mut ann = old.start(["chat", "--cluster", dir, "--user", "ann"].iter().chain(&PLACE))?;
-    shown(&mut ann, "said before")?;
-    say(new, "bob", "said meanwhile")?;
-    shown(&mut ann, "said meanwhile")?;
-    say(old, "eve", "said with the released build")?;
-    shown(&mut ann, "said with the released build")
+    await_line(&mut ann, "said before")?;
+    send(new, "bob", "said meanwhile")?;
+    await_line(&mut ann, "said meanwhile")?;
+    send(old, "eve", "said with the released build")?;
+    await_line(&mut ann, "said with the released build")
 }
 
 /// Waits until a chat prints a line that contains `text`.
-fn shown(chat: &mut Running, text: &str) -> Result<()> {
+fn await_line(chat: &mut Running, text: &str) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let patience = deadline.saturating_duration_since(Instant::now());
@@ -79,7 +79,7 @@ fn tools(old: &Binary, new: &Binary, dir: &str) -> Result<()> {
     let status = ["ctl", "status", "--cluster", dir, "--json"];
     let export = [&["export", "--cluster", dir], &PLACE[..]].concat();
     for args in [&group[..], &status, &export] {
-        let [earlier, later] = [answer(old, args)?, answer(new, args)?];
+        let [earlier, later] = [json_output(old, args)?, json_output(new, args)?];
         ensure!(
             earlier.len() == later.len(),
             "{args:?}: {earlier:?} became {later:?}"
@@ -94,7 +94,7 @@ fn tools(old: &Binary, new: &Binary, dir: &str) -> Result<()> {
 }
 
 /// Runs a command, and parses its output as JSON lines.
-fn answer(build: &Binary, args: &[&str]) -> Result<Vec<Value>> {
+fn json_output(build: &Binary, args: &[&str]) -> Result<Vec<Value>> {
     let text = succeed(Command::new(build.path()).args(args))?;
     let lines = text.lines().map(serde_json::from_str);
     lines

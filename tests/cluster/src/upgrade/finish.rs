@@ -12,7 +12,7 @@ use throng_protocol::model::Level;
 
 use super::replays::Replays;
 use super::report::{Finish, Report};
-use super::talk::Talk;
+use super::traffic::Traffic;
 use super::{Orders, PATIENCE, SHAPE};
 use crate::ctl::{self, Ctl};
 use crate::logs;
@@ -41,35 +41,35 @@ struct Node {
 }
 
 /// Upgrades all nodes, tries `upgrade finish` along the way, and checks whether the release can rejoin afterwards.
-pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
+pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
     let is_older = orders.released.release.level < Level::NEWEST;
     let mut system = match is_older {
-        true => orders.start_released(folder, random.random(), SHAPE).await?,
+        true => orders.start_released(dir, random.random(), SHAPE).await?,
         // Stays at the first cluster version, so that there is a higher one to raise it to.
-        false => System::start(old, &folder.join("system"), random.random(), SHAPE).await?,
+        false => System::start(old, &dir.join("system"), random.random(), SHAPE).await?,
     };
-    let talk = Talk::start(new, &system.cluster(), random.random()).await?;
+    let traffic = Traffic::start(new, &system.cluster(), random.random()).await?;
     let finish = report.finish.insert(Finish::default());
     // Clients of both builds keep running throughout.
-    let replays = Replays::start([old, new], &system.cluster(), folder, random.random())?;
+    let replays = Replays::start([old, new], &system.cluster(), dir, random.random())?;
     let raised = raise(&mut system, new, orders.released.release.level, finish).await;
     let refused = match raised {
-        Ok(()) if is_older => refuse(&mut system, (old, new), &talk, finish).await,
-        Ok(()) => readmit(&mut system, old, &talk, finish).await,
+        Ok(()) if is_older => refuse(&mut system, (old, new), &traffic, finish).await,
+        Ok(()) => readmit(&mut system, old, &traffic, finish).await,
         Err(error) => Err(error),
     };
     let replayed = replays.finish().await;
-    finish.talked = talk.finish(&system).await?;
+    finish.traffic = traffic.finish(&system).await?;
     let compared = logs::compare(&system.kill_and_read()?);
     finish.divergent = compared.divergent;
-    let told = std::mem::take(&mut finish.talked.failures);
+    let failures = std::mem::take(&mut finish.traffic.failures);
     refused?;
     finish.replayed = replayed?;
     report
         .failures
-        .extend(told.into_iter().chain(compared.violations));
+        .extend(failures.into_iter().chain(compared.violations));
     Ok(())
 }
 
@@ -101,14 +101,14 @@ async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut 
     status::await_whole(new, &cluster, PATIENCE)?;
     // The other nodes learn of a restarted node with a short delay.
     let deadline = Instant::now() + PATIENCE;
-    let said = loop {
-        let (done, said) = ask(new, &cluster)?;
+    let outcome = loop {
+        let (done, outcome) = try_finish(new, &cluster)?;
         if done || Instant::now() > deadline {
-            break said;
+            break outcome;
         }
     };
-    ensure!(said.finished, "the level does not rise: {said:?}");
-    finish.level = said.level;
+    ensure!(outcome.finished, "the cluster version does not rise: {outcome:?}");
+    finish.level = outcome.level;
     Ok(())
 }
 
@@ -116,78 +116,78 @@ async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut 
 async fn refuse(
     system: &mut System,
     (old, new): (&Binary, &Binary),
-    talk: &Talk,
+    traffic: &Traffic,
     finish: &mut Finish,
 ) -> Result<()> {
-    talk.load.served(BETWEEN).await?;
+    traffic.load.served(BETWEEN).await?;
     system.stop_core(1)?;
     system.use_binary(old);
     system.spawn_core(1)?;
     ensure!(
         system.await_core(1).is_err(),
-        "the released build opens a folder of a later format"
+        "the released build opens a data directory of a later format"
     );
-    said(system, new, "core-1", &format!("format {}", finish.level))?;
+    await_logged(system, new, "core-1", &format!("format {}", finish.level))?;
     finish.refused_at_folder = true;
     system.kill_core(1)?;
 
     system.stop_edge(2)?;
     system.spawn_edge(2)?;
-    said(system, new, "gateway-2", "no version in common")?;
+    await_logged(system, new, "gateway-2", "no version in common")?;
     finish.refused_by_nodes = true;
     system.use_binary(new);
     system.kill_edge(2)?;
     system.start_edge(2)?;
 
-    talk.load.served(MISSED).await?;
+    traffic.load.served(MISSED).await?;
     system.start_core(1)?;
     status::await_whole(new, &system.cluster(), PATIENCE)?;
-    talk.load.served(BETWEEN).await
+    traffic.load.served(BETWEEN).await
 }
 
 /// A core node and an edge roll back to a release that supports the new cluster version, and serve.
-async fn readmit(system: &mut System, old: &Binary, talk: &Talk, finish: &mut Finish) -> Result<()> {
+async fn readmit(system: &mut System, old: &Binary, traffic: &Traffic, finish: &mut Finish) -> Result<()> {
     system.use_binary(old);
     system.restart_core(1)?;
     system.stop_edge(2)?;
     system.start_edge(2)?;
-    talk.load.served(BETWEEN).await?;
+    traffic.load.served(BETWEEN).await?;
     finish.readmitted = true;
     Ok(())
 }
 
 /// Runs `ctl upgrade finish`, and returns whether it succeeded, and its report.
-fn ask(new: &Binary, cluster: &Path) -> Result<(bool, FinishReport)> {
+fn try_finish(new: &Binary, cluster: &Path) -> Result<(bool, FinishReport)> {
     let args = ["ctl", "upgrade", "finish", "--without-backup", "--json"];
     let output = Ctl::new(new, cluster).tool_output(&args)?;
     Ok((output.status.success(), ctl::report(&output)?))
 }
 
 /// Repeats `ctl upgrade finish` until exactly these nodes block it, with these reasons. A stopped node is noticed with a delay.
-fn held_back(new: &Binary, cluster: &Path, who: &[(&str, &str)]) -> Result<()> {
+fn held_back(new: &Binary, cluster: &Path, expected: &[(&str, &str)]) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let (done, said) = ask(new, cluster)?;
+        let (done, outcome) = try_finish(new, cluster)?;
         ensure!(
-            !done && !said.finished,
-            "the level rises without {who:?}: {said:?}"
+            !done && !outcome.finished,
+            "the cluster version rises without {expected:?}: {outcome:?}"
         );
-        let holding = said
+        let holding = outcome
             .nodes
             .iter()
             .filter_map(|node| Some((&*node.id, node.holds_back.as_deref()?)));
-        if holding.eq(who.iter().copied()) {
+        if holding.eq(expected.iter().copied()) {
             return Ok(());
         }
         ensure!(
             Instant::now() < deadline,
-            "{who:?} should hold the level back: {said:?}"
+            "{expected:?} should block the upgrade: {outcome:?}"
         );
     }
 }
 
 /// Waits until the log of a process contains `text`.
-fn said(system: &System, new: &Binary, process: &str, text: &str) -> Result<()> {
+fn await_logged(system: &System, new: &Binary, process: &str, text: &str) -> Result<()> {
     let path = system.dir().join(format!("{process}.log"));
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -197,7 +197,7 @@ fn said(system: &System, new: &Binary, process: &str, text: &str) -> Result<()> 
         }
         ensure!(
             Instant::now() < deadline,
-            "{process} does not say `{text}`: {log}"
+            "{process} has not logged `{text}`: {log}"
         );
         // The query only paces the polling.
         Status::ask(new, &system.cluster())?;

@@ -27,8 +27,8 @@ struct Stored {
 }
 
 /// Plays the messages into a channel with a limit, and audits its log.
-pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
-    let (dir, trace) = (folder.join("data"), folder.join("trace.jsonl"));
+pub async fn run(orders: &Orders, root: &Path, report: &mut Report) -> Result<()> {
+    let (dir, trace) = (root.join("data"), root.join("trace.jsonl"));
     let (old, new) = (
         Ctl::new(&orders.released.binary, &dir),
         Ctl::new(&orders.binary, &dir),

@@ -20,23 +20,23 @@ const SHARED: [&str; 3] = [
 ];
 
 /// Copies the programs into a new package with a path dependency on the current SDK, and runs `cargo test` there.
-pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
+pub fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     let source = orders.released.release.source()?.join(SDK);
     let repository = released::repository()
         .canonicalize()
         .context("finding the repository")?;
     let shared = fs::read_to_string(repository.join("Cargo.toml")).context("reading the workspace")?;
     let manifest = fs::read_to_string(source.join("Cargo.toml")).context("reading a manifest")?;
-    fs::write(folder.join("Cargo.toml"), workspace(&shared, &repository)).context("writing a manifest")?;
-    fs::copy(repository.join("Cargo.lock"), folder.join("Cargo.lock")).context("taking the versions")?;
-    let package = folder.join("programs");
+    fs::write(dir.join("Cargo.toml"), workspace(&shared, &repository)).context("writing a manifest")?;
+    fs::copy(repository.join("Cargo.lock"), dir.join("Cargo.lock")).context("taking the versions")?;
+    let package = dir.join("programs");
     fs::create_dir_all(package.join("src")).context("making a package")?;
     fs::write(
         package.join("src/lib.rs"),
         "//! Nothing: programs are beside it.\n",
     )
     .context("making a package")?;
-    fs::write(package.join("Cargo.toml"), of_its_own(&manifest)).context("writing a manifest")?;
+    fs::write(package.join("Cargo.toml"), dependent_manifest(&manifest)).context("writing a manifest")?;
     for programs in ["examples", "tests"] {
         copy(&source.join(programs), &package.join(programs))?;
     }
@@ -46,7 +46,7 @@ pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     }
     let target = released::cache().join("programs");
     // Without a selection of targets, cargo builds the examples as programs, which a test runs.
-    succeed(&mut released::cargo("test", &folder.join("Cargo.toml"), &target))?;
+    succeed(&mut released::cargo("test", &dir.join("Cargo.toml"), &target))?;
     let programs = |kind: &str| fs::read_dir(source.join(kind)).map_or(0, |files| files.count() as u64);
     report.programs = Some(Programs {
         examples: programs("examples"),
@@ -72,7 +72,7 @@ fn workspace(shared: &str, repository: &Path) -> String {
 }
 
 /// Turns the SDK's manifest into that of a package which depends on the SDK.
-fn of_its_own(manifest: &str) -> String {
+fn dependent_manifest(manifest: &str) -> String {
     let manifest = manifest.replace("name = \"throng-client\"", "name = \"programs\"");
     // With their default features, as a package outside of our workspace gets them.
     let defaults = |name: &str| format!("{name} = {{ workspace = true, features = [\"default\"] }}");
@@ -82,9 +82,9 @@ fn of_its_own(manifest: &str) -> String {
 }
 
 fn copy(from: &Path, to: &Path) -> Result<()> {
-    fs::create_dir_all(to).context("making a folder")?;
+    fs::create_dir_all(to).context("creating a directory")?;
     for entry in fs::read_dir(from).with_context(|| format!("reading {}", from.display()))? {
-        let entry = entry.context("reading a folder")?;
+        let entry = entry.context("reading a directory")?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         match from.is_dir() {
             true => copy(&from, &to)?,

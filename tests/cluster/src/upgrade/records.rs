@@ -10,7 +10,7 @@ use throng_raft_store::inspect::{EntryKind, Replica};
 use throng_state::command::Command;
 
 use super::report::{Records, Report};
-use super::town::Town;
+use super::workload::Workload;
 use super::{Orders, PATIENCE};
 use crate::ctl::Ctl;
 use crate::logs;
@@ -47,15 +47,15 @@ const KINDS: [&str; 24] = [
 ];
 
 /// Runs the workload under leaders of each build in turn, with the other build among the followers.
-pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
+pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
     // The logs keep every command, so that the applied ones can be listed.
     let mut system = orders
-        .start_released(folder, orders.seed, Shape::LONG_LOGS)
+        .start_released(dir, orders.seed, Shape::LONG_LOGS)
         .await?;
     let cluster = system.cluster();
     let records = report.records.insert(Records::default());
-    let town = |group| Town {
+    let workload = |group| Workload {
         binary: new,
         cluster: &cluster,
         group,
@@ -63,18 +63,18 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     // A restarted node has handed over its shards, so it leads none.
     restart(&mut system, 1, new)?;
     records.led_by_old = led_by(&Status::ask(new, &cluster)?, &[2, 3]);
-    let first = town("town");
+    let first = workload("town");
     first
-        .live()
+        .run()
         .await
         .context("under leaders of the released build")?;
     restart(&mut system, 2, new)?;
     restart(&mut system, 3, old)?;
     records.led_by_new = led_by(&Status::ask(new, &cluster)?, &[1, 2]);
-    let second = town("village");
-    second.live().await.context("under leaders of the new build")?;
+    let second = workload("village");
+    second.run().await.context("under leaders of the new build")?;
     let deadline = Instant::now() + PATIENCE;
-    while !(first.has_forgotten()? && second.has_forgotten()?) {
+    while !(first.has_expired_messages()? && second.has_expired_messages()?) {
         ensure!(Instant::now() < deadline, "retention removes nothing");
     }
     // Nodes write applied records some seconds later, but at once for a backup. The first release has neither the delay nor backups.
@@ -89,7 +89,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         let verified = Ctl::new(new, &cluster).tool(&["ctl", "verify", "--live"]);
         verified.context("the replicas differ")?;
     }
-    flush_at_rest(new, &cluster, folder, delaying, records_backups)?;
+    flush_at_rest(new, &cluster, dir, delaying, records_backups)?;
     let mut nodes = system.kill_and_read()?;
     let compared = logs::compare(&nodes);
     records.shards = nodes.first().map_or(0, Vec::len) as u64;
@@ -127,20 +127,20 @@ fn led_by(status: &Status, nodes: &[u64]) -> u64 {
 fn flush_at_rest(
     binary: &Binary,
     cluster: &Path,
-    folder: &Path,
+    dir: &Path,
     nodes: usize,
     skips_meta: bool,
 ) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     let indexes = || {
-        let mut indexes = await_level(binary, cluster)?;
+        let mut indexes = await_equal_indexes(binary, cluster)?;
         indexes.retain(|(shard, _)| !(skips_meta && *shard == 0));
         anyhow::Ok(indexes)
     };
     let (mut before, mut round) = (indexes()?, 0);
     loop {
         for id in 1..=nodes {
-            let copy = folder.join(format!("copy-{round}-{id}")).display().to_string();
+            let copy = dir.join(format!("copy-{round}-{id}")).display().to_string();
             Ctl::new(binary, cluster).tool(&["ctl", "backup", &format!("core-{id}"), &copy])?;
         }
         let after = indexes()?;
@@ -153,20 +153,20 @@ fn flush_at_rest(
 }
 
 /// Waits until all replicas of each shard report the same applied index twice in a row. Returns each replica's shard and index.
-fn await_level(binary: &Binary, cluster: &Path) -> Result<Vec<(u32, u64)>> {
+fn await_equal_indexes(binary: &Binary, cluster: &Path) -> Result<Vec<(u32, u64)>> {
     let deadline = Instant::now() + PATIENCE;
     let mut before = None;
     loop {
         let status = Status::ask(binary, cluster)?;
-        let mut places: Vec<(u32, u64)> = status.shards.iter().map(|one| (one.shard, one.applied)).collect();
-        places.sort_unstable();
-        let mut distinct = places.clone();
+        let mut indexes: Vec<(u32, u64)> = status.shards.iter().map(|one| (one.shard, one.applied)).collect();
+        indexes.sort_unstable();
+        let mut distinct = indexes.clone();
         distinct.dedup();
-        let is_level = distinct.len() * CORES == places.len() && !places.is_empty();
-        if is_level && before.as_ref() == Some(&places) {
-            return Ok(places);
+        let are_equal = distinct.len() * CORES == indexes.len() && !indexes.is_empty();
+        if are_equal && before.as_ref() == Some(&indexes) {
+            return Ok(indexes);
         }
-        before = Some(places);
+        before = Some(indexes);
         ensure!(
             Instant::now() < deadline,
             "the nodes do not come to rest: {status:?}"

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use throng_protocol::model::Level;
 
 use crate::process::{Binary, succeed};
-use crate::tell;
+use crate::progress;
 
 /// Every release, oldest first. CONTRIBUTING.md lists the same.
 pub const RELEASES: [Release; 3] = [
@@ -51,13 +51,13 @@ impl FromStr for Release {
 
 impl Release {
     /// Where its sources and its binary are cached.
-    fn folder(self) -> PathBuf {
+    fn dir(self) -> PathBuf {
         cache().join(self.commit)
     }
 
     /// Its sources, which are extracted from the git history on first use.
     pub fn source(self) -> Result<PathBuf> {
-        source(self.commit, &self.folder())
+        source(self.commit, &self.dir())
     }
 }
 
@@ -92,16 +92,16 @@ impl Released {
 
     /// `output` is the directory to which Cargo writes the profile's binaries.
     fn with_profile(release: Release, name: &str, profile: &str, output: &str) -> Result<Self> {
-        let folder = release.folder();
-        let kept = folder.join(name);
+        let dir = release.dir();
+        let kept = dir.join(name);
         if !kept.is_file() {
             let source = release.source()?;
-            tell(format_args!(
+            progress(format_args!(
                 "building throng as of {} into {}: once, and it takes minutes",
                 release.commit,
-                folder.display()
+                dir.display()
             ));
-            let build = folder.join("build");
+            let build = dir.join("build");
             let mut cargo = cargo("build", &source.join("Cargo.toml"), &build);
             succeed(cargo.args(["--locked", "--package", "throng", "--profile", profile]))?;
             // Atomic: an interrupted build leaves no partial binary.
@@ -127,7 +127,7 @@ pub fn python() -> Option<PathBuf> {
     if python.is_file() {
         return Some(python);
     }
-    tell(format_args!(
+    progress(format_args!(
         "the Python client is left out: name an interpreter with --python, or run `cargo test-processes python` first"
     ));
     None
@@ -138,16 +138,16 @@ fn target() -> PathBuf {
     target.map_or_else(|| repository().join("target"), PathBuf::from)
 }
 
-fn source(commit: &str, folder: &Path) -> Result<PathBuf> {
-    let source = folder.join("source");
+fn source(commit: &str, dir: &Path) -> Result<PathBuf> {
+    let source = dir.join("source");
     if source.is_dir() {
         return Ok(source);
     }
-    let (fresh, archive) = (folder.join("source.new"), folder.join("source.tar"));
+    let (fresh, archive) = (dir.join("source.new"), dir.join("source.tar"));
     if fresh.is_dir() {
         std::fs::remove_dir_all(&fresh).context("removing half of the sources")?;
     }
-    std::fs::create_dir_all(&fresh).context("making a folder for the sources")?;
+    std::fs::create_dir_all(&fresh).context("creating a directory for the sources")?;
     let mut git = Command::new("git");
     git.arg("-C")
         .arg(repository())

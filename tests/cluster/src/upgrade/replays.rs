@@ -37,8 +37,8 @@ struct Replayed {
 
 impl Replays {
     /// Starts the sequence with the first build.
-    pub fn start(builds: [&Binary; 2], cluster: &Path, folder: &Path, seed: u64) -> Result<Self> {
-        let path = folder.join("trace.jsonl");
+    pub fn start(builds: [&Binary; 2], cluster: &Path, dir: &Path, seed: u64) -> Result<Self> {
+        let path = dir.join("trace.jsonl");
         trace::write(&path, REPLAYED, seed)?;
         let texts = [path, cluster.to_owned()].map(|path| path.display().to_string());
         let (stop, builds) = (Arc::new(AtomicBool::new(false)), builds.map(Binary::clone));
@@ -67,9 +67,9 @@ fn replay(build: &Binary, [trace, cluster]: &[String; 2], number: u64) -> Result
     let args = ["replay", trace, "--cluster", cluster, "--group", &group, "--json"];
     let pace = ["--rate", REPLAYED_A_SECOND, "--observers", "4"];
     let output = build.run(args.iter().chain(&pace))?;
-    let said = [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy);
+    let printed = [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy);
     let report: Replayed = serde_json::from_slice(&output.stdout)
-        .with_context(|| format!("replay {number} by {}: {said:?}", build.path().display()))?;
+        .with_context(|| format!("replay {number} by {}: {printed:?}", build.path().display()))?;
     let wrong = report.lost + report.duplicated + report.reordered + report.holes;
     let all = (report.acked, report.delivered) == (report.sent, report.expected);
     ensure!(

@@ -7,7 +7,7 @@ use crate::figures::Gaps;
 
 /// The audit of the background traffic.
 #[derive(Debug, Default, Serialize)]
-pub struct Talked {
+pub struct TrafficAudit {
     pub acked: u64,
     /// Deliveries to all subscribers.
     pub delivered: u64,
@@ -21,7 +21,7 @@ pub struct Talked {
     pub failures: Vec<String>,
 }
 
-impl Talked {
+impl TrafficAudit {
     fn holds(&self) -> bool {
         self.acked > 0 && self.delivered >= self.acked && self.lost + self.duplicated + self.reordered == 0
     }
@@ -33,7 +33,7 @@ pub struct Rolling {
     /// Processes that were restarted with the other build.
     pub restarts: u64,
     #[serde(flatten)]
-    pub talked: Talked,
+    pub traffic: TrafficAudit,
     /// Self-auditing replays that ran meanwhile, alternating between the builds.
     pub replayed: u64,
     /// Per restart, the longest time without an ack in any channel.
@@ -64,7 +64,7 @@ pub struct Records {
 #[derive(Debug, Default, Serialize)]
 pub struct Killed {
     #[serde(flatten)]
-    pub talked: Talked,
+    pub traffic: TrafficAudit,
     /// Shards for which the lagging node installed a snapshot, over the store that the released build had left.
     pub snapshots_to_new: u64,
     /// The same for the node that was rolled back.
@@ -124,7 +124,7 @@ pub struct Finish {
     /// Whether nodes of the released build rejoin instead, because it supports the new cluster version.
     pub readmitted: bool,
     #[serde(flatten)]
-    pub talked: Talked,
+    pub traffic: TrafficAudit,
     /// Self-auditing replays that ran meanwhile, alternating between the builds.
     pub replayed: u64,
     /// Entries and states that differ between replicas.
@@ -152,14 +152,14 @@ pub struct Report {
 impl Report {
     /// Whether all of `phases` passed, and no failure was recorded.
     pub fn holds(&self, phases: &[Phase]) -> bool {
-        self.failures.is_empty() && phases.iter().all(|phase| self.has_shown(*phase))
+        self.failures.is_empty() && phases.iter().all(|phase| self.has_passed(*phase))
     }
 
-    fn has_shown(&self, phase: Phase) -> bool {
+    fn has_passed(&self, phase: Phase) -> bool {
         match phase {
             Phase::Rolling => self.rolling.as_ref().is_some_and(|rolling| {
                 let both_replayed = rolling.replayed >= 2;
-                rolling.talked.holds() && rolling.restarts > 0 && both_replayed && rolling.divergent == 0
+                rolling.traffic.holds() && rolling.restarts > 0 && both_replayed && rolling.divergent == 0
             }),
             Phase::Records => self.records.as_ref().is_some_and(|records| {
                 let all = records.shards > 0 && records.states == 3 * records.shards;
@@ -168,7 +168,7 @@ impl Report {
             }),
             Phase::Killed => self.killed.as_ref().is_some_and(|killed| {
                 let snapshots = killed.snapshots_to_new > 0 && killed.snapshots_to_old > 0;
-                killed.talked.holds() && snapshots && killed.divergent == 0
+                killed.traffic.holds() && snapshots && killed.divergent == 0
             }),
             Phase::Clients => self
                 .clients
@@ -182,7 +182,7 @@ impl Report {
             Phase::Finish => self.finish.as_ref().is_some_and(|finish| {
                 let settled = finish.readmitted || (finish.refused_at_folder && finish.refused_by_nodes);
                 let raised = finish.held_back > 0 && finish.level > 1;
-                raised && settled && finish.talked.holds() && finish.replayed >= 2 && finish.divergent == 0
+                raised && settled && finish.traffic.holds() && finish.replayed >= 2 && finish.divergent == 0
             }),
         }
     }
@@ -198,7 +198,7 @@ impl Report {
             Phase::Programs => serde_json::to_string(&self.programs),
             Phase::Finish => serde_json::to_string(&self.finish),
         };
-        let verdict = if self.has_shown(phase) {
+        let verdict = if self.has_passed(phase) {
             "holds"
         } else {
             "DOES NOT HOLD"
@@ -211,11 +211,11 @@ impl Report {
 mod tests {
     use super::*;
 
-    fn talked() -> Talked {
-        Talked {
+    fn traffic() -> TrafficAudit {
+        TrafficAudit {
             acked: 9,
             delivered: 27,
-            ..Talked::default()
+            ..TrafficAudit::default()
         }
     }
 
@@ -223,7 +223,7 @@ mod tests {
         Report {
             rolling: Some(Rolling {
                 restarts: 5,
-                talked: talked(),
+                traffic: traffic(),
                 replayed: 2,
                 ..Rolling::default()
             }),
@@ -235,7 +235,7 @@ mod tests {
                 ..Records::default()
             }),
             killed: Some(Killed {
-                talked: talked(),
+                traffic: traffic(),
                 snapshots_to_new: 1,
                 snapshots_to_old: 1,
                 divergent: 0,
@@ -263,7 +263,7 @@ mod tests {
                 refused_at_folder: true,
                 refused_by_nodes: true,
                 readmitted: false,
-                talked: talked(),
+                traffic: traffic(),
                 replayed: 2,
                 divergent: 0,
             }),
@@ -280,7 +280,7 @@ mod tests {
         }
         let broken: [fn(&mut Report); 10] = [
             |report| report.failures.push("it".to_owned()),
-            |report| report.rolling.as_mut().unwrap().talked.lost = 1,
+            |report| report.rolling.as_mut().unwrap().traffic.lost = 1,
             |report| report.rolling.as_mut().unwrap().replayed = 1,
             |report| report.records.as_mut().unwrap().states = 17,
             |report| report.records.as_mut().unwrap().led_by_new = 5,

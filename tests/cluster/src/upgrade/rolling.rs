@@ -10,31 +10,31 @@ use rand::{Rng, SeedableRng};
 
 use super::replays::Replays;
 use super::report::{Report, Rolling};
-use super::talk::Talk;
+use super::traffic::Traffic;
 use super::{Orders, SHAPE};
 use crate::figures::Gaps;
 use crate::logs;
 use crate::proxy::Party;
 use crate::system::{CORES, System};
-use crate::tell;
+use crate::progress;
 
 /// Acks per channel that are awaited between two restarts.
 const BETWEEN: usize = 3;
 
 /// Restarts all nodes with the other build, [`Orders::turns`] times.
-pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
+pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
-    let mut system = orders.start_released(folder, random.random(), SHAPE).await?;
-    let talk = Talk::start(new, &system.cluster(), random.random()).await?;
-    let replays = Replays::start([old, new], &system.cluster(), folder, random.random())?;
+    let mut system = orders.start_released(dir, random.random(), SHAPE).await?;
+    let traffic = Traffic::start(new, &system.cluster(), random.random()).await?;
+    let replays = Replays::start([old, new], &system.cluster(), dir, random.random())?;
     let rolling = report.rolling.insert(Rolling::default());
     let mut gaps = Vec::new();
     let mut changed = Ok(());
     for turn in 0..orders.turns {
         system.use_binary(if turn % 2 == 0 { new } else { old });
         for node in order(&mut random) {
-            changed = change(&mut system, node, &talk).await.map(|gap| gaps.push(gap));
+            changed = change(&mut system, node, &traffic).await.map(|gap| gaps.push(gap));
             changed = changed.with_context(|| format!("turn {turn}, {node:?}"));
             if changed.is_err() {
                 break;
@@ -44,14 +44,14 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         if changed.is_err() {
             break;
         }
-        tell(format_args!("turn {turn}: all nodes run the other build"));
+        progress(format_args!("turn {turn}: all nodes run the other build"));
     }
     rolling.gap_ms = Gaps::of(&gaps);
     let replayed = replays.finish().await;
-    rolling.talked = talk.finish(&system).await?;
+    rolling.traffic = traffic.finish(&system).await?;
     let compared = logs::compare(&system.kill_and_read()?);
     (rolling.states, rolling.divergent) = (compared.states, compared.divergent);
-    let wrong = std::mem::take(&mut rolling.talked.failures);
+    let wrong = std::mem::take(&mut rolling.traffic.failures);
     changed?;
     rolling.replayed = replayed?;
     report
@@ -71,7 +71,7 @@ fn order(random: &mut StdRng) -> Vec<Party> {
 }
 
 /// Restarts a node on the same data with the current build. Returns the longest time without an ack in any channel.
-async fn change(system: &mut System, node: Party, talk: &Talk) -> Result<Duration> {
+async fn change(system: &mut System, node: Party, traffic: &Traffic) -> Result<Duration> {
     let at = Instant::now();
     match node {
         Party::Core(id) => {
@@ -86,9 +86,9 @@ async fn change(system: &mut System, node: Party, talk: &Talk) -> Result<Duratio
     }
     // Like an operator, wait until this node has caught up before the next restart.
     system.await_whole()?;
-    talk.load.served(BETWEEN).await?;
-    let channels = 0..talk.load.channels.len();
-    let silences = channels.map(|channel| talk.load.ledger.longest_silence(channel, at));
+    traffic.load.served(BETWEEN).await?;
+    let channels = 0..traffic.load.channels.len();
+    let silences = channels.map(|channel| traffic.load.ledger.longest_silence(channel, at));
     Ok(silences.max().unwrap_or_default())
 }
 

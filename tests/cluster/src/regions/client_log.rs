@@ -12,7 +12,7 @@ pub type Edge = usize;
 
 /// The acks and deliveries of one client.
 #[derive(Debug, Default)]
-pub struct Diary {
+pub struct ClientLog {
     pub reader: Reader,
     acks: Vec<Acked>,
     deliveries: Vec<Delivered>,
@@ -32,7 +32,7 @@ struct Delivered {
     edge: Edge,
 }
 
-impl Diary {
+impl ClientLog {
     /// The number of the client's acked messages.
     pub fn acked(&self) -> usize {
         self.acks.len()
@@ -89,16 +89,16 @@ impl Diary {
 
 /// The logs of all clients, by index.
 #[derive(Debug)]
-pub struct Diaries {
-    all: Mutex<Vec<Diary>>,
-    news: watch::Sender<()>,
+pub struct ClientLogs {
+    all: Mutex<Vec<ClientLog>>,
+    changes: watch::Sender<()>,
 }
 
-impl Diaries {
+impl ClientLogs {
     pub fn new(clients: usize) -> Self {
         Self {
-            all: Mutex::new((0..clients).map(|_| Diary::default()).collect()),
-            news: watch::Sender::new(()),
+            all: Mutex::new((0..clients).map(|_| ClientLog::default()).collect()),
+            changes: watch::Sender::new(()),
         }
     }
 
@@ -107,7 +107,7 @@ impl Diaries {
         let at = Instant::now();
         let took = at - sent;
         self.all.lock()[client].acks.push(Acked { at, took, edge });
-        self.news.send_replace(());
+        self.changes.send_replace(());
     }
 
     /// Records a delivery by its seq and idempotency key.
@@ -117,24 +117,24 @@ impl Diaries {
         all[client].reader.take(seq, client_id);
         all[client].deliveries.push(Delivered { at, seq, edge });
         drop(all);
-        self.news.send_replace(());
+        self.changes.send_replace(());
     }
 
-    pub fn read<T>(&self, look: impl FnOnce(&[Diary]) -> T) -> T {
+    pub fn read<T>(&self, look: impl FnOnce(&[ClientLog]) -> T) -> T {
         look(&self.all.lock())
     }
 
     /// Waits until the logs satisfy a condition. Returns `false` on a timeout.
-    pub async fn until(&self, patience: Duration, holds: impl Fn(&[Diary]) -> bool) -> bool {
-        let mut news = self.news.subscribe();
-        let told = async {
+    pub async fn until(&self, patience: Duration, holds: impl Fn(&[ClientLog]) -> bool) -> bool {
+        let mut changes = self.changes.subscribe();
+        let wait = async {
             while !self.read(&holds) {
-                if news.changed().await.is_err() {
+                if changes.changed().await.is_err() {
                     return;
                 }
             }
         };
-        tokio::time::timeout(patience, told).await.is_ok()
+        tokio::time::timeout(patience, wait).await.is_ok()
     }
 }
 
@@ -146,7 +146,7 @@ mod tests {
         start + Duration::from_millis(ms)
     }
 
-    fn diary(start: Instant, acks: &[(u64, Edge)], deliveries: &[(u64, u64, Edge)]) -> Diary {
+    fn log(start: Instant, acks: &[(u64, Edge)], deliveries: &[(u64, u64, Edge)]) -> ClientLog {
         let acked = |(ms, edge): &(u64, Edge)| Acked {
             at: at(start, *ms),
             took: Duration::ZERO,
@@ -157,41 +157,41 @@ mod tests {
             seq: *seq,
             edge: *edge,
         };
-        Diary {
+        ClientLog {
             acks: acks.iter().map(acked).collect(),
             deliveries: deliveries.iter().map(delivered).collect(),
-            ..Diary::default()
+            ..ClientLog::default()
         }
     }
 
     #[test]
     fn a_client_has_recovered_only_after_an_ack_and_a_new_delivery() {
         let start = Instant::now();
-        let diary = diary(start, &[(5, 1), (30, 1)], &[(6, 1, 1), (40, 2, 1), (50, 3, 1)]);
-        assert_eq!(diary.served(at(start, 10), 2), Some(at(start, 50)));
-        assert_eq!(diary.served(at(start, 10), 1), Some(at(start, 40)));
-        assert_eq!(diary.served(at(start, 10), 3), None, "nothing new has come");
-        assert_eq!(diary.served(at(start, 31), 1), None, "nothing was acked");
+        let log = log(start, &[(5, 1), (30, 1)], &[(6, 1, 1), (40, 2, 1), (50, 3, 1)]);
+        assert_eq!(log.served(at(start, 10), 2), Some(at(start, 50)));
+        assert_eq!(log.served(at(start, 10), 1), Some(at(start, 40)));
+        assert_eq!(log.served(at(start, 10), 3), None, "nothing new has come");
+        assert_eq!(log.served(at(start, 31), 1), None, "nothing was acked");
     }
 
     #[test]
     fn a_move_needs_an_ack_and_a_delivery_from_another_edge() {
         let start = Instant::now();
         let acks = [(5, 2), (20, 3), (30, 0), (40, 1)];
-        let diary = diary(start, &acks, &[(6, 1, 2), (15, 2, 3), (35, 3, 1)]);
-        assert_eq!(diary.moved(at(start, 10), 3), Some(at(start, 40)));
-        assert_eq!(diary.moved(at(start, 10), 1), Some(at(start, 20)));
-        assert_eq!(diary.moved(at(start, 36), 3), None, "nothing was delivered");
+        let log = log(start, &acks, &[(6, 1, 2), (15, 2, 3), (35, 3, 1)]);
+        assert_eq!(log.moved(at(start, 10), 3), Some(at(start, 40)));
+        assert_eq!(log.moved(at(start, 10), 1), Some(at(start, 20)));
+        assert_eq!(log.moved(at(start, 36), 3), None, "nothing was delivered");
     }
 
     #[tokio::test]
     async fn recording_a_delivery_wakes_a_waiter() {
-        let diaries = std::sync::Arc::new(Diaries::new(2));
-        let writer = std::sync::Arc::clone(&diaries);
+        let logs = std::sync::Arc::new(ClientLogs::new(2));
+        let writer = std::sync::Arc::clone(&logs);
         let patience = Duration::from_secs(60);
         let waiting = tokio::spawn(async move {
-            let both = |all: &[Diary]| all.iter().all(|diary| diary.edge() == 2);
-            diaries.until(patience, both).await
+            let both = |all: &[ClientLog]| all.iter().all(|log| log.edge() == 2);
+            logs.until(patience, both).await
         });
         tokio::task::yield_now().await;
         writer.deliver(0, (1, 70), 2);

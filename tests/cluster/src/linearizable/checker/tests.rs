@@ -16,8 +16,8 @@ fn stored(seq: u64) -> Stored {
     }
 }
 
-fn asked(user: UserIndex, from_us: u64, to_us: u64, ask: Ask, answer: Answer) -> Asked {
-    Asked {
+fn call(user: UserIndex, from_us: u64, to_us: u64, ask: Ask, answer: Answer) -> Call {
+    Call {
         user,
         edge: 0,
         from_us,
@@ -27,18 +27,18 @@ fn asked(user: UserIndex, from_us: u64, to_us: u64, ask: Ask, answer: Answer) ->
     }
 }
 
-fn send(user: UserIndex, from_us: u64, to_us: u64, key: u64, answer: Answer) -> Asked {
+fn send(user: UserIndex, from_us: u64, to_us: u64, key: u64, answer: Answer) -> Call {
     let ask = Ask::Send {
         channel: 0,
         key,
         body: key * 7,
     };
-    asked(user, from_us, to_us, ask, answer)
+    call(user, from_us, to_us, ask, answer)
 }
 
-fn read(user: UserIndex, from_us: u64, to_us: u64, head: u64) -> Asked {
+fn read(user: UserIndex, from_us: u64, to_us: u64, head: u64) -> Call {
     let shown = (1..=head).map(stored).collect();
-    asked(
+    call(
         user,
         from_us,
         to_us,
@@ -56,7 +56,7 @@ const KICKED_US: u64 = 100_100;
 /// Ann and Bob join, and Ann reads the log after each message. A leader is killed during a send, and Ann is kicked during a read.
 fn recording() -> Recording {
     let join = |user| {
-        asked(
+        call(
             user,
             10 * user as u64,
             10 * user as u64 + 5,
@@ -81,7 +81,7 @@ fn recording() -> Recording {
         more: 0,
     };
     all.push(read(ANN, 100_000, 100_050, messages));
-    all.push(asked(
+    all.push(call(
         CREATOR,
         100_010,
         KICKED_US,
@@ -97,7 +97,7 @@ fn recording() -> Recording {
             channels: vec!["c".to_owned()],
             stopped: None,
         },
-        asked: all,
+        calls: all,
         kills: vec![Kill {
             node: 2,
             at_us: 7_100,
@@ -113,27 +113,27 @@ fn recording() -> Recording {
     }
 }
 
-fn last(recording: &mut Recording) -> &mut Asked {
-    recording.asked.last_mut().expect("the last read")
+fn last(recording: &mut Recording) -> &mut Call {
+    recording.calls.last_mut().expect("the last read")
 }
 
-fn judged(change: impl FnOnce(&mut Recording)) -> Judgement {
+fn verdict(change: impl FnOnce(&mut Recording)) -> RoundVerdict {
     let mut recording = recording();
     change(&mut recording);
-    judge(&recording)
+    check_round(&recording)
 }
 
 fn is_violated(change: impl FnOnce(&mut Recording)) -> bool {
-    matches!(judged(change), Judgement::Violated(_))
+    matches!(verdict(change), RoundVerdict::Violated(_))
 }
 
 fn is_faultless(change: impl FnOnce(&mut Recording)) -> bool {
-    matches!(judged(change), Judgement::Faultless(_))
+    matches!(verdict(change), RoundVerdict::Faultless(_))
 }
 
 #[test]
 fn a_linearizable_round_with_the_required_faults_passes() {
-    assert_eq!(judged(|_| {}), Judgement::Linearizable);
+    assert_eq!(verdict(|_| {}), RoundVerdict::Linearizable);
     let expected = Faults {
         kills: 1,
         kills_in_flight: 1,
@@ -174,22 +174,22 @@ fn a_send_acked_after_a_kick_is_a_violation_unless_the_fence_was_pending() {
             user: Some(ANN),
             ..stored(seq)
         });
-        recording.asked.pop();
+        recording.calls.pop();
         *last(recording) = send(ANN, 101_000, 101_100, seq, Answer::Sent { seq });
     };
     assert!(is_violated(acked));
     let pending = |recording: &mut Recording| {
         let kick = recording
-            .asked
+            .calls
             .iter_mut()
-            .find(|asked| asked.ask.name() == "kick");
+            .find(|call| call.ask.name() == "kick");
         kick.expect("a kick").answer = Answer::Kicked {
             pending: vec!["c".to_owned()],
             more: 0,
         };
         acked(recording);
     };
-    assert_eq!(judged(pending), Judgement::Linearizable);
+    assert_eq!(verdict(pending), RoundVerdict::Linearizable);
 }
 
 #[test]
@@ -208,10 +208,10 @@ fn refusing_a_member_as_not_member_is_a_violation() {
 #[test]
 fn a_not_member_response_to_the_kick_of_a_member_is_a_violation() {
     let kick = |recording: &mut Recording, user| {
-        *last(recording) = asked(CREATOR, 102_000, 102_100, Ask::Kick { user }, Answer::NotMember);
+        *last(recording) = call(CREATOR, 102_000, 102_100, Ask::Kick { user }, Answer::NotMember);
     };
     assert!(is_violated(|recording| kick(recording, BOB)));
-    assert_eq!(judged(|recording| kick(recording, ANN)), Judgement::Linearizable);
+    assert_eq!(verdict(|recording| kick(recording, ANN)), RoundVerdict::Linearizable);
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn an_unexpected_fatal_refusal_is_a_violation() {
 #[test]
 fn a_page_must_begin_after_its_anchor_or_end_at_the_head() {
     let of = |behind, from: u64, to: u64| {
-        judged(move |recording| {
+        verdict(move |recording| {
             let read = last(recording);
             read.ask = Ask::Read { channel: 0, behind };
             let Answer::Page { shown, .. } = &mut read.answer else {
@@ -240,7 +240,7 @@ fn a_page_must_begin_after_its_anchor_or_end_at_the_head() {
         (Some(end), 1, 0),
         (Some(0), 1, end),
     ] {
-        assert_eq!(of(behind, from, to), Judgement::Linearizable, "{behind:?} {from}");
+        assert_eq!(of(behind, from, to), RoundVerdict::Linearizable, "{behind:?} {from}");
     }
     for (behind, from, to) in [
         (None, 30, end - 1),
@@ -249,7 +249,7 @@ fn a_page_must_begin_after_its_anchor_or_end_at_the_head() {
         (Some(20), 1, 0),
     ] {
         assert!(
-            matches!(of(behind, from, to), Judgement::Violated(_)),
+            matches!(of(behind, from, to), RoundVerdict::Violated(_)),
             "{behind:?} {from}"
         );
     }
@@ -260,12 +260,12 @@ fn a_slow_operation_may_take_effect_twice() {
     // Ann's join took so long that a retry of it may take effect after the kick.
     let rejoined = |took_us: u64| {
         move |recording: &mut Recording| {
-            for asked in &mut recording.asked {
-                let is_join = asked.user == ANN && asked.ask == Ask::Join;
-                (asked.from_us, asked.to_us) = if is_join {
+            for call in &mut recording.calls {
+                let is_join = call.user == ANN && call.ask == Ask::Join;
+                (call.from_us, call.to_us) = if is_join {
                     (0, Some(took_us))
                 } else {
-                    (asked.from_us + took_us, asked.to_us.map(|to_us| to_us + took_us))
+                    (call.from_us + took_us, call.to_us.map(|to_us| to_us + took_us))
                 };
             }
             for kill in &mut recording.kills {
@@ -273,11 +273,11 @@ fn a_slow_operation_may_take_effect_twice() {
             }
             let messages = recording.logs[0].len() as u64;
             let from_us = last(recording).from_us;
-            recording.asked.push(read(ANN, from_us, from_us + 100, messages));
+            recording.calls.push(read(ANN, from_us, from_us + 100, messages));
         }
     };
     assert!(is_violated(rejoined(RETRIED_US - 1)));
-    assert_eq!(judged(rejoined(RETRIED_US)), Judgement::Linearizable);
+    assert_eq!(verdict(rejoined(RETRIED_US)), RoundVerdict::Linearizable);
 }
 
 #[test]
@@ -294,8 +294,8 @@ fn a_round_without_the_required_faults_fails() {
     assert!(is_faultless(|recording| recording.kills[0].led[0].channel = 1));
     assert!(is_faultless(|recording| {
         recording
-            .asked
-            .retain(|asked| !overlaps(asked, 100_000, KICKED_US) || asked.ask.name() == "kick");
+            .calls
+            .retain(|call| !overlaps(call, 100_000, KICKED_US) || call.ask.name() == "kick");
     }));
     assert!(is_faultless(|recording| {
         recording.head.stopped = Some("a node does not start".to_owned());
@@ -306,12 +306,12 @@ fn a_round_without_the_required_faults_fails() {
 fn a_round_with_too_few_operations_fails() {
     assert!(is_faultless(|recording| {
         recording
-            .asked
-            .retain(|asked| asked.ask.name() != "read" || asked.from_us > 90_000);
-        recording.asked.push(read(ANN, 99_000, 100_020, SENDS_MIN as u64));
+            .calls
+            .retain(|call| call.ask.name() != "read" || call.from_us > 90_000);
+        recording.calls.push(read(ANN, 99_000, 100_020, SENDS_MIN as u64));
     }));
     assert!(is_faultless(|recording| {
-        recording.asked[0].answer = Answer::Unknown {
+        recording.calls[0].answer = Answer::Unknown {
             text: "it".to_owned(),
         };
     }));
@@ -319,22 +319,22 @@ fn a_round_with_too_few_operations_fails() {
 
 #[test]
 fn an_exhausted_search_budget_is_inconclusive() {
-    let judged = judge_within(&recording(), 5);
-    assert!(matches!(judged, Judgement::Unknown(_)), "{judged:?}");
+    let verdict = check_round_within(&recording(), 5);
+    assert!(matches!(verdict, RoundVerdict::Unknown(_)), "{verdict:?}");
 }
 
 #[test]
 fn a_saved_history_gets_the_same_verdict() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("history.jsonl");
     recording().write(&file).expect("written");
     assert_eq!(Recording::read(&file).expect("read"), recording());
-    let report = crate::linearizable::judge(&file).expect("judged");
+    let report = crate::linearizable::judge(&file).expect("checked");
     assert!(report.holds(1), "{report:?}");
     let mut broken = recording();
     last(&mut broken).answer = Answer::NotMember;
     broken.write(&file).expect("written");
-    let report = crate::linearizable::judge(&file).expect("judged");
+    let report = crate::linearizable::judge(&file).expect("checked");
     assert!(!report.holds(1) && report.violated == 1, "{report:?}");
     std::fs::write(&file, b"{}\n").expect("written");
     assert!(crate::linearizable::judge(&file).is_err());

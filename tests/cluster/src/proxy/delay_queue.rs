@@ -11,17 +11,17 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 /// The capacity of the queue and of its input channel. Further packets are dropped.
-const LETTERS_MAX: usize = 16_384;
+const PACKETS_MAX: usize = 16_384;
 
 #[derive(Debug)]
-pub struct Letter {
+pub struct DelayedPacket {
     at: Instant,
     socket: Arc<UdpSocket>,
     to: SocketAddr,
     packet: Vec<u8>,
 }
 
-impl Letter {
+impl DelayedPacket {
     /// A packet to be sent from `socket` to `to` when `after` has passed.
     pub fn new(after: Duration, socket: &Arc<UdpSocket>, to: SocketAddr, packet: &[u8]) -> Self {
         Self {
@@ -35,34 +35,34 @@ impl Letter {
 
 /// The input side of the queue.
 #[derive(Debug)]
-pub struct Post(mpsc::Sender<Letter>);
+pub struct DelayQueue(mpsc::Sender<DelayedPacket>);
 
-impl Post {
+impl DelayQueue {
     /// Returns the queue, and the task that sends its packets.
     pub fn open() -> (Self, impl Future<Output = ()> + Send + 'static) {
-        let (sender, letters) = mpsc::channel(LETTERS_MAX);
-        (Self(sender), deliver(letters))
+        let (sender, input) = mpsc::channel(PACKETS_MAX);
+        (Self(sender), deliver(input))
     }
 
     /// Enqueues a packet, or drops it if the queue is full.
-    pub fn take(&self, letter: Letter) {
-        drop(self.0.try_send(letter));
+    pub fn push(&self, delayed: DelayedPacket) {
+        drop(self.0.try_send(delayed));
     }
 }
 
-async fn deliver(mut letters: mpsc::Receiver<Letter>) {
+async fn deliver(mut input: mpsc::Receiver<DelayedPacket>) {
     // Ordered by due time, then by arrival.
     let mut waiting: BinaryHeap<Reverse<(Instant, u64, ByOrder)>> = BinaryHeap::new();
     let mut taken = 0;
     loop {
         let next = match waiting.peek() {
-            Some(Reverse((at, ..))) => timeout_at(*at, letters.recv()).await.ok(),
-            None => Some(letters.recv().await),
+            Some(Reverse((at, ..))) => timeout_at(*at, input.recv()).await.ok(),
+            None => Some(input.recv().await),
         };
         match next {
-            Some(Some(letter)) if waiting.len() < LETTERS_MAX => {
+            Some(Some(delayed)) if waiting.len() < PACKETS_MAX => {
                 taken += 1;
-                waiting.push(Reverse((letter.at, taken, ByOrder(letter))));
+                waiting.push(Reverse((delayed.at, taken, ByOrder(delayed))));
             }
             Some(Some(_)) => {}
             Some(None) => return,
@@ -72,9 +72,9 @@ async fn deliver(mut letters: mpsc::Receiver<Letter>) {
             .peek()
             .is_some_and(|Reverse((at, ..))| *at <= Instant::now())
         {
-            if let Some(Reverse((.., ByOrder(letter)))) = waiting.pop() {
+            if let Some(Reverse((.., ByOrder(delayed)))) = waiting.pop() {
                 // A full socket buffer drops the packet, as a network would.
-                let _ = letter.socket.try_send_to(&letter.packet, letter.to);
+                let _ = delayed.socket.try_send_to(&delayed.packet, delayed.to);
             }
         }
     }
@@ -82,7 +82,7 @@ async fn deliver(mut letters: mpsc::Receiver<Letter>) {
 
 /// Compares equal to every other, so that the packet does not affect the order of the heap.
 #[derive(Debug)]
-struct ByOrder(Letter);
+struct ByOrder(DelayedPacket);
 
 impl PartialEq for ByOrder {
     fn eq(&self, _: &Self) -> bool {

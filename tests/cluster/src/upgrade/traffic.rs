@@ -8,7 +8,7 @@ use throng_client::{ChannelId, Client, Event, From, GroupId, Subscription};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::report::Talked;
+use super::report::TrafficAudit;
 use crate::ledger::{ChannelIndex, Reader};
 use crate::load::{GROUP, Load};
 use crate::process::Binary;
@@ -28,7 +28,7 @@ const CHANNELS: usize = 4;
 const MESSAGE: u8 = 1;
 
 #[derive(Debug)]
-pub struct Talk {
+pub struct Traffic {
     pub load: Load,
     readers: JoinSet<(ChannelIndex, Reader, Option<String>)>,
     clients: Vec<Client>,
@@ -36,12 +36,12 @@ pub struct Talk {
     ends: watch::Sender<Option<Vec<u64>>>,
 }
 
-impl Talk {
+impl Traffic {
     /// Starts the load, and subscribes the readers.
     pub async fn start(binary: &Binary, cluster: &Path, seed: u64) -> Result<Self> {
         let names: Vec<String> = (0..CHANNELS).map(|n| format!("channel-{n}")).collect();
         let load = Load::start(binary, cluster, SENDERS, names.clone(), seed).await?;
-        let mut talk = Self {
+        let mut traffic = Self {
             load,
             readers: JoinSet::new(),
             clients: Vec::new(),
@@ -55,18 +55,18 @@ impl Talk {
                 let name = ChannelId::new(name).context("naming a channel")?;
                 let subscription = client.subscribe(&group, &name, From::Start).await;
                 let subscription = subscription.context("subscribing")?;
-                talk.readers
-                    .spawn(read(subscription, channel, talk.ends.subscribe()));
+                traffic.readers
+                    .spawn(read(subscription, channel, traffic.ends.subscribe()));
             }
-            talk.clients.push(client);
+            traffic.clients.push(client);
         }
-        Ok(talk)
+        Ok(traffic)
     }
 
     /// Stops the load, waits for the readers, and audits their deliveries and the exported logs against the acks.
-    pub async fn finish(mut self, system: &System) -> Result<Talked> {
-        let mut talked = Talked::default();
-        talked.failures.extend(self.load.finish().await.err());
+    pub async fn finish(mut self, system: &System) -> Result<TrafficAudit> {
+        let mut result = TrafficAudit::default();
+        result.failures.extend(self.load.finish().await.err());
         let ledger = &self.load.ledger;
         let acked: Vec<BTreeMap<_, _>> = (0..CHANNELS).map(|channel| ledger.of(channel)).collect();
         let last = |acked: &BTreeMap<u64, _>| acked.last_key_value().map_or(0, |(seq, _)| *seq);
@@ -76,27 +76,27 @@ impl Talk {
                 let Ok((channel, reader, trouble)) = reader else {
                     continue;
                 };
-                talked.delivered += reader.count();
-                talked.lost += reader.lost(&acked[channel]);
-                talked.duplicated += reader.doubled();
-                talked.reordered += reader.reordered();
-                talked.failures.extend(trouble);
+                result.delivered += reader.count();
+                result.lost += reader.lost(&acked[channel]);
+                result.duplicated += reader.doubled();
+                result.reordered += reader.reordered();
+                result.failures.extend(trouble);
             }
         };
         if tokio::time::timeout(PATIENCE, all_read).await.is_err() {
             let left = self.readers.len();
-            let text = format!("{left} subscriptions had not everything after {PATIENCE:?}");
-            talked.failures.push(text);
+            let text = format!("{left} subscriptions were incomplete after {PATIENCE:?}");
+            result.failures.push(text);
         }
         for client in &self.clients {
             client.close().await;
         }
-        talked.acked = ledger.total();
+        result.acked = ledger.total();
         let audited = audit::exports(system.binary(), &system.cluster(), &self.load.channels, ledger)?;
-        talked.lost += audited.lost;
-        talked.duplicated += audited.doubled;
-        talked.failures.extend(audited.violations);
-        Ok(talked)
+        result.lost += audited.lost;
+        result.duplicated += audited.doubled;
+        result.failures.extend(audited.violations);
+        Ok(result)
     }
 }
 
@@ -124,11 +124,11 @@ async fn read(
                 }
                 continue;
             }
-            Some(other) => format!("a reader of channel {channel} was told {other:?}"),
+            Some(other) => format!("a reader of channel {channel} got the unexpected event {other:?}"),
             None => {
                 let why = subscription.ended().map(ToString::to_string);
                 format!(
-                    "a reader of channel {channel} is told nothing more: {}",
+                    "a subscription to channel {channel} has ended: {}",
                     why.unwrap_or_default()
                 )
             }

@@ -19,10 +19,10 @@ use crate::system::{CORES, System};
 const PAUSE_MS: std::ops::Range<u64> = 1_500..3_500;
 
 /// The length of a partition: most outlast an election, and some end during one.
-const CUT_MS: std::ops::Range<u64> = 500..4_000;
+const PARTITION_MS: std::ops::Range<u64> = 500..4_000;
 
 /// How long the network is degraded.
-const ROUGH_MS: std::ops::Range<u64> = 1_500..3_500;
+const DEGRADED_MS: std::ops::Range<u64> = 1_500..3_500;
 
 /// The time from a start to the kill: some kills come before the store is open, and some after the node is ready.
 const STARTING_MS: std::ops::Range<u64> = 0..400;
@@ -35,20 +35,20 @@ const APART_MS: std::ops::Range<u64> = 0..100;
 
 /// How long a leader's fsync blocks before the kill: too short for followers to elect another leader, but long enough for
 /// many writes that only the followers have stored.
-const HELD_MS: std::ops::Range<u64> = 150..700;
+const BLOCKED_FSYNC_MS: std::ops::Range<u64> = 150..700;
 
 /// How long two wiped nodes must stay unready: longer than forming a Raft group takes, and than a node waits for an election
 /// before it reports that there is no leader.
-const LOST_FOR: Duration = Duration::from_secs(4);
+const UNREADY_FOR: Duration = Duration::from_secs(4);
 
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Acks per channel that a node must miss to need a snapshot.
 const MISSED: usize = 60;
 
 /// Counts of the injected faults.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Struck {
+pub struct Injected {
     pub kills: u64,
     /// Processes paused with SIGSTOP.
     pub pauses: u64,
@@ -69,16 +69,16 @@ pub struct Struck {
 }
 
 /// Injects faults into a cluster under load.
-pub struct Strike<'a> {
+pub struct Injector<'a> {
     pub system: &'a mut System,
     pub ledger: &'a Ledger,
     pub random: &'a mut StdRng,
-    pub struck: Struck,
+    pub injected: Injected,
 }
 
-impl Strike<'_> {
+impl Injector<'_> {
     /// Injects a fault. Afterwards the network is healed, and every core node is running or starting.
-    pub async fn strike(&mut self, fault: Fault) -> Result<()> {
+    pub async fn inject(&mut self, fault: Fault) -> Result<()> {
         match fault {
             Fault::KillOne => self.kill_one().await?,
             Fault::KillTwo => self.kill_two().await?,
@@ -111,7 +111,7 @@ impl Strike<'_> {
     }
 
     async fn kill_one(&mut self) -> Result<()> {
-        let id = self.any();
+        let id = self.random_node();
         self.kill(id)?;
         if self.random.random() {
             // Let the others serve without it before it restarts.
@@ -131,7 +131,7 @@ impl Strike<'_> {
     }
 
     async fn kill_starting(&mut self) -> Result<()> {
-        let id = self.any();
+        let id = self.random_node();
         self.kill(id)?;
         for _ in 0..self.random.random_range(1..4) {
             self.system.spawn_core(id)?;
@@ -142,7 +142,7 @@ impl Strike<'_> {
     }
 
     async fn kill_catching_up(&mut self) -> Result<()> {
-        let id = self.any();
+        let id = self.random_node();
         self.kill(id)?;
         self.others_serve(MISSED).await?;
         self.system.spawn_core(id)?;
@@ -150,7 +150,7 @@ impl Strike<'_> {
         let until = Instant::now() + PATIENCE;
         while self.system.readyz(id).await.is_none() {
             ensure!(Instant::now() < until, "core node {id} does not start");
-            lasts(LOOK).await;
+            sleep_for(POLL_INTERVAL).await;
         }
         self.wait(CATCHING_UP_MS).await;
         self.kill(id)
@@ -159,7 +159,7 @@ impl Strike<'_> {
     async fn pause(&mut self) -> Result<()> {
         let id = self.leader()?;
         self.system.pause_core(id)?;
-        self.struck.pauses += 1;
+        self.injected.pauses += 1;
         self.wait(PAUSE_MS).await;
         if self.random.random_ratio(1, 4) {
             return self.kill(id);
@@ -170,14 +170,14 @@ impl Strike<'_> {
     async fn partition(&mut self) -> Result<()> {
         let id = self.leader()?;
         let from_edges = self.random.random();
-        for (from, to) in self.around(id) {
+        for (from, to) in self.links_of(id) {
             let of_edges = matches!((from, to), (Party::Edge(_), _) | (_, Party::Edge(_)));
             if from_edges || !of_edges {
                 self.system.net.set(from, to, Weather::CUT);
             }
         }
-        self.struck.partitions += 1;
-        self.wait(CUT_MS).await;
+        self.injected.partitions += 1;
+        self.wait(PARTITION_MS).await;
         if self.random.random_ratio(1, 4) {
             self.kill(id)?;
         }
@@ -185,14 +185,14 @@ impl Strike<'_> {
     }
 
     async fn one_way(&mut self) -> Result<()> {
-        let (id, heard): (usize, bool) = (self.leader()?, self.random.random());
-        for (from, to) in self.around(id) {
-            if (from == Party::Core(id)) != heard {
+        let (id, is_inbound): (usize, bool) = (self.leader()?, self.random.random());
+        for (from, to) in self.links_of(id) {
+            if (from == Party::Core(id)) != is_inbound {
                 self.system.net.set(from, to, Weather::CUT);
             }
         }
-        self.struck.partitions += 1;
-        self.wait(CUT_MS).await;
+        self.injected.partitions += 1;
+        self.wait(PARTITION_MS).await;
         Ok(())
     }
 
@@ -205,21 +205,21 @@ impl Strike<'_> {
             jitter: Duration::from_millis(self.random.random_range(0..60)),
         };
         for id in 1..=CORES {
-            for (from, to) in self.around(id) {
+            for (from, to) in self.links_of(id) {
                 self.system.net.set(from, to, weather);
             }
         }
-        self.struck.partitions += 1;
-        let id = self.any();
-        self.wait(ROUGH_MS).await;
+        self.injected.partitions += 1;
+        let id = self.random_node();
+        self.wait(DEGRADED_MS).await;
         self.kill(id)
     }
 
     async fn held_disk(&mut self) -> Result<()> {
         let id = self.leader()?;
         self.system.disks[id - 1].hold()?;
-        self.struck.held += 1;
-        self.wait(HELD_MS).await;
+        self.injected.held += 1;
+        self.wait(BLOCKED_FSYNC_MS).await;
         self.kill(id)?;
         self.system.disks[id - 1].release()?;
         // Restart it before the others start an election.
@@ -227,7 +227,7 @@ impl Strike<'_> {
     }
 
     async fn empty_disk(&mut self) -> Result<()> {
-        let id = self.any();
+        let id = self.random_node();
         self.kill(id)?;
         if self.random.random() {
             self.others_serve(1).await?;
@@ -237,12 +237,12 @@ impl Strike<'_> {
     }
 
     async fn flipped_bit(&mut self) -> Result<()> {
-        let id = self.any();
+        let id = self.random_node();
         self.kill(id)?;
         if self.random.random() {
             self.others_serve(1).await?;
         }
-        self.struck.flipped += 1;
+        self.injected.flipped += 1;
         self.system.flip_bit(id, self.random)?;
         self.system.spawn_core(id)?;
         self.kill_when_ready().await
@@ -257,10 +257,10 @@ impl Strike<'_> {
         for id in &ids[..2] {
             self.lose_disk(*id)?;
         }
-        let until = Instant::now() + LOST_FOR;
+        let until = Instant::now() + UNREADY_FOR;
         while Instant::now() < until {
             self.are_unready(&ids[..2]).await?;
-            lasts(LOOK).await;
+            sleep_for(POLL_INTERVAL).await;
         }
         // The intact node is checked only now, because at first it may mistake the outage for an election.
         self.are_unready(&ids).await?;
@@ -274,7 +274,7 @@ impl Strike<'_> {
         for id in ids {
             ensure!(
                 !self.system.is_ready(*id).await,
-                "core node {id} says that it is ready, and two of three have lost their data"
+                "core node {id} reports ready although two of three have lost their data"
             );
         }
         Ok(())
@@ -282,7 +282,7 @@ impl Strike<'_> {
 
     /// Wipes the store of a stopped node, and starts the node.
     fn lose_disk(&mut self, id: usize) -> Result<()> {
-        self.struck.emptied += 1;
+        self.injected.emptied += 1;
         self.system.lose_disk(id)?;
         self.system.spawn_core(id)
     }
@@ -296,20 +296,20 @@ impl Strike<'_> {
                     Instant::now() < until,
                     "core node {id} is not ready after {PATIENCE:?}"
                 );
-                lasts(LOOK).await;
+                sleep_for(POLL_INTERVAL).await;
             }
         }
-        let id = self.any();
+        let id = self.random_node();
         self.kill(id)?;
         self.others_serve(1).await
     }
 
     fn kill(&mut self, id: usize) -> Result<()> {
-        self.struck.kills += 1;
+        self.injected.kills += 1;
         self.system.kill_core(id)
     }
 
-    fn any(&mut self) -> usize {
+    fn random_node(&mut self) -> usize {
         self.random.random_range(1..=CORES)
     }
 
@@ -318,11 +318,11 @@ impl Strike<'_> {
         let status = self.system.status()?;
         let shards: Vec<u32> = status.shards.iter().map(|replica| replica.shard).collect();
         let leader = shards.choose(self.random).and_then(|shard| status.leader(*shard));
-        Ok(leader.map_or_else(|| self.any(), |id| id as usize))
+        Ok(leader.map_or_else(|| self.random_node(), |id| id as usize))
     }
 
     /// The links in both directions between a core node and all other core nodes and edges.
-    fn around(&self, id: usize) -> Vec<(Party, Party)> {
+    fn links_of(&self, id: usize) -> Vec<(Party, Party)> {
         let cores = (1..=CORES).filter(|other| *other != id).map(Party::Core);
         let edges = (1..=self.system.edges()).map(Party::Edge);
         let me = Party::Core(id);
@@ -341,11 +341,11 @@ impl Strike<'_> {
 
     async fn wait(&mut self, ms: std::ops::Range<u64>) {
         let ms = self.random.random_range(ms);
-        lasts(Duration::from_millis(ms)).await;
+        sleep_for(Duration::from_millis(ms)).await;
     }
 }
 
 /// Sleeps, for the length of a fault or between polls.
-pub async fn lasts(time: Duration) {
+pub async fn sleep_for(time: Duration) {
     tokio::time::sleep(time).await;
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use throng_lin::{ChannelHistory, Entry, Operation, Outcome, STEPS_MAX, Timed, User, Verdict, check_within};
 
-use super::recording::{Answer, Ask, Asked, Kill, Recording, Stored, UserIndex};
+use super::recording::{Answer, Ask, Call, Kill, Recording, Stored, UserIndex};
 
 /// An operation that took this long may have been retried, by its client on another connection or by its edge at another node.
 /// An edge waits at least 25 ms before it retries a request that may have been executed.
@@ -18,7 +18,7 @@ const JOINS_MIN: usize = 2;
 
 /// The result of a round. Only `Linearizable` passes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Judgement {
+pub enum RoundVerdict {
     /// Every history is linearizable, and the required faults occurred.
     Linearizable,
     Violated(String),
@@ -46,26 +46,26 @@ pub struct Faults {
 pub fn faults(recording: &Recording) -> Faults {
     let mut faults = Faults::default();
     for kill in recording.kills.iter().filter(|kill| was_replaced(kill)) {
-        let struck = |asked: &&Asked| {
-            let channel = asked.ask.channel();
+        let is_affected = |call: &&Call| {
+            let channel = call.ask.channel();
             let led = kill.led.iter().any(|led| channel == Some(led.channel));
-            led && is_open(asked, kill.at_us) && is_open(asked, kill.gone_us)
+            led && is_open(call, kill.at_us) && is_open(call, kill.gone_us)
         };
-        let open = recording.asked.iter().filter(struck).count() as u64;
+        let open = recording.calls.iter().filter(is_affected).count() as u64;
         faults.kills += 1;
         faults.kills_in_flight += u64::from(open > 0);
         faults.operations_in_flight += open;
     }
-    for kick in &recording.asked {
+    for kick in &recording.calls {
         let (Ask::Kick { user }, Answer::Kicked { .. }, Some(to_us)) = (&kick.ask, &kick.answer, kick.to_us)
         else {
             continue;
         };
-        let busy = |asked: &Asked| {
-            asked.user == *user && asked.ask.channel().is_some() && overlaps(asked, kick.from_us, to_us)
+        let busy = |call: &Call| {
+            call.user == *user && call.ask.channel().is_some() && overlaps(call, kick.from_us, to_us)
         };
         faults.kicks += 1;
-        faults.kicks_in_flight += u64::from(recording.asked.iter().any(busy));
+        faults.kicks_in_flight += u64::from(recording.calls.iter().any(busy));
     }
     faults
 }
@@ -76,73 +76,73 @@ fn was_replaced(kill: &Kill) -> bool {
 }
 
 /// Whether the operation was in flight at a time.
-fn is_open(asked: &Asked, at_us: u64) -> bool {
-    overlaps(asked, at_us, at_us)
+fn is_open(call: &Call, at_us: u64) -> bool {
+    overlaps(call, at_us, at_us)
 }
 
-fn overlaps(asked: &Asked, from_us: u64, to_us: u64) -> bool {
-    asked.from_us <= to_us && asked.to_us.is_none_or(|answered| answered >= from_us)
+fn overlaps(call: &Call, from_us: u64, to_us: u64) -> bool {
+    call.from_us <= to_us && call.to_us.is_none_or(|answered| answered >= from_us)
 }
 
-pub fn judge(recording: &Recording) -> Judgement {
-    judge_within(recording, STEPS_MAX)
+pub fn check_round(recording: &Recording) -> RoundVerdict {
+    check_round_within(recording, STEPS_MAX)
 }
 
 /// `steps` is the search budget per channel.
-pub fn judge_within(recording: &Recording, steps: u64) -> Judgement {
+pub fn check_round_within(recording: &Recording, steps: u64) -> RoundVerdict {
     if let Some(why) = &recording.head.stopped {
-        return Judgement::Faultless(format!("the round did not come to its end: {why}"));
+        return RoundVerdict::Faultless(format!("the round was aborted: {why}"));
     }
-    if let Some(why) = recording.asked.iter().find_map(refused_for_good) {
-        return Judgement::Violated(why);
+    if let Some(why) = recording.calls.iter().find_map(unexpected_refusal) {
+        return RoundVerdict::Violated(why);
     }
     let mut unknown = None;
     for channel in 0..recording.logs.len() {
         let name = &recording.head.channels[channel];
-        if let Err(why) = whole(recording, channel) {
-            return Judgement::Violated(format!("{name}: {why}"));
+        if let Err(why) = check_contiguous(recording, channel) {
+            return RoundVerdict::Violated(format!("{name}: {why}"));
         }
         match check_within(&history(recording, channel), steps) {
             Verdict::Linearizable => {}
-            Verdict::Violated(why) => return Judgement::Violated(format!("{name}: {why}")),
+            Verdict::Violated(why) => return RoundVerdict::Violated(format!("{name}: {why}")),
             Verdict::Unknown(why) => unknown = Some(format!("{name}: {why}")),
         }
     }
     if let Some(why) = unknown {
-        return Judgement::Unknown(why);
+        return RoundVerdict::Unknown(why);
     }
-    match missing(recording) {
-        Some(why) => Judgement::Faultless(why),
-        None => Judgement::Linearizable,
+    match missing_coverage(recording) {
+        Some(why) => RoundVerdict::Faultless(why),
+        None => RoundVerdict::Linearizable,
     }
 }
 
 /// Describes a fatal refusal other than `not_member`. None is expected: no user is muted, no idempotency key is reused for
 /// another message, and the group and its channels exist.
-fn refused_for_good(asked: &Asked) -> Option<String> {
-    let Answer::Refused { code } = asked.answer else {
+fn unexpected_refusal(call: &Call) -> Option<String> {
+    let Answer::Refused { code } = call.answer else {
         return None;
     };
     Some(format!(
-        "`{}` of user {} at {} was refused for good with {code}",
-        asked.ask.name(),
-        asked.user,
-        asked.from_us
+        "`{}` of user {} at {} got the fatal error {code}",
+        call.ask.name(),
+        call.user,
+        call.from_us
     ))
 }
 
 /// Describes a required fault or number of operations that the round lacks.
-fn missing(recording: &Recording) -> Option<String> {
+fn missing_coverage(recording: &Recording) -> Option<String> {
     let faults = faults(recording);
     if faults.kills_in_flight == 0 {
         return Some("no leader was killed with operations of its channels in flight".to_owned());
     }
     if faults.kicks_in_flight == 0 {
-        return Some("nobody was kicked with operations in flight".to_owned());
+        return Some("no user was kicked with operations in flight".to_owned());
     }
     let done = |kind: &str, channel: Option<usize>| {
-        let all = recording.asked.iter().filter(|asked| {
-            asked.ask.name() == kind && asked.ask.channel() == channel && asked.answer.name() == "done"
+        let all = recording.calls.iter().filter(|call| {
+            call.ask.name() == kind && call.ask.channel() == channel && call.answer.name() == "done"
         });
         all.count()
     };
@@ -161,27 +161,27 @@ fn missing(recording: &Recording) -> Option<String> {
 }
 
 /// Checks that the final log, and every page read from it, has consecutive seqs.
-fn whole(recording: &Recording, channel: usize) -> Result<(), String> {
+fn check_contiguous(recording: &Recording, channel: usize) -> Result<(), String> {
     let log = &recording.logs[channel];
     if let Some((stored, seq)) = log.iter().zip(1..).find(|(stored, seq)| stored.seq != *seq) {
-        return Err(format!("entry {} stands at {seq} of the log", stored.seq));
+        return Err(format!("entry {} is at position {seq} of the log", stored.seq));
     }
-    for asked in &recording.asked {
-        let (Ask::Read { channel: of, behind }, Answer::Page { head, shown }) = (&asked.ask, &asked.answer)
+    for call in &recording.calls {
+        let (Ask::Read { channel: of, behind }, Answer::Page { head, shown }) = (&call.ask, &call.answer)
         else {
             continue;
         };
         if *of == channel {
-            page(*behind, *head, shown)?;
+            check_page(*behind, *head, shown)?;
         }
     }
     Ok(())
 }
 
 /// Checks that a page has consecutive seqs, and begins right after its anchor or, without an anchor, ends at the head.
-fn page(behind: Option<u64>, head: u64, shown: &[Stored]) -> Result<(), String> {
+fn check_page(behind: Option<u64>, head: u64, shown: &[Stored]) -> Result<(), String> {
     if let Some(hole) = shown.windows(2).find(|pair| pair[0].seq + 1 != pair[1].seq) {
-        return Err(format!("a page shows {} behind {}", hole[1].seq, hole[0].seq));
+        return Err(format!("a page has {} after {}", hole[1].seq, hole[0].seq));
     }
     let (first, last) = (shown.first(), shown.last());
     let (first, last) = (first.map(|first| first.seq), last.map(|last| last.seq));
@@ -190,22 +190,22 @@ fn page(behind: Option<u64>, head: u64, shown: &[Stored]) -> Result<(), String> 
         None => last == (head > 0).then_some(head),
     };
     right.then_some(()).ok_or_else(|| {
-        format!("a page behind {behind:?} of a log that ends at {head} is from {first:?} to {last:?}")
+        format!("a page after {behind:?} of a log that ends at {head} is from {first:?} to {last:?}")
     })
 }
 
 /// The history of one channel, with a possible second attempt of each operation that may have been retried.
 fn history(recording: &Recording, channel: usize) -> ChannelHistory {
     let mut operations = Vec::new();
-    for asked in &recording.asked {
-        let Some(timed) = timed(asked, channel, &recording.head.channels[channel]) else {
+    for call in &recording.calls {
+        let Some(timed) = timed(call, channel, &recording.head.channels[channel]) else {
             continue;
         };
-        let took = asked.to_us.map(|to_us| to_us.saturating_sub(asked.from_us));
-        if asked.answer.name() == "unknown" || took.is_none_or(|took| took >= RETRIED_US) {
+        let took = call.to_us.map(|to_us| to_us.saturating_sub(call.from_us));
+        if call.answer.name() == "unknown" || took.is_none_or(|took| took >= RETRIED_US) {
             operations.extend(timed.again());
         }
-        operations.extend(nobody_there(&timed));
+        operations.extend(implied_read(&timed));
         operations.push(timed);
     }
     let members = (0..recording.head.users).map(|number| (user(Some(number)), number == 0));
@@ -218,7 +218,7 @@ fn history(recording: &Recording, channel: usize) -> ChannelHistory {
 
 /// A leave or kick that fails with `not_member` shows that its target was no member, which is modelled as a refused read.
 /// The kicker is always a member, so the refusal of a kick is about the target.
-fn nobody_there(timed: &Timed) -> Option<Timed> {
+fn implied_read(timed: &Timed) -> Option<Timed> {
     let refused = |user: &User| Operation::Read {
         user: Some(*user),
         outcome: Outcome::NotMember,
@@ -254,23 +254,23 @@ fn entry(stored: &Stored) -> Entry {
 }
 
 /// Converts an operation for the checker; `None` for a send or read in another channel.
-fn timed(asked: &Asked, channel: usize, name: &String) -> Option<Timed> {
-    let who = user(Some(asked.user));
-    let operation = match asked.ask {
+fn timed(call: &Call, channel: usize, name: &String) -> Option<Timed> {
+    let caller = user(Some(call.user));
+    let operation = match call.ask {
         Ask::Send {
             channel: to,
             key,
             body,
         } if to == channel => Operation::Send {
-            entry: Entry { user: who, key, body },
-            outcome: outcome(asked, |answer| match answer {
+            entry: Entry { user: caller, key, body },
+            outcome: outcome(call, |answer| match answer {
                 Answer::Sent { seq } => Some(*seq),
                 _ => None,
             }),
         },
         Ask::Read { channel: of, .. } if of == channel => Operation::Read {
-            user: Some(who),
-            outcome: outcome(asked, |answer| match answer {
+            user: Some(caller),
+            outcome: outcome(call, |answer| match answer {
                 Answer::Page { head, shown } => {
                     let shown: BTreeMap<u64, Entry> =
                         shown.iter().map(|stored| (stored.seq, entry(stored))).collect();
@@ -281,16 +281,16 @@ fn timed(asked: &Asked, channel: usize, name: &String) -> Option<Timed> {
         },
         Ask::Send { .. } | Ask::Read { .. } => return None,
         Ask::Join => Operation::Join {
-            user: who,
-            outcome: outcome(asked, done),
+            user: caller,
+            outcome: outcome(call, done),
         },
         Ask::Leave => Operation::Leave {
-            user: who,
-            outcome: outcome(asked, done),
+            user: caller,
+            outcome: outcome(call, done),
         },
-        Ask::Kick { user: whom } => Operation::Kick {
-            user: user(Some(whom)),
-            outcome: outcome(asked, |answer| match answer {
+        Ask::Kick { user: target } => Operation::Kick {
+            user: user(Some(target)),
+            outcome: outcome(call, |answer| match answer {
                 // If the list of pending channels is truncated, this channel may be among the omitted ones.
                 Answer::Kicked { pending, more } => Some(*more == 0 && !pending.contains(name)),
                 _ => None,
@@ -298,8 +298,8 @@ fn timed(asked: &Asked, channel: usize, name: &String) -> Option<Timed> {
         },
     };
     Some(Timed {
-        start: asked.from_us,
-        end: asked.to_us.unwrap_or(u64::MAX),
+        start: call.from_us,
+        end: call.to_us.unwrap_or(u64::MAX),
         operation,
     })
 }
@@ -308,8 +308,8 @@ fn done(answer: &Answer) -> Option<()> {
     matches!(answer, Answer::Done).then_some(())
 }
 
-fn outcome<T>(asked: &Asked, done: impl Fn(&Answer) -> Option<T>) -> Outcome<T> {
-    match &asked.answer {
+fn outcome<T>(call: &Call, done: impl Fn(&Answer) -> Option<T>) -> Outcome<T> {
+    match &call.answer {
         Answer::NotMember => Outcome::NotMember,
         Answer::Refused { .. } => Outcome::Refused,
         // A response of the wrong kind counts as an unknown outcome.

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval_at};
 
-use super::diary::{Diaries, Diary, Edge};
-use super::map::REGIONS;
+use super::client_log::{ClientLogs, ClientLog, Edge};
+use super::topology::REGIONS;
 use crate::ledger::{Acked, Ledger};
 use crate::load::GROUP;
 use crate::process::Binary;
@@ -27,16 +27,16 @@ const PACE: Duration = Duration::from_secs(1);
 const MESSAGE: u8 = 1;
 
 #[derive(Debug)]
-pub struct People {
+pub struct Clients {
     pub ledger: Arc<Ledger>,
-    pub diaries: Arc<Diaries>,
+    pub logs: Arc<ClientLogs>,
     /// The edge to which each client connected first.
     pub first: Vec<Edge>,
     clients: Vec<Client>,
     senders: JoinSet<()>,
     readers: JoinSet<()>,
     stop: watch::Sender<bool>,
-    asked: watch::Sender<usize>,
+    trigger: watch::Sender<usize>,
 }
 
 /// Clients are assigned to regions round-robin, by index.
@@ -44,7 +44,7 @@ pub fn region_of(client: usize) -> usize {
     client % REGIONS + 1
 }
 
-impl People {
+impl Clients {
     /// Connects all clients concurrently, and starts sending. `clusters` has the directory of each region's `cluster.json`.
     pub async fn start(binary: &Binary, clusters: &[PathBuf], count: usize, seed: u64) -> Result<Self> {
         let place = ChannelName::new()?;
@@ -62,7 +62,7 @@ impl People {
             let cluster = clusters[region_of(client) - 1].clone();
             let (binary, place, seed) = (binary.clone(), place.clone(), seed ^ (client as u64 + 1) << 32);
             arriving.spawn(async move {
-                let arrived = arrive(&binary, &cluster, client, seed, &place).await;
+                let arrived = subscribe_client(&binary, &cluster, client, seed, &place).await;
                 arrived.with_context(|| format!("client {client}"))
             });
         }
@@ -71,66 +71,66 @@ impl People {
             arrived.push(one.context("joining a client's task")??);
         }
         arrived.sort_by_key(|one| one.number);
-        let mut people = Self {
+        let mut clients = Self {
             ledger: Arc::new(Ledger::new(1)),
-            diaries: Arc::new(Diaries::new(count)),
+            logs: Arc::new(ClientLogs::new(count)),
             first: arrived.iter().map(|one| one.first).collect(),
             clients: arrived.iter().map(|one| one.client.clone()).collect(),
             senders: JoinSet::new(),
             readers: JoinSet::new(),
             stop: watch::Sender::new(false),
-            asked: watch::Sender::new(0),
+            trigger: watch::Sender::new(0),
         };
         for one in arrived {
-            people.begin(one, &place);
+            clients.begin(one, &place);
         }
-        Ok(people)
+        Ok(clients)
     }
 
-    fn begin(&mut self, arrived: Arrived, place: &ChannelName) {
-        let Arrived {
+    fn begin(&mut self, arrived: Subscribed, place: &ChannelName) {
+        let Subscribed {
             number,
             client,
             subscription,
             ..
         } = arrived;
-        let (diaries, ledger) = (Arc::clone(&self.diaries), Arc::clone(&self.ledger));
+        let (logs, ledger) = (Arc::clone(&self.logs), Arc::clone(&self.ledger));
         let sender = Sender {
             client,
             number,
             place: place.clone(),
-            diaries: Arc::clone(&diaries),
+            logs: Arc::clone(&logs),
             ledger: Arc::clone(&ledger),
             // Spreads the clients' sends over the interval.
             offset: PACE.mul_f64(number as f64 / self.clients.len() as f64),
         };
         self.senders
-            .spawn(sender.run(self.stop.subscribe(), self.asked.subscribe()));
-        self.readers.spawn(read(subscription, number, diaries, ledger));
+            .spawn(sender.run(self.stop.subscribe(), self.trigger.subscribe()));
+        self.readers.spawn(read(subscription, number, logs, ledger));
     }
 
     /// Makes all clients of a region send now, or right after their send in flight.
-    pub fn ask(&self, region: usize) {
-        self.asked.send_replace(region);
+    pub fn send_now(&self, region: usize) {
+        self.trigger.send_replace(region);
     }
 
     /// The highest seq that any client has received.
     pub fn newest(&self) -> u64 {
-        let newest = |all: &[Diary]| all.iter().map(|diary| diary.reader.newest()).max();
-        self.diaries.read(newest).unwrap_or_default()
+        let newest = |all: &[ClientLog]| all.iter().map(|log| log.reader.newest()).max();
+        self.logs.read(newest).unwrap_or_default()
     }
 
     /// Waits until each client has had `messages` further acks.
-    pub async fn talk(&self, messages: usize, patience: Duration) -> Result<(), String> {
+    pub async fn await_acks(&self, messages: usize, patience: Duration) -> Result<(), String> {
         let before: Vec<usize> = self
-            .diaries
-            .read(|all| all.iter().map(|diary| diary.acked() + messages).collect());
-        let has_sent = |(diary, goal): (&Diary, &usize)| diary.acked() >= *goal;
-        let all_have = |all: &[Diary]| all.iter().zip(&before).all(has_sent);
-        if self.diaries.until(patience, all_have).await {
+            .logs
+            .read(|all| all.iter().map(|log| log.acked() + messages).collect());
+        let has_sent = |(log, goal): (&ClientLog, &usize)| log.acked() >= *goal;
+        let all_have = |all: &[ClientLog]| all.iter().zip(&before).all(has_sent);
+        if self.logs.until(patience, all_have).await {
             return Ok(());
         }
-        let silent: Vec<usize> = self.diaries.read(|all| {
+        let silent: Vec<usize> = self.logs.read(|all| {
             let places = (0..all.len()).filter(|place| !has_sent((&all[*place], &before[*place])));
             places.collect()
         });
@@ -145,8 +145,8 @@ impl People {
         let answered = async { while self.senders.join_next().await.is_some() {} };
         let answered = tokio::time::timeout(patience, answered).await;
         let newest = self.ledger.of(0).last_key_value().map_or(0, |(seq, _)| *seq);
-        let all_read = |all: &[Diary]| all.iter().all(|diary| diary.reader.newest() >= newest);
-        let read = self.diaries.until(patience, all_read).await;
+        let all_read = |all: &[ClientLog]| all.iter().all(|log| log.reader.newest() >= newest);
+        let read = self.logs.until(patience, all_read).await;
         let mut leaving = JoinSet::new();
         for client in self.clients.clone() {
             leaving.spawn(async move { client.close().await });
@@ -155,7 +155,7 @@ impl People {
         while self.readers.join_next().await.is_some() {}
         match (answered, read) {
             (Err(_), _) => Err(format!("messages have no answer after {patience:?}")),
-            (_, false) => Err(format!("some had not read everything after {patience:?}")),
+            (_, false) => Err(format!("some clients had not read everything after {patience:?}")),
             _ => Ok(()),
         }
     }
@@ -177,25 +177,25 @@ impl ChannelName {
 }
 
 /// A client that has joined and subscribed.
-struct Arrived {
+struct Subscribed {
     number: usize,
     client: Client,
     first: Edge,
     subscription: Subscription,
 }
 
-async fn arrive(
+async fn subscribe_client(
     binary: &Binary,
     cluster: &std::path::Path,
     number: usize,
     seed: u64,
     place: &ChannelName,
-) -> Result<Arrived> {
+) -> Result<Subscribed> {
     let client = sdk::visit(binary, cluster, &format!("user-{number}"), seed).await?;
     let first = edge_of(&client);
     client.join(&place.group).await.context("joining")?;
     let subscription = client.subscribe(&place.group, &place.channel, From::Start).await;
-    Ok(Arrived {
+    Ok(Subscribed {
         number,
         client,
         first,
@@ -217,19 +217,19 @@ fn by_name(edge: &str) -> Edge {
     number.unwrap_or_default()
 }
 
-async fn read(mut subscription: Subscription, number: usize, diaries: Arc<Diaries>, ledger: Arc<Ledger>) {
+async fn read(mut subscription: Subscription, number: usize, logs: Arc<ClientLogs>, ledger: Arc<Ledger>) {
     while let Some(event) = subscription.recv_event().await {
         match event {
             Event::Delivery(delivery) if delivery.kind == MESSAGE => {
                 let message = (delivery.seq.0, delivery.client_message_id.0);
-                diaries.deliver(number, message, by_name(&delivery.edge));
+                logs.deliver(number, message, by_name(&delivery.edge));
             }
             Event::Delivery(_) => {}
-            other => ledger.violation(format!("client {number} was told {other:?}")),
+            other => ledger.violation(format!("client {number} got the unexpected event {other:?}")),
         }
     }
     if let Some(why) = subscription.ended() {
-        ledger.violation(format!("client {number} is told nothing more: {why}"));
+        ledger.violation(format!("the subscription of client {number} has ended: {why}"));
     }
 }
 
@@ -238,19 +238,19 @@ struct Sender {
     client: Client,
     number: usize,
     place: ChannelName,
-    diaries: Arc<Diaries>,
+    logs: Arc<ClientLogs>,
     ledger: Arc<Ledger>,
     offset: Duration,
 }
 
 impl Sender {
-    async fn run(self, mut stop: watch::Receiver<bool>, mut asked: watch::Receiver<usize>) {
+    async fn run(self, mut stop: watch::Receiver<bool>, mut trigger: watch::Receiver<usize>) {
         let mut pace = interval_at(tokio::time::Instant::now() + self.offset, PACE);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for message in 1.. {
             tokio::select! {
                 _ = pace.tick() => {}
-                Ok(()) = asked.changed() => if *asked.borrow() != region_of(self.number) { continue },
+                Ok(()) = trigger.changed() => if *trigger.borrow() != region_of(self.number) { continue },
                 _ = stop.changed() => return,
             }
             let client_id = (self.number as u64) << 40 | message;
@@ -274,7 +274,7 @@ impl Sender {
                 .send_with_id(group, channel, id, body.clone().into_bytes());
             match sent.await {
                 Ok(ack) => {
-                    self.diaries.ack(self.number, began, edge_of(&self.client));
+                    self.logs.ack(self.number, began, edge_of(&self.client));
                     let acked = Acked {
                         sender: self.number,
                         client_id,

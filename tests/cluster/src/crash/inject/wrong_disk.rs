@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use rand::Rng;
 
-use super::{LOOK, MISSED, Strike, lasts};
+use super::{POLL_INTERVAL, MISSED, Injector, sleep_for};
 use crate::crash::{PATIENCE, SHAPE};
 use crate::status::Status;
 use crate::system::{CORES, Shape, System};
@@ -19,9 +19,9 @@ const FOREIGN: &str = "another cluster";
 /// How long a node that has refused a foreign directory is watched: several heartbeats.
 const REFUSED_FOR: Duration = Duration::from_secs(1);
 
-impl Strike<'_> {
+impl Injector<'_> {
     pub(super) async fn stale_disk(&mut self) -> Result<()> {
-        let id = self.any();
+        let id = self.random_node();
         let (data, earlier) = (self.system.data(id), self.system.dir().join("earlier"));
         self.kill(id)?;
         copy_dir(&data, &earlier)?;
@@ -35,13 +35,13 @@ impl Strike<'_> {
         self.maybe_others_serve().await?;
         fs::remove_dir_all(&data)?;
         fs::rename(&earlier, &data)?;
-        self.struck.stale += 1;
+        self.injected.stale += 1;
         self.system.spawn_core(id)?;
         self.await_resync(id, &acknowledged).await
     }
 
     pub(super) async fn foreign_disk(&mut self) -> Result<()> {
-        let id = self.any();
+        let id = self.random_node();
         let foreign = self.foreign_cluster().await?.join(format!("core-{id}"));
         let (data, before) = (self.system.data(id), self.system.status()?);
         self.kill(id)?;
@@ -51,7 +51,7 @@ impl Strike<'_> {
         // An open file keeps its inode number from being reused.
         let path = data.join("store/data/data.mdb");
         let store = fs::File::open(&path)?;
-        self.struck.foreign += 1;
+        self.injected.foreign += 1;
         self.await_refusal(id).await?;
         self.others_serve(1).await?;
         self.kill(id)?;
@@ -73,7 +73,7 @@ impl Strike<'_> {
         let (until, mut refused) = (Instant::now() + PATIENCE, None);
         while refused.is_none_or(|at: Instant| at.elapsed() < REFUSED_FOR) {
             if self.system.is_ready(id).await {
-                self.struck.falsely_ready += 1;
+                self.injected.falsely_ready += 1;
                 bail!("core node {id} is ready on the data directory of another cluster");
             }
             if refused.is_none()
@@ -85,7 +85,7 @@ impl Strike<'_> {
                 Instant::now() < until,
                 "core node {id} has not refused the data directory of another cluster after {PATIENCE:?}"
             );
-            lasts(LOOK).await;
+            sleep_for(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -104,7 +104,7 @@ impl Strike<'_> {
                     break;
                 };
                 if self.system.is_ready(id).await {
-                    self.struck.falsely_ready += 1;
+                    self.injected.falsely_ready += 1;
                     bail!("core node {id} is ready, but lacks entries of shard {shard} that it had applied");
                 }
             }
@@ -112,12 +112,12 @@ impl Strike<'_> {
                 Instant::now() < until,
                 "core node {id} has not resynced after {PATIENCE:?}: {readiness:?}"
             );
-            lasts(LOOK).await;
+            sleep_for(POLL_INTERVAL).await;
         }
         let other = (id - 1 + self.random.random_range(1..CORES)) % CORES + 1;
         self.kill(other)?;
         let served = self.others_serve(2).await;
-        self.struck.falsely_ready += u64::from(served.is_err());
+        self.injected.falsely_ready += u64::from(served.is_err());
         served.with_context(|| format!("core node {id} was ready, but does not stand in for node {other}"))
     }
 

@@ -16,46 +16,46 @@ const LONG_ONES: usize = 10;
 
 /// The workload of one group.
 #[derive(Debug, Clone, Copy)]
-pub struct Town<'a> {
+pub struct Workload<'a> {
     pub binary: &'a Binary,
     pub cluster: &'a Path,
     pub group: &'a str,
 }
 
-impl Town<'_> {
-    pub async fn live(self) -> Result<()> {
-        self.found()?;
-        self.talk().context("messages and changes")?;
-        self.meet().await.context("what members do")?;
-        self.close_doors().context("who gets in")?;
-        self.leave().context("what ends")
+impl Workload<'_> {
+    pub async fn run(self) -> Result<()> {
+        self.create_group()?;
+        self.send_and_change().context("messages and changes")?;
+        self.use_sdk().await.context("requests through the SDK")?;
+        self.restrict_access().context("access control")?;
+        self.delete_resources().context("deletions")
     }
 
     /// Calls the Server API at a path below the group.
-    fn ask(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
+    fn call(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
         let path = format!("groups/{}{path}", self.group);
         let response = Ctl::new(self.binary, self.cluster).api(method, &path, body)?;
         serde_json::from_str(&response).with_context(|| format!("{method} {path}"))
     }
 
-    fn ask_all(&self, requests: &[(&str, &str, Value)]) -> Result<()> {
+    fn call_all(&self, requests: &[(&str, &str, Value)]) -> Result<()> {
         let mut requests = requests.iter();
-        requests.try_for_each(|(method, path, body)| self.ask(method, path, body).map(drop))
+        requests.try_for_each(|(method, path, body)| self.call(method, path, body).map(drop))
     }
 
     /// Sends a message through the Server API, and returns its id (`place`).
-    fn say(&self, channel: &str, message: &Value) -> Result<String> {
-        let said = self.ask("POST", &format!("/channels/{channel}/messages"), message)?;
-        let place = said["place"].as_str().map(str::to_owned);
-        place.with_context(|| format!("a message without a place: {said}"))
+    fn send_text(&self, channel: &str, message: &Value) -> Result<String> {
+        let response = self.call("POST", &format!("/channels/{channel}/messages"), message)?;
+        let place = response["place"].as_str().map(str::to_owned);
+        place.with_context(|| format!("a message without a place: {response}"))
     }
 
-    fn found(&self) -> Result<()> {
+    fn create_group(&self) -> Result<()> {
         let may =
             json!({"permissions": ["send", "expand", "create_channels", "mention_all", "kick", "mute"]});
         let moderates =
             json!({"permissions": ["recall_others", "modify_others", "delete_messages", "manage"]});
-        self.ask_all(&[
+        self.call_all(&[
             ("PUT", "", json!({"creator": "ann"})),
             ("POST", "/members", json!({"users": ["bob", "eve", "kim"]})),
             ("PUT", "/channels/hall", Value::Null),
@@ -74,34 +74,34 @@ impl Town<'_> {
         ])?;
         // The last of these messages make retention remove the first.
         let long = json!({"sender": "kim", "text": "x".repeat(LONG)});
-        (0..LONG_ONES).try_for_each(|_| self.say("short", &long).map(drop))
+        (0..LONG_ONES).try_for_each(|_| self.send_text("short", &long).map(drop))
     }
 
-    fn talk(&self) -> Result<()> {
-        let first = self.say("hall", &json!({"sender": "ann", "text": "welcome"}))?;
+    fn send_and_change(&self) -> Result<()> {
+        let first = self.send_text("hall", &json!({"sender": "ann", "text": "welcome"}))?;
         let quotes = json!({"quote": {"place": first}, "mentions": {"users": ["ann"]}, "content_type": "text/markdown"});
-        self.say(
+        self.send_text(
             "hall",
             &json!({"sender": "bob", "text": "as ann says", "qualities": quotes}),
         )?;
         let elsewhere = json!({"quote": {"channel": "hall", "place": first}, "uncounted": true});
-        self.say(
+        self.send_text(
             "side",
             &json!({"sender": "eve", "text": "look there", "qualities": elsewhere}),
         )?;
-        self.say(
+        self.send_text(
             "hall",
             &json!({"text": "dinner!", "qualities": {"mentions": {"all": true, "roles": ["moderator"]}}}),
         )?;
-        self.say("hall", &json!({"sender": "kim", "text": "only you", "qualities": {"targets": ["bob"], "low_priority": true}}))?;
+        self.send_text("hall", &json!({"sender": "kim", "text": "only you", "qualities": {"targets": ["bob"], "low_priority": true}}))?;
         let [recalled, deleted] = ["wrong window", "an advertisement"];
-        let recalled = self.say(
+        let recalled = self.send_text(
             "hall",
             &json!({"sender": "eve", "text": recalled, "expansion": {"a": "1"}}),
         )?;
-        let deleted = self.say("hall", &json!({"sender": "eve", "text": deleted}))?;
-        let of = |place: &str, what: &str| format!("/channels/hall/messages/{place}{what}");
-        self.ask_all(&[
+        let deleted = self.send_text("hall", &json!({"sender": "eve", "text": deleted}))?;
+        let of = |place: &str, suffix: &str| format!("/channels/hall/messages/{place}{suffix}");
+        self.call_all(&[
             (
                 "PUT",
                 &of(&first, ""),
@@ -118,7 +118,7 @@ impl Town<'_> {
     }
 
     /// Requests through the SDK: a user joins and writes, is muted and kicked, rejoins and leaves.
-    async fn meet(&self) -> Result<()> {
+    async fn use_sdk(&self) -> Result<()> {
         let group = GroupId::new(self.group)?;
         let (hall, own) = (ChannelId::new("hall")?, ChannelId::new("club")?);
         let ann = sdk::connect(self.binary, self.cluster, "ann", 0).await?;
@@ -163,8 +163,8 @@ impl Town<'_> {
         Ok(())
     }
 
-    fn close_doors(&self) -> Result<()> {
-        self.ask_all(&[
+    fn restrict_access(&self) -> Result<()> {
+        self.call_all(&[
             ("PUT", "/channels/council?private=true", Value::Null),
             (
                 "POST",
@@ -191,8 +191,8 @@ impl Town<'_> {
         ])
     }
 
-    fn leave(&self) -> Result<()> {
-        self.ask_all(&[
+    fn delete_resources(&self) -> Result<()> {
+        self.call_all(&[
             ("DELETE", "/members/eve", Value::Null),
             ("DELETE", "/channels/side/archive", Value::Null),
             ("DELETE", "/user-groups/staff", Value::Null),
@@ -200,18 +200,18 @@ impl Town<'_> {
             ("DELETE", "/channels/club", Value::Null),
         ])?;
         let village = format!("{}-for-a-day", self.group);
-        let village = Town {
+        let village = Workload {
             group: &village,
             ..*self
         };
-        village.ask("PUT", "", &json!({"creator": "ann"}))?;
-        village.ask("PUT", "/channels/green", &Value::Null)?;
-        village.ask("DELETE", "", &Value::Null).map(drop)
+        village.call("PUT", "", &json!({"creator": "ann"}))?;
+        village.call("PUT", "/channels/green", &Value::Null)?;
+        village.call("DELETE", "", &Value::Null).map(drop)
     }
 
     /// Whether retention has removed the first message of the channel `short`.
-    pub fn has_forgotten(&self) -> Result<bool> {
-        let page = self.ask("GET", "/channels/short/messages?limit=1", &Value::Null)?;
+    pub fn has_expired_messages(&self) -> Result<bool> {
+        let page = self.call("GET", "/channels/short/messages?limit=1", &Value::Null)?;
         Ok(page["oldest"].as_u64() > Some(1))
     }
 }

@@ -19,20 +19,20 @@ const LOSS: u16 = 20;
 
 /// The region of each core node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Map {
+pub struct Topology {
     cores: [usize; CORES],
 }
 
-impl Map {
+impl Topology {
     /// All core nodes in the first region.
-    pub const ONE_HOME: Self = Self { cores: [1; CORES] };
+    pub const SINGLE_REGION: Self = Self { cores: [1; CORES] };
 
     /// A core node in each region.
     pub const SPREAD: Self = Self { cores: [1, 2, 3] };
 
     /// The name in reports.
     pub fn name(self) -> &'static str {
-        match self == Self::ONE_HOME {
+        match self == Self::SINGLE_REGION {
             true => "core-in-one-region",
             false => "core-in-all-regions",
         }
@@ -52,7 +52,7 @@ impl Map {
     }
 
     /// Gives every link its normal delay, jitter and loss, which heals any partition.
-    pub fn calm(self, net: &Net) {
+    pub fn heal(self, net: &Net) {
         self.set(net, |from, to| Some(weather(from, to)));
     }
 
@@ -94,7 +94,7 @@ pub fn round_trip(one: usize, other: usize) -> Duration {
 }
 
 /// One direction of a lossless link with this round-trip time.
-pub fn way(round_trip: Duration) -> Weather {
+pub fn link(round_trip: Duration) -> Weather {
     Weather {
         delay: round_trip / 2,
         ..Weather::default()
@@ -102,17 +102,17 @@ pub fn way(round_trip: Duration) -> Weather {
 }
 
 fn weather(from: usize, to: usize) -> Weather {
-    let way = way(round_trip(from, to));
+    let link = link(round_trip(from, to));
     if (from.min(to), from.max(to)) != (1, FAR) {
-        return way;
+        return link;
     }
     let jitter = Duration::from_millis(JITTER_MS);
     Weather {
         loss: LOSS,
         // Centres the jitter on the nominal delay.
-        delay: way.delay - jitter / 2,
+        delay: link.delay - jitter / 2,
         jitter,
-        ..way
+        ..link
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
     fn the_mean_delays_of_both_directions_add_up_to_the_round_trip() {
         for (from, to) in [(1, 1), (1, 2), (3, 1), (2, 3)] {
             let (there, back) = (weather(from, to), weather(to, from));
-            let takes = |way: Weather| way.delay + way.jitter / 2;
+            let takes = |link: Weather| link.delay + link.jitter / 2;
             assert_eq!(takes(there) + takes(back), round_trip(from, to), "{from} to {to}");
         }
         assert_eq!(weather(2, 2), Weather::default());
