@@ -63,7 +63,7 @@ impl Node {
         self.pid.with_context(|| format!("{} has no pid", self.id))
     }
 
-    /// Sends a signal to the process of [`Self::pid`].
+    /// Sends a signal to the recorded process id.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         process::send_signal(self.pid()?, signal)
     }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::stage::{built, said};
+use crate::stage::{built, stdout_of};
 use crate::{kotlin, python, swift, typescript};
 
 /// The wrappers share the protocol logic of the Rust SDK, so a few sections suffice for their adapters.
@@ -16,7 +16,7 @@ fn passes(adapter: &Command, options: &[String]) -> String {
         .arg("--")
         .arg(adapter.get_program())
         .args(adapter.get_args());
-    said(
+    stdout_of(
         suite.envs(
             adapter
                 .get_envs()

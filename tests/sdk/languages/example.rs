@@ -27,7 +27,7 @@ fn una(stage: &Stage) -> Client {
 /// Starts the bot of docs/direct-chats.md, given without its arguments, kills it and starts it again.
 pub async fn echoes_across_a_restart(stage: &Stage, mut bot: Command) {
     bot.args([&stage.edge, &stage.ca, &stage.token("echo")]);
-    bot.current_dir(stage.folder());
+    bot.current_dir(stage.dir());
     let (una, echo) = (una(stage), UserId::new("echo").expect("a name"));
     stage.call("PUT", "direct/una/echo", &serde_json::json!({}));
     let (group, channel) = una.open_direct(&echo).await.expect("the chat");

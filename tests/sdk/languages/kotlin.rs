@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use crate::example;
-use crate::stage::{Observer, ROOT, Stage, built, first_program, said};
+use crate::stage::{Observer, ROOT, Stage, built, first_program, stdout_of};
 
 /// JVM options: the optimizing JIT compiler and the parallel collector cost a short run more than they save.
 const SHORT_RUN: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
@@ -16,7 +16,7 @@ static BUILD: LazyLock<PathBuf> = LazyLock::new(|| {
     let into = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kotlin");
     fs::create_dir_all(into.join("page")).expect("a directory");
     fs::write(into.join("page/Program.kt"), first_program("kotlin")).expect("written");
-    said(maven(&into).args(["-Pstyle", "-DskipTests", "verify"]));
+    stdout_of(maven(&into).args(["-Pstyle", "-DskipTests", "verify"]));
     into
 });
 
@@ -67,12 +67,12 @@ async fn the_page_the_example_and_the_tests_of_the_library_run() {
         return;
     }
     let stage = Stage::set();
-    let output = said(java("ProgramKt").args([&stage.edge, &stage.ca, &stage.token("ann")]));
+    let output = stdout_of(java("ProgramKt").args([&stage.edge, &stage.ca, &stage.token("ann")]));
     assert!(output.ends_with(" ann hello\n"), "{output}");
 
     let mut tests = maven(&BUILD);
     tests.env("THRONG", built("throng"));
     tests.env("THRONG_CLUSTER", stage.cluster_file());
-    said(tests.args(["surefire:test", "-DfailIfNoTests"]));
+    stdout_of(tests.args(["surefire:test", "-DfailIfNoTests"]));
     example::answers_a_mention(&stage, java("bot.BotKt")).await;
 }

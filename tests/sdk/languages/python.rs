@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use crate::example;
-use crate::stage::{Observer, Stage, built, first_program, program, said};
+use crate::stage::{Observer, Stage, built, first_program, program, stdout_of};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python");
 
@@ -27,7 +27,7 @@ static INSTALLED: LazyLock<PathBuf> = LazyLock::new(|| {
     let library = built("libthrong_ffi.so");
     let mut bindgen = Command::new(built("throng-bindgen"));
     bindgen.args(["generate", "--language", "python", "--no-format", "--out-dir"]);
-    said(bindgen.arg(&native).arg(&library));
+    stdout_of(bindgen.arg(&native).arg(&library));
     fs::copy(&library, native.join("libthrong_ffi.so")).expect("copied");
     fs::write(native.join("__init__.py"), "from .throng import *\n").expect("written");
     into
@@ -73,14 +73,14 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
     let events = ["tests/events", "docs/events-receiver.py", "docs/events-search.py"];
     let events = events.map(|path| format!("{PROJECT}/../../{path}"));
     let sources = [PROJECT, &relay, &push_tests, &events[0], &events[1], &events[2]];
-    said(tool("ruff").args(["check", "--no-cache"]).args(sources));
-    said(
+    stdout_of(tool("ruff").args(["check", "--no-cache"]).args(sources));
+    stdout_of(
         tool("ruff")
             .args(["format", "--check", "--no-cache"])
             .args(sources),
     );
-    said(tool("mypy").args([&format!("--config-file={push_tests}/pyproject.toml"), &push_tests]));
-    said(
+    stdout_of(tool("mypy").args([&format!("--config-file={push_tests}/pyproject.toml"), &push_tests]));
+    stdout_of(
         tool("mypy")
             .arg(format!("--config-file={push_tests}/pyproject.toml"))
             .args(&events)
@@ -94,13 +94,13 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
         "tests/idioms.py",
     ];
     let programs = programs.map(|program| format!("{PROJECT}/{program}"));
-    said(
+    stdout_of(
         tool("mypy")
             .args([&settings, "--exclude=_native", "throng", &relay])
             .args(programs),
     );
 
-    said(tool("pdoc").args(["throng", "--no-show-source", "--no-search", "-o", "api"]));
+    stdout_of(tool("pdoc").args(["throng", "--no-show-source", "--no-search", "-o", "api"]));
     let page = fs::read_to_string(INSTALLED.join("api/throng.html")).expect("the reference");
     assert!(page.contains("id=\"Client.send\""));
     assert!(
@@ -117,18 +117,18 @@ async fn the_page_the_example_and_the_tests_of_the_package_run() {
     let stage = Stage::set();
     let run = |program: &Path, more: &[&str]| {
         let mut python = python(program);
-        said(
+        stdout_of(
             python
                 .args([&stage.edge, &stage.ca, &stage.token("ann")])
                 .args(more),
         )
     };
-    let page = stage.folder().join("program.py");
+    let page = stage.dir().join("program.py");
     fs::write(&page, first_program("python")).expect("written");
     let output = run(&page, &[]);
     assert!(output.ends_with(" ann hello\n"), "{output}");
 
-    let directory = stage.folder().display().to_string();
+    let directory = stage.dir().display().to_string();
     run(Path::new("tests/released.py"), &[&directory]);
     run(Path::new("tests/fork.py"), &[&directory]);
     run(Path::new("tests/idioms.py"), &[&stage.token("bob")]);

@@ -3,7 +3,7 @@
 use std::env;
 use std::process::Command;
 
-use crate::stage::{Observer, ROOT, built, said};
+use crate::stage::{Observer, ROOT, built, stdout_of};
 use crate::{kotlin, python, swift, typescript};
 
 /// The replay's report. `THRONG_REPLAY=TRACE,LIMIT` selects another trace.
@@ -18,7 +18,7 @@ fn replay(observers: Vec<Observer>, more: &[&str]) -> serde_json::Value {
             .args(["--observer", &format!("{command}=1")])
             .envs(environment);
     }
-    serde_json::from_str(&said(replay.args(more).current_dir(ROOT))).expect("JSON")
+    serde_json::from_str(&stdout_of(replay.args(more).current_dir(ROOT))).expect("JSON")
 }
 
 #[test]

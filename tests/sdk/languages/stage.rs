@@ -18,14 +18,14 @@ pub type Observer = (String, Vec<(&'static str, PathBuf)>);
 /// The path of a build artifact. Cargo puts libraries next to this test, and programs in the parent directory.
 pub fn built(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("this test has a path");
-    let mut folders = test.ancestors().skip(1).take(2).map(|folder| folder.join(name));
-    let path = folders.find(|path| path.exists()).unwrap_or_default();
+    let mut dirs = test.ancestors().skip(1).take(2).map(|dir| dir.join(name));
+    let path = dirs.find(|path| path.exists()).unwrap_or_default();
     assert!(path.exists(), "{}: `tests/all` builds it", path.display());
     path
 }
 
 /// Runs a program that must succeed, and returns its stdout.
-pub fn said(program: &mut Command) -> String {
+pub fn stdout_of(program: &mut Command) -> String {
     succeed(program).unwrap_or_else(|error| panic!("{error:#}"))
 }
 
@@ -49,7 +49,7 @@ pub struct Stage {
     pub ca: String,
     ctl: Ctl,
     _system: Running,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Stage {
@@ -60,7 +60,7 @@ impl Stage {
     /// A cluster of a released binary, whose `cluster.json` gets the field that the TypeScript SDK needs.
     pub fn of_release(binary: &OsString) -> Self {
         let stage = Self::of(&Binary::new(binary));
-        let edge = fs::read_to_string(stage.folder().join("cluster/edge-1/config.toml")).expect("a file");
+        let edge = fs::read_to_string(stage.dir().join("cluster/edge-1/config.toml")).expect("a file");
         let edge: toml::Table = edge.parse().expect("TOML");
         let address = edge["edges"][0]["web_socket"].as_str().expect("an address");
         let mut file: Value =
@@ -71,8 +71,8 @@ impl Stage {
     }
 
     fn of(binary: &Binary) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let ctl = Ctl::new(binary, &folder.path().join("cluster"));
+        let dir = tempfile::tempdir().expect("a directory");
+        let ctl = Ctl::new(binary, &dir.path().join("cluster"));
         let system = binary.up(&ctl.cluster, &[]).expect("up serves");
         let file = ClusterFile::read(&ctl.cluster).expect("a cluster");
         Self {
@@ -80,17 +80,17 @@ impl Stage {
             ca: file.ca_cert.display().to_string(),
             ctl,
             _system: system,
-            folder,
+            dir,
         }
     }
 
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     /// The path of `cluster.json`.
     pub fn cluster_file(&self) -> PathBuf {
-        self.folder.path().join("cluster/cluster.json")
+        self.dir.path().join("cluster/cluster.json")
     }
 
     /// Calls the Server API, with a path below `/v1/`. The call must succeed.

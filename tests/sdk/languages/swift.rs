@@ -6,11 +6,11 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use crate::example;
-use crate::stage::{Observer, ROOT, Stage, built, first_program, said};
+use crate::stage::{Observer, ROOT, Stage, built, first_program, stdout_of};
 
 /// The directory of the one build that all tests share.
 static BUILD: LazyLock<PathBuf> = LazyLock::new(|| {
-    said(script("tests/build.sh").env("THRONG_LIBRARY", built("libthrong_ffi.so")));
+    stdout_of(script("tests/build.sh").env("THRONG_LIBRARY", built("libthrong_ffi.so")));
     build_directory().join("debug")
 });
 
@@ -66,12 +66,12 @@ pub fn observer() -> Option<Observer> {
 /// SwiftPM cannot run the generator for a package that it fetches from a git URL, so its output is committed.
 #[test]
 fn the_committed_bindings_are_those_of_the_library() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut generate = Command::new(built("throng-bindgen"));
     generate.args(["generate", "--language", "swift", "--no-format", "--out-dir"]);
-    said(generate.arg(folder.path()).arg(built("libthrong_ffi.so")));
+    stdout_of(generate.arg(dir.path()).arg(built("libthrong_ffi.so")));
     for (module, name) in [("ThrongFFI", "ThrongFFI.swift"), ("throng_ffi", "throng_ffi.h")] {
-        let generated = fs::read(folder.path().join(name)).expect("generated");
+        let generated = fs::read(dir.path().join(name)).expect("generated");
         let committed = format!("{ROOT}/clients/swift/Sources/{module}/{name}");
         if std::env::var_os("THRONG_WRITE_BINDINGS").is_some() {
             fs::write(&committed, &generated).expect("written");
@@ -92,10 +92,10 @@ fn the_sources_pass_the_linter_and_the_api_docs_build() {
     lint.args(["swift", "format", "lint", "--strict", "--recursive"])
         .args(["Sources/Throng", "Package.swift", "../../Package.swift"])
         .args(["tests/Sources", "tests/Tests", "examples/bot/Sources"]);
-    said(lint.current_dir(format!("{ROOT}/clients/swift")));
+    stdout_of(lint.current_dir(format!("{ROOT}/clients/swift")));
 
     LazyLock::force(&BUILD);
-    let docs = PathBuf::from(said(&mut script("docs.sh")).trim_end());
+    let docs = PathBuf::from(stdout_of(&mut script("docs.sh")).trim_end());
     assert!(docs.join("documentation/throng/client/index.html").exists());
 }
 
@@ -108,12 +108,12 @@ async fn the_package_passes_its_tests_and_its_first_program_and_example_run() {
     let stage = Stage::set();
     tests.env("THRONG_EDGE", &stage.edge).env("THRONG_CA", &stage.ca);
     tests.env("THRONG_TOKEN_ANN", stage.token("ann"));
-    let report = said(tests.env("THRONG_TOKEN_BOB", stage.token("bob")));
+    let report = stdout_of(tests.env("THRONG_TOKEN_BOB", stage.token("bob")));
     assert!(!report.contains("Executed 0 tests"), "{report}");
 
     let source = format!("{ROOT}/clients/swift/tests/Sources/FirstProgram/main.swift");
     assert_eq!(fs::read_to_string(source).expect("read"), first_program("swift"));
-    let printed = said(program("FirstProgram").args([&stage.edge, &stage.ca, &stage.token("ann")]));
+    let printed = stdout_of(program("FirstProgram").args([&stage.edge, &stage.ca, &stage.token("ann")]));
     assert!(printed.ends_with(" ann hello\n"), "{printed}");
 
     example::answers_a_mention(&stage, program("bot")).await;
