@@ -177,7 +177,7 @@ impl Run {
     ) -> Result<usize> {
         let mut random = fault::of_round(orders.seed, first);
         let mut system = System::start(&orders.binary, dir, random.random(), SHAPE).await?;
-        // A new cluster of an older `--binary` may start below its newest cluster version.
+        // A node with a wiped store can rejoin only from cluster version 2 on.
         system.finish_upgrade()?;
         let channels = (0..CHANNELS).map(|n| format!("channel-{n}")).collect();
         let (binary, cluster) = (orders.binary.clone(), system.cluster());

@@ -86,7 +86,7 @@ enum Command {
     Operate(Operate),
     /// Upgrade from a release to this build and roll back, node by node; check compatibility with the release's clients
     Upgrade(Upgrade),
-    /// Check that reconnecting devices write nothing, and that push tokens claimed by three users while leaders are killed end with one owner
+    /// Check that reconnecting devices write nothing, and that contested push tokens end with one owner while leaders are killed
     Devices(Devices),
     /// Undo a raid with one `ctl members remove` across slow links; measure outbox batches and kicks in another group
     Raid(Raid),
