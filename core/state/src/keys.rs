@@ -460,14 +460,14 @@ mod tests {
                 quoted_by_channel(ChannelNumber(7), Seq(seq), ChannelNumber(u64::MAX)),
             ]
         };
-        for (place, table) in BESIDE_MESSAGES.into_iter().enumerate() {
-            let (from, to) = range(beside(table, ChannelNumber(7), Seq(3), Seq(5)));
+        for (place, table) in SIDE_TABLES.into_iter().enumerate() {
+            let (from, to) = range(side_table(table, ChannelNumber(7), Seq(3), Seq(5)));
             let within = |seq| (&from..&to).contains(&&of(seq)[place]);
             assert_eq!([2, 3, 4, 5].map(within), [false, true, true, false]);
-            assert_eq!(beside_seq(&of(3)[place]), Some(Seq(3)));
+            assert_eq!(side_table_seq(&of(3)[place]), Some(Seq(3)));
         }
-        assert_eq!(beside_seq(&entry(ChannelNumber(7), Seq(3))), None);
-        assert_eq!(beside_seq(&[CHANGED, 0]), None);
+        assert_eq!(side_table_seq(&entry(ChannelNumber(7), Seq(3))), None);
+        assert_eq!(side_table_seq(&[CHANGED, 0]), None);
         let (from, to) = range(retained_after(ChannelNumber(7)));
         assert!(retained(ChannelNumber(7)) < from && from <= retained(ChannelNumber(8)));
         assert!(retained(ChannelNumber(u64::MAX)) < to);

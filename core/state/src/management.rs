@@ -133,7 +133,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             archived,
             by,
         } => {
-            manage::judge(view, GroupRef { app, group }, *by, channel)?;
+            manage::authorize_channel(view, GroupRef { app, group }, *by, channel)?;
             decide::archive(view, app, group, channel, *archived, effects)
         }
         Command::SetLimits { app, group, limits } => limits::set(view, app, group, limits, effects),
@@ -145,7 +145,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             proposed_ms,
             by,
         } => {
-            manage::judge_access(view, GroupRef { app, group }, *by, change)?;
+            manage::authorize_access(view, GroupRef { app, group }, *by, change)?;
             let access = access::Access {
                 view,
                 app,
@@ -154,7 +154,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             };
             access.change(change, effects)
         }
-        Command::SetRetention(asked) => decide::retain(view, asked, bounds, effects),
+        Command::SetRetention(set) => decide::retain(view, set, bounds, effects),
         Command::SetProfile(set) => profile::set_profile(view, set, effects),
         Command::SetHeading(set) => profile::set_heading(view, set, effects),
         Command::SetNotifyDefault(set) => notifications::set_default(view, set, effects),
@@ -169,7 +169,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
         Command::Remove(command) => removal::remove(view, command, effects),
         Command::Push(command) => push::apply(view, command, effects),
         Command::Capped(command) => capped::apply(view, command, effects),
-        Command::Purge => purge::purge_small(view, effects),
+        Command::Purge => purge::purge_management(view, effects),
         Command::OutboxAcked { target, through } => {
             outbox::acknowledge_shares(view, *target, *through, effects)
         }
@@ -181,7 +181,7 @@ pub(crate) fn raise(view: &dyn View, index: u64, to: u16, effects: &mut Effects)
     let from = effects.level();
     let reply = level::raise(index, from, to, effects)?;
     if to > from.number() {
-        membership::record_next(view, effects)?;
+        membership::backfill_next(view, effects)?;
     }
     Ok(reply)
 }

@@ -327,7 +327,7 @@ impl Slot {
 }
 
 /// Stops the command unless `number` is the next record from `source`. A duplicate is answered `Done`, and a gap `OutOfOrder`.
-pub(crate) fn await_turn(view: &dyn View, source: ShardId, number: u64) -> Outcome<()> {
+pub(crate) fn require_next(view: &dyn View, source: ShardId, number: u64) -> Outcome<()> {
     if number == 0 {
         return Err(Stop::refused(Code::InvalidField, "outbox numbers begin at 1"));
     }
@@ -342,7 +342,7 @@ pub(crate) fn await_turn(view: &dyn View, source: ShardId, number: u64) -> Outco
 }
 
 /// Stores `number` as the last record applied from `source`, in the same commit as its effects.
-pub(crate) fn taken(source: ShardId, number: u64, effects: &mut Effects) -> Reply {
+pub(crate) fn mark_applied(source: ShardId, number: u64, effects: &mut Effects) -> Reply {
     effects.put(keys::inbox(source), &InboxRecord { last: number });
     Reply::Done
 }

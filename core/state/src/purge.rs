@@ -14,12 +14,12 @@ use crate::record::{DoomedRecord, EntryRecord, FenceRecord, Record};
 use crate::{ApplyError, Reply, View, keys};
 
 /// Queues unreachable key ranges for purging. `key` must be unique in the queue.
-pub(crate) fn doom(key: Key, ranges: Vec<(Bytes, Bytes)>, effects: &mut Effects) {
+pub(crate) fn enqueue(key: Key, ranges: Vec<(Bytes, Bytes)>, effects: &mut Effects) {
     effects.put(key, &DoomedRecord { ranges, group: None });
 }
 
 /// Queues all records of a deleted channel.
-pub(crate) fn doom_log(channel: ChannelNumber, app: &AppId, group: &GroupId, effects: &mut Effects) {
+pub(crate) fn enqueue_log(channel: ChannelNumber, app: &AppId, group: &GroupId, effects: &mut Effects) {
     let doomed = DoomedRecord {
         ranges: keys::of_channel(channel, effects.level()),
         group: Some((app.clone(), group.clone())),
@@ -28,7 +28,7 @@ pub(crate) fn doom_log(channel: ChannelNumber, app: &AppId, group: &GroupId, eff
 }
 
 /// Queues the fences of a deleted group, up to its last version.
-pub(crate) fn doom_fences(app: &AppId, group: &GroupId, version: u64, effects: &mut Effects) {
+pub(crate) fn enqueue_fences(app: &AppId, group: &GroupId, version: u64, effects: &mut Effects) {
     let doomed = DoomedRecord {
         ranges: vec![keys::fences_through(app, group, version)],
         group: Some((app.clone(), group.clone())),
@@ -69,19 +69,19 @@ pub(crate) fn remove(
 }
 
 /// One purge step of a management shard, of at most [`PURGED_SMALL_MAX`] records. With an empty queue, it backfills the membership index.
-pub(crate) fn purge_small(view: &dyn View, effects: &mut Effects) -> Outcome {
+pub(crate) fn purge_management(view: &dyn View, effects: &mut Effects) -> Outcome {
     let Some((key, value)) = first(view)? else {
-        let more = effects.level().indexes_memberships() && membership::record_next(view, effects)?;
+        let more = effects.level().indexes_memberships() && membership::backfill_next(view, effects)?;
         return Ok(Reply::Purged { more });
     };
     let mut doomed = DoomedRecord::decode(&key, &value)?;
     remove(view, &mut doomed.ranges, PURGED_SMALL_MAX, effects)?;
-    note(key, &doomed, effects);
+    store_remaining(key, &doomed, effects);
     Ok(Reply::Purged { more: true })
 }
 
 /// Stores a queue record with its remaining ranges, or deletes it if none is left.
-fn note(key: Bytes, doomed: &DoomedRecord, effects: &mut Effects) {
+fn store_remaining(key: Bytes, doomed: &DoomedRecord, effects: &mut Effects) {
     if doomed.ranges.is_empty() {
         effects.delete(key);
     } else {
@@ -100,25 +100,25 @@ pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
         records: PURGED_MAX,
         bytes: usize::MAX,
     };
-    let mut notes = vec![first];
+    let mut queued = vec![first];
     if at.level.scrubs_channels() {
         (budget.records, budget.bytes) = (PURGED_SCANS_MAX * PURGED_MAX, PURGED_BYTES_MAX);
         let [_, (from, to)] = keys::all_doomed();
         // Queue records for fences sort first. They are processed one at a time, because their ranges overlap.
-        if notes[0].0 >= from {
-            notes = view.scan(&from, &to, PURGED_LOGS_MAX)?;
+        if queued[0].0 >= from {
+            queued = view.scan(&from, &to, PURGED_LOGS_MAX)?;
         }
     }
     let mut unquoted = unquote::Gone::default();
-    for (key, value) in notes {
+    for (key, value) in queued {
         let mut doomed = DoomedRecord::decode(&key, &value)?;
         remove_of_log(view, &mut doomed, &mut budget, &mut unquoted, effects)?;
-        note(key, &doomed, effects);
+        store_remaining(key, &doomed, effects);
         if budget.is_spent() {
             break;
         }
     }
-    unquoted.tell(view, effects)?;
+    unquoted.send(view, effects)?;
     Ok(Reply::Purged { more: true })
 }
 
@@ -160,7 +160,7 @@ fn remove_of_log(
             budget.bytes = budget.bytes.saturating_sub(value.len());
             if let Some((app, group)) = &doomed.group {
                 if keys::is_entry(&key) {
-                    mention::forget_swept(app, group, &EntryRecord::decode(&key, &value)?, effects);
+                    mention::delete_local_record(app, group, &EntryRecord::decode(&key, &value)?, effects);
                 } else if let Some(version) = keys::fence_version(&key) {
                     let fence = FenceRecord::decode(&key, &value)?;
                     fence::forget_user(view, GroupRef { app, group }, fence.number, version, effects)?;

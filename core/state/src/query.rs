@@ -105,7 +105,7 @@ pub fn is_doomed(view: &dyn View, plane: Plane) -> Result<bool, ApplyError> {
     }
     let level = level(view)?;
     Ok(match plane {
-        Plane::Management => level.indexes_memberships() && !memberships_of_users::are_known(view)?,
+        Plane::Management => level.indexes_memberships() && !memberships_of_users::is_backfilled(view)?,
         Plane::Message => level.counts_unread() && !recount::is_done(view)?,
         _ => false,
     })

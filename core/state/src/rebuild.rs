@@ -83,7 +83,7 @@ impl Recovery {
 }
 
 /// The source and target shard of an outbox.
-type Way = (ShardId, ShardId);
+type ShardPair = (ShardId, ShardId);
 
 /// Whether an id is that of a message shard that the map lacks: one that was added after the meta shard was saved.
 fn is_added_later(map: &ClusterMap, shard: ShardId) -> bool {
@@ -107,11 +107,11 @@ pub struct Remains {
     first_key: Option<u32>,
     channels: Channels,
     rosters: Rosters,
-    outboxes: BTreeMap<Way, OutboxRecord>,
-    inboxes: BTreeMap<Way, u64>,
+    outboxes: BTreeMap<ShardPair, OutboxRecord>,
+    inboxes: BTreeMap<ShardPair, u64>,
     /// The groups that management shards know (`managed`), and those that message shards know.
     managed: BTreeSet<(AppId, GroupId)>,
-    heard_of: BTreeSet<(AppId, GroupId)>,
+    on_message_shards: BTreeSet<(AppId, GroupId)>,
     /// The version at which each existing group was created.
     created: BTreeMap<(AppId, GroupId), u64>,
     /// When the newest message was sent, Unix milliseconds.
@@ -156,12 +156,12 @@ impl Remains {
                 high.add_epoch(gone.epoch);
                 self.managed.extend(keys::group_of(key));
             }
-            keys::FENCES => self.heard_of.extend(keys::group_of(key)),
+            keys::FENCES => self.on_message_shards.extend(keys::group_of(key)),
             keys::LOG => {
                 let LogRecord { info, epoch, .. } = LogRecord::decode(key, value)?;
                 high.add_epoch(epoch);
                 high.add_channel(info.number.0);
-                self.heard_of.insert((info.app, info.group));
+                self.on_message_shards.insert((info.app, info.group));
             }
             keys::TAIL => {
                 let sent = TailRecord::decode(key, value)?.last_ts.0 >> 16;
@@ -239,8 +239,8 @@ impl Remains {
 
     /// The number of acknowledged outbox records that their targets have lost, such as changes of rights, access and mentions.
     pub fn untold(&self) -> u64 {
-        let lost = self.outboxes.iter().map(|(way, outbox)| {
-            let last = self.inboxes.get(way).copied().unwrap_or_default();
+        let lost = self.outboxes.iter().map(|(pair, outbox)| {
+            let last = self.inboxes.get(pair).copied().unwrap_or_default();
             outbox.acked.saturating_sub(last)
         });
         lost.sum()
@@ -295,7 +295,7 @@ impl Remains {
             keys,
             outboxes: self.outboxes,
             inboxes: self.inboxes,
-            unmanaged: self.heard_of.difference(&self.managed).cloned().collect(),
+            unmanaged: self.on_message_shards.difference(&self.managed).cloned().collect(),
             created: self.created,
             erasures: self.erasures,
             tokens: self.tokens,
@@ -322,8 +322,8 @@ pub struct Rebuild {
     /// The cluster keys to write.
     keys: Vec<ClusterKey>,
     erasures: Erasures,
-    outboxes: BTreeMap<Way, OutboxRecord>,
-    inboxes: BTreeMap<Way, u64>,
+    outboxes: BTreeMap<ShardPair, OutboxRecord>,
+    inboxes: BTreeMap<ShardPair, u64>,
     /// Groups that only message shards know.
     unmanaged: Vec<(AppId, GroupId)>,
     created: BTreeMap<(AppId, GroupId), u64>,
@@ -365,10 +365,10 @@ impl Rebuild {
                 outbox.acked = outbox.last;
             }
         }
-        for (way, last) in &mut self.inboxes {
+        for (pair, last) in &mut self.inboxes {
             let outbox = self
                 .outboxes
-                .entry(*way)
+                .entry(*pair)
                 .or_insert(OutboxRecord { last: 0, acked: 0 });
             if *last > outbox.last {
                 // The sender has lost its last records, and the receiver has them.
@@ -378,8 +378,8 @@ impl Rebuild {
                 };
             }
         }
-        for (way, outbox) in &self.outboxes {
-            let last = self.inboxes.entry(*way).or_default();
+        for (pair, outbox) in &self.outboxes {
+            let last = self.inboxes.entry(*pair).or_default();
             *last = (*last).max(outbox.acked);
         }
     }
@@ -432,7 +432,7 @@ impl Rebuild {
                     last: self.generation,
                 },
             ),
-            keys::FENCES => put.put(key, &self.all_void()),
+            keys::FENCES => put.put(key, &self.void_all_grants()),
             keys::DEVICE | keys::TOKEN_OWNER => self.tokens.rewrite(key, value, put)?,
             keys::INBOX_BLOCK => self.inbox_block(key, value, put)?,
             keys::GROUP_SETTINGS => self.group_settings(key, value, put)?,
@@ -535,7 +535,7 @@ impl Rebuild {
     }
 
     /// Fence bounds that void all earlier grants. A user whose removal was lost may still hold one.
-    fn all_void(&self) -> FencesRecord {
+    fn void_all_grants(&self) -> FencesRecord {
         FencesRecord {
             floor: self.version,
             last: self.version,

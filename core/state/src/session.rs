@@ -103,7 +103,7 @@ fn deliver(
     delivery: &Delivery,
     effects: &mut Effects,
 ) -> Outcome {
-    outbox::await_turn(view, source, number)?;
+    outbox::require_next(view, source, number)?;
     match delivery {
         Delivery::Mention {
             app,
@@ -135,5 +135,5 @@ fn deliver(
             return Err(Stop::refused(Code::Internal, text));
         }
     }
-    Ok(outbox::taken(source, number, effects))
+    Ok(outbox::mark_applied(source, number, effects))
 }

@@ -75,7 +75,7 @@ pub(crate) fn deliver(
     let numbered = (first..=u64::MAX).zip(messages);
     let mut batch = Batch::new(view, effects);
     for (number, message) in numbered.filter(|(number, _)| *number > applied) {
-        outbox::await_turn(&batch, source, number)?;
+        outbox::require_next(&batch, source, number)?;
         let claimant = Claimant {
             shard: source,
             user: message.user,
@@ -86,7 +86,7 @@ pub(crate) fn deliver(
             TokenStep::Release => on_release(&mut batch, message.digest, claimant)?,
             TokenStep::Grant | TokenStep::Revoke => on_decision(&mut batch, message)?,
         }
-        batch.run(|_, effects| Ok(outbox::taken(source, number, effects)))?;
+        batch.run(|_, effects| Ok(outbox::mark_applied(source, number, effects)))?;
     }
     Ok(Reply::Done)
 }

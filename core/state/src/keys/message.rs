@@ -152,17 +152,17 @@ pub fn mention(app: &AppId, group: &GroupId, index: u64) -> Key {
 }
 
 /// The side tables of messages. Their keys begin with the channel number and the seq.
-pub(crate) const BESIDE_MESSAGES: [u8; 3] = [CHANGED, EXPANSION, QUOTED_BY];
+pub(crate) const SIDE_TABLES: [u8; 3] = [CHANGED, EXPANSION, QUOTED_BY];
 
 /// The records of the messages `from..to` in one side table, as a range.
-pub(crate) fn beside(table: u8, channel: ChannelNumber, from: Seq, to: Seq) -> (Bytes, Bytes) {
+pub(crate) fn side_table(table: u8, channel: ChannelNumber, from: Seq, to: Seq) -> (Bytes, Bytes) {
     let start = |seq: Seq| Parts::new(table).u64(channel.0).u64(seq.0).bytes();
     (start(from), start(to))
 }
 
 /// The seq in a key of a side table; `None` for any other key.
-pub(crate) fn beside_seq(key: &[u8]) -> Option<Seq> {
-    let of_table = BESIDE_MESSAGES.contains(key.first()?);
+pub(crate) fn side_table_seq(key: &[u8]) -> Option<Seq> {
+    let of_table = SIDE_TABLES.contains(key.first()?);
     let seq = key.get(9..17).filter(|_| of_table)?;
     Some(Seq(u64::from_be_bytes(seq.try_into().ok()?)))
 }

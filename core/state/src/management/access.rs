@@ -63,7 +63,7 @@ pub(crate) fn user_groups(
 }
 
 /// The facts about a member that decide access to channels.
-pub(crate) struct Entrant<'a> {
+pub(crate) struct MemberAccess<'a> {
     history: MemberHistory<'a>,
     /// The group version at which the membership began. An access list entry is valid for only one membership.
     since: u64,
@@ -72,7 +72,7 @@ pub(crate) struct Entrant<'a> {
     spans: OnceCell<Vec<AccessSpan>>,
 }
 
-impl<'a> Entrant<'a> {
+impl<'a> MemberAccess<'a> {
     /// `None` if the user is not a member.
     pub(crate) fn of(
         view: &'a dyn View,
@@ -109,7 +109,7 @@ impl<'a> Entrant<'a> {
             return Ok(Some(0));
         }
         let by_name = self.by_name(channel)?;
-        if by_name.is_none() && !self.needs_no_name(channel) {
+        if by_name.is_none() && !self.has_general_access(channel) {
             return Ok(None);
         }
         let spans = if let Some(spans) = self.spans.get() {
@@ -122,12 +122,12 @@ impl<'a> Entrant<'a> {
     }
 
     /// Whether the member has access to a channel.
-    pub(crate) fn gets_into(&self, channel: &ChannelRecord) -> Result<bool, ApplyError> {
-        Ok(self.needs_no_name(channel) || self.by_name(channel)?.is_some())
+    pub(crate) fn can_access(&self, channel: &ChannelRecord) -> Result<bool, ApplyError> {
+        Ok(self.has_general_access(channel) || self.by_name(channel)?.is_some())
     }
 
     /// Whether a channel is public, or its list has a role or user group of the member.
-    fn needs_no_name(&self, channel: &ChannelRecord) -> bool {
+    fn has_general_access(&self, channel: &ChannelRecord) -> bool {
         if channel.access.private == 0 {
             return true;
         }
@@ -147,7 +147,7 @@ impl<'a> Entrant<'a> {
 
     /// Accompanies the removal of that entry. If it interrupts the access, no later query needs the interval.
     fn end_name(&self, channel: &ChannelRecord, at_ms: u64, effects: &mut Effects) -> Result<(), ApplyError> {
-        let span = self.by_name(channel)?.filter(|_| self.needs_no_name(channel));
+        let span = self.by_name(channel)?.filter(|_| self.has_general_access(channel));
         let ended = span.map(|span| AccessSpan {
             until_ms: at_ms,
             ..span
@@ -187,20 +187,20 @@ impl From<&AssignedUserGroup> for HeldBadge {
 impl ChannelAccess {
     /// The ids of the roles and user groups on the list, ascending.
     pub(crate) fn badges(&self) -> Vec<Badge> {
-        let mut badges: Vec<Badge> = self.put_there().map(|held| held.badge).collect();
+        let mut badges: Vec<Badge> = self.list_entries().map(|held| held.badge).collect();
         badges.sort_unstable();
         badges
     }
 
     /// The roles and user groups on the list, each with the version and time at which it was added.
-    pub(super) fn put_there(&self) -> impl Iterator<Item = HeldBadge> {
+    pub(super) fn list_entries(&self) -> impl Iterator<Item = HeldBadge> {
         let roles = self.roles.iter().map(HeldBadge::from);
         roles.chain(self.user_groups.iter().map(HeldBadge::from))
     }
 
     /// Copies the version and time of addition from `before`, for the roles and user groups that were already on the list.
-    fn as_long_as(&mut self, before: &Self) {
-        let held: BTreeMap<Badge, HeldBadge> = before.put_there().map(|held| (held.badge, held)).collect();
+    fn inherit_start(&mut self, before: &Self) {
+        let held: BTreeMap<Badge, HeldBadge> = before.list_entries().map(|held| (held.badge, held)).collect();
         for role in &mut self.roles {
             if let Some(held) = held.get(&Badge(role.since)) {
                 (role.held, role.held_ms) = (held.version, held.at_ms);
@@ -214,7 +214,7 @@ impl ChannelAccess {
     }
 
     /// Stamps the roles and user groups that are not in `before` with this version and time.
-    fn put_at(&mut self, before: &Self, version: u64, at_ms: u64) {
+    fn stamp_new_entries(&mut self, before: &Self, version: u64, at_ms: u64) {
         let had = before.badges();
         let is_new = |since: u64| had.binary_search(&Badge(since)).is_err();
         for role in self.roles.iter_mut().filter(|role| is_new(role.since)) {
@@ -261,22 +261,22 @@ impl Access<'_> {
                 roles,
                 user_groups,
             } => self.set_list(channel, *private, roles, user_groups, effects),
-            AccessChange::LetIn { channel, members } => self.let_in(channel, members, effects),
+            AccessChange::LetIn { channel, members } => self.add_to_list(channel, members, effects),
             AccessChange::PutOut {
                 channel,
                 user,
                 number,
-            } => self.put_out(channel, user, *number, effects),
+            } => self.remove_from_list(channel, user, *number, effects),
             AccessChange::PutUserGroup { user_group } => self.put_user_group(user_group, effects),
             AccessChange::RemoveUserGroup { user_group } => self.remove_user_group(user_group, effects),
-            AccessChange::Fill { user_group, members } => self.fill(user_group, members, effects),
+            AccessChange::Fill { user_group, members } => self.add_members(user_group, members, effects),
             AccessChange::TakeOut {
                 user_group,
                 user,
                 number,
             } => {
                 let target = Target::new(self.app, self.group, user, *number);
-                self.take_out(user_group, &target, effects)
+                self.remove_member(user_group, &target, effects)
             }
             AccessChange::DeleteChannel { channel, number } => self.delete_channel(channel, *number, effects),
             AccessChange::SetDefault { channel } => self.set_default(channel.as_ref(), effects),
@@ -336,7 +336,7 @@ impl Access<'_> {
             user_groups: self.user_groups(user_groups)?,
             ..before.clone()
         };
-        after.as_long_as(&before);
+        after.inherit_start(&before);
         let was_private = before.private > 0;
         if was_private == private && after == before {
             return Ok(unchanged(before.changed));
@@ -351,7 +351,7 @@ impl Access<'_> {
         };
         let existing = Existing { group, channel };
         let level = effects.level();
-        self.tell(name, existing, slot, effects, |channel, version| {
+        self.update_channel(name, existing, slot, effects, |channel, version| {
             let access = &mut channel.access;
             match (was_private, private) {
                 (false, true) => {
@@ -367,7 +367,7 @@ impl Access<'_> {
                 (_, false) => 0,
             };
             if level.counts_unread() {
-                after.put_at(&before, version, self.at_ms);
+                after.stamp_new_entries(&before, version, self.at_ms);
             }
             (access.roles, access.user_groups) = (after.roles, after.user_groups);
             if level.keeps_access_history() {
@@ -427,7 +427,7 @@ impl Access<'_> {
     }
 
     /// Adds members to a channel's access list, and skips those that are already on it.
-    fn let_in(&self, name: &ChannelId, members: &[(UserId, UserNumber)], effects: &mut Effects) -> Outcome {
+    fn add_to_list(&self, name: &ChannelId, members: &[(UserId, UserNumber)], effects: &mut Effects) -> Outcome {
         let Existing { group, channel } = self.existing(name)?;
         let members = self.members(members)?;
         let mut fresh = Vec::new();
@@ -454,7 +454,7 @@ impl Access<'_> {
             self.announce(&group, *number, effects);
         }
         let existing = Existing { group, channel };
-        self.tell(name, existing, slot, effects, |channel, version| {
+        self.update_channel(name, existing, slot, effects, |channel, version| {
             Delivery::LetIn {
                 app: self.app.clone(),
                 group: self.group.clone(),
@@ -485,7 +485,7 @@ impl Access<'_> {
     }
 
     /// Removes a user from a channel's access list, even after the membership has ended.
-    fn put_out(&self, name: &ChannelId, user: &UserId, number: UserNumber, effects: &mut Effects) -> Outcome {
+    fn remove_from_list(&self, name: &ChannelId, user: &UserId, number: UserNumber, effects: &mut Effects) -> Outcome {
         let existing = self.existing(name)?;
         let key = keys::listed(self.app, self.group, existing.channel.info.number, number);
         if read::<ListedRecord>(self.view, &key)?.is_none() {
@@ -495,11 +495,11 @@ impl Access<'_> {
             return Err(fence::busy(self.group));
         };
         effects.delete(key);
-        if let Some(entrant) = Entrant::of(self.view, self.group_ref(), number)? {
-            entrant.end_name(&existing.channel, self.at_ms, effects)?;
+        if let Some(member_access) = MemberAccess::of(self.view, self.group_ref(), number)? {
+            member_access.end_name(&existing.channel, self.at_ms, effects)?;
         }
         self.announce(&existing.group, number, effects);
-        self.tell(name, existing, slot, effects, |channel, version| {
+        self.update_channel(name, existing, slot, effects, |channel, version| {
             Delivery::PutOut {
                 app: self.app.clone(),
                 group: self.group.clone(),
@@ -522,7 +522,7 @@ impl Access<'_> {
     }
 
     /// Applies `change` to a channel under the next group version, and queues the resulting delivery for the channel's shard.
-    fn tell(
+    fn update_channel(
         &self,
         name: &ChannelId,
         existing: Existing,
@@ -576,7 +576,7 @@ impl Access<'_> {
         profile::delete_channel(self.view, of, name, effects)?;
         super::notifications::delete_channel(self.view, of, number, effects)?;
         let listed = keys::listed_after(self.app, self.group, number, UserNumber(0));
-        purge::doom(keys::doomed(self.app, self.group, version), vec![listed], effects);
+        purge::enqueue(keys::doomed(self.app, self.group, version), vec![listed], effects);
         let delivery = Delivery::Delete {
             app: self.app.clone(),
             group: self.group.clone(),
@@ -602,7 +602,7 @@ impl Access<'_> {
             return Ok(unchanged(group.version));
         }
         group.default_channel = name.cloned();
-        self.decided(group, effects)
+        self.store_group(group, effects)
     }
 
     /// Sets whether only the app's back end may add members. Message shards are not notified.
@@ -612,11 +612,11 @@ impl Access<'_> {
             return Ok(unchanged(group.version));
         }
         group.closed = closed;
-        self.decided(group, effects)
+        self.store_group(group, effects)
     }
 
     /// Stores the group record under the next version, for a change that concerns no message shard.
-    fn decided(&self, mut group: GroupRecord, effects: &mut Effects) -> Outcome {
+    fn store_group(&self, mut group: GroupRecord, effects: &mut Effects) -> Outcome {
         let group_key = keys::group(self.app, self.group);
         group.version = one_more(&group_key, group.version)?;
         effects.put(group_key, &group);

@@ -188,7 +188,7 @@ pub(super) fn uninterrupted_since(
     let access = &channel.access;
     let public = (access.private == 0).then(|| AccessSpan::open(AccessPath::Public, access.opened_ms));
     let by_name = AccessSpan::open(AccessPath::Name(channel.info.number), 0);
-    let listed = access.put_there().map(|listed| listed.span(OPEN));
+    let listed = access.list_entries().map(|listed| listed.span(OPEN));
     let ended = access.ended.iter().copied().chain(access.last_public());
     let mut spans = Vec::new();
     for side in listed.chain(public).chain([by_name]).chain(ended) {
@@ -209,7 +209,7 @@ impl ChannelAccess {
     /// Records the intervals that a change from `before` has ended or displaced.
     pub(super) fn record_change(&mut self, before: &Self, at_ms: u64) {
         let kept = self.badges();
-        let removed = before.put_there();
+        let removed = before.list_entries();
         let removed = removed.filter(|listed| kept.binary_search(&listed.badge).is_err());
         let closes = before.private == 0 && self.private > 0;
         let displaced = before.last_public().filter(|_| closes);

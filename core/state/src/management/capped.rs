@@ -17,7 +17,7 @@ pub(super) fn apply(view: &dyn View, command: &CappedCommand, effects: &mut Effe
     let CappedCommand { app, group, change } = command;
     let of = GroupRef { app, group };
     // The backfill would index every member as one of a super group.
-    if !membership::are_known(view)? {
+    if !membership::is_backfilled(view)? {
         let text = "the shard is being upgraded, and its index of memberships by user is incomplete";
         return Err(Stop::refused(Code::Unavailable, text));
     }

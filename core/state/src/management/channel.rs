@@ -6,7 +6,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId, UserNumber};
 use throng_protocol::model::{ChannelInfo, GroupLimits, Permissions, Retention};
 
-use super::access::Entrant;
+use super::access::MemberAccess;
 use super::{direct, group, role, roster};
 use crate::effect::Effects;
 use crate::erasure::Batch;
@@ -50,7 +50,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// Stops the command if it is refused, or if the channel already exists.
-    fn judge(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
+    fn check(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
         let Self {
             app,
             group,
@@ -58,10 +58,10 @@ impl<'a> Wanted<'a> {
             by,
             ..
         } = *self;
-        let entrant = match by {
+        let member_access = match by {
             None => None,
-            Some(number) => match Entrant::of(view, GroupRef { app, group }, number)? {
-                Some(entrant) => Some(entrant),
+            Some(number) => match MemberAccess::of(view, GroupRef { app, group }, number)? {
+                Some(member_access) => Some(member_access),
                 None => {
                     let text = format!("only members of {group} create channels in it");
                     return Err(Stop::refused(Code::NotMember, text));
@@ -69,10 +69,10 @@ impl<'a> Wanted<'a> {
             },
         };
         let Some(existing) = read::<ChannelRecord>(view, &keys::channel(app, group, channel))? else {
-            return self.judge_new(view, record);
+            return self.check_creation(view, record);
         };
-        if let Some(entrant) = entrant
-            && !entrant.gets_into(&existing)?
+        if let Some(member_access) = member_access
+            && !member_access.can_access(&existing)?
         {
             // The refusal reveals only that the name is taken.
             let text = format!("members of {group} may not create a channel of this name");
@@ -89,7 +89,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// Checks the group's kind, the caller's permission and the limit of channels.
-    fn judge_new(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
+    fn check_creation(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
         let Self { app, group, by, .. } = *self;
         if record.channels > 0 {
             direct::refuse(record.kind, "channels")?;
@@ -127,7 +127,7 @@ pub(super) fn create_channel(
     let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
         return Err(group::unknown(group));
     };
-    wanted.judge(view, &record)?;
+    wanted.check(view, &record)?;
     let mut batch = Batch::new(view, effects);
     if record.kind.is_capped() && view.get(&keys::group_shard(app, group, target))?.is_none() {
         let (of, shards) = (GroupRef { app, group }, [(target, Vec::new())].into());

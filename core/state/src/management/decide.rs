@@ -21,7 +21,7 @@ pub(super) fn archive(
     archived: bool,
     effects: &mut Effects,
 ) -> Outcome {
-    let tell = |decided: &ChannelRecord| Delivery::Archive {
+    let delivery = |decided: &ChannelRecord| Delivery::Archive {
         app: app.clone(),
         group: group.clone(),
         channel: decided.info.number,
@@ -29,13 +29,13 @@ pub(super) fn archive(
         version: decided.decided,
     };
     let change = |record: &mut ChannelRecord| record.archived = archived;
-    decide(view, app, group, channel, change, tell, effects)
+    update_channel(view, app, group, channel, change, delivery, effects)
 }
 
 /// Sets a channel's retention policy.
 pub(super) fn retain(
     view: &dyn View,
-    asked: &SetRetention,
+    command: &SetRetention,
     bounds: &Bounds,
     effects: &mut Effects,
 ) -> Outcome {
@@ -45,12 +45,12 @@ pub(super) fn retain(
         channel,
         retention,
         by,
-    } = asked;
-    manage::judge(view, GroupRef { app, group }, *by, channel)?;
+    } = command;
+    manage::authorize_channel(view, GroupRef { app, group }, *by, channel)?;
     if let (false, Err(error)) = (bounds.short_retentions, retention.check()) {
         return Err(Stop::refused(Code::InvalidField, error.to_string()));
     }
-    let tell = |decided: &ChannelRecord| Delivery::Retain {
+    let delivery = |decided: &ChannelRecord| Delivery::Retain {
         app: app.clone(),
         group: group.clone(),
         channel: decided.info.number,
@@ -58,17 +58,17 @@ pub(super) fn retain(
         version: decided.decided,
     };
     let change = |record: &mut ChannelRecord| record.retention = *retention;
-    decide(view, app, group, channel, change, tell, effects)
+    update_channel(view, app, group, channel, change, delivery, effects)
 }
 
 /// Changes a channel setting, and queues a delivery for the channel's shard in the same command. An unchanged setting writes nothing.
-fn decide(
+fn update_channel(
     view: &dyn View,
     app: &AppId,
     of: &GroupId,
     channel: &ChannelId,
     change: impl FnOnce(&mut ChannelRecord),
-    tell: impl FnOnce(&ChannelRecord) -> Delivery,
+    delivery: impl FnOnce(&ChannelRecord) -> Delivery,
     effects: &mut Effects,
 ) -> Outcome {
     let (group_key, channel_key) = (keys::group(app, of), keys::channel(app, of, channel));
@@ -94,6 +94,6 @@ fn decide(
     Ok(Reply::Fenced {
         version: decided.decided,
         changed: true,
-        sent: vec![slot.fill(tell(&decided), effects)],
+        sent: vec![slot.fill(delivery(&decided), effects)],
     })
 }

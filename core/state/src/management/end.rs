@@ -67,9 +67,9 @@ pub(super) fn delete(
     ranges.push(keys::doomed_of(app, name));
     purge::remove(view, &mut ranges, PURGED_SMALL_MAX, effects)?;
     if !ranges.is_empty() {
-        purge::doom(keys::doomed(app, name, version), ranges, effects);
+        purge::enqueue(keys::doomed(app, name, version), ranges, effects);
     }
-    let tell = |(slot, channels): (outbox::Slot, _)| {
+    let fill_slot = |(slot, channels): (outbox::Slot, _)| {
         let delivery = Delivery::DeleteGroup {
             app: app.clone(),
             group: name.clone(),
@@ -81,12 +81,12 @@ pub(super) fn delete(
     Ok(Reply::Fenced {
         version,
         changed: true,
-        sent: slots.into_iter().map(tell).collect(),
+        sent: slots.into_iter().map(fill_slot).collect(),
     })
 }
 
 /// Consumes the tombstone of a deleted group of this name, if there is one. Refused until that group is completely purged.
-pub(super) fn succeed(
+pub(super) fn take_tombstone(
     view: &dyn View,
     app: &AppId,
     name: &GroupId,

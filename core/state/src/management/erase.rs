@@ -25,7 +25,7 @@ pub(crate) fn remove_profiles(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) ->
 
 /// Ends the next memberships. Makes no progress while the membership index is incomplete or an outbox is full.
 pub(crate) fn leave(batch: &mut Batch<'_>, subjects: &[Marked<'_>], now_ms: u64) -> Outcome<Option<Bytes>> {
-    if !membership::are_known(&*batch)? {
+    if !membership::is_backfilled(&*batch)? {
         return Ok(Some(Bytes::new()));
     }
     let indexes = subjects

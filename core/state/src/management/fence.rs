@@ -59,7 +59,7 @@ impl<'a> Target<'a> {
 
     /// Checks that `by` may kick or mute this user. The app's back end always may, and the creator may unless it is the target. Any other
     /// member needs `permission`, and the target must neither have it nor be the creator.
-    pub(super) fn judge(
+    pub(super) fn authorize(
         &self,
         view: &dyn View,
         group: &GroupRecord,
@@ -101,7 +101,7 @@ impl<'a> Target<'a> {
 }
 
 /// The group version that a change produced, and its outbox records.
-pub(super) type Made = (u64, Vec<Outgoing>);
+pub(super) type QueuedChange = (u64, Vec<Outgoing>);
 
 /// A pending change of one user's rights.
 pub(super) struct Change<'a> {
@@ -149,7 +149,7 @@ impl<'a> Change<'a> {
         mut self,
         kind: FenceKind,
         effects: &mut Effects,
-    ) -> Result<Option<Made>, ApplyError> {
+    ) -> Result<Option<QueuedChange>, ApplyError> {
         let Some(slots) = self.reserve()? else {
             return Ok(None);
         };
@@ -180,7 +180,7 @@ impl<'a> Change<'a> {
 
     /// Mutes the user until `until_ms`, with a fence. Returns `None`, without effects, if an outbox is full. 0 unmutes, which needs no
     /// fence because it invalidates no grant.
-    pub(super) fn mute(mut self, until_ms: u64, effects: &mut Effects) -> Result<Option<Made>, ApplyError> {
+    pub(super) fn mute(mut self, until_ms: u64, effects: &mut Effects) -> Result<Option<QueuedChange>, ApplyError> {
         let slots = if until_ms == 0 {
             Some(Vec::new())
         } else {
@@ -205,7 +205,7 @@ impl<'a> Change<'a> {
         mut self,
         loses: Option<FenceKind>,
         effects: &mut Effects,
-    ) -> Result<Option<Made>, ApplyError> {
+    ) -> Result<Option<QueuedChange>, ApplyError> {
         let slots = match loses {
             Some(_) => self.reserve()?,
             None => Some(Vec::new()),
@@ -315,14 +315,14 @@ pub(super) enum Loss {
 
 /// Advances the group version, and queues a delivery of the loss, if any, for each message shard of the group. Returns `None`, without
 /// effects, if an outbox is full.
-pub(super) fn tell_all(
+pub(super) fn broadcast_loss(
     view: &dyn View,
     app: &AppId,
     group: &GroupId,
     record: &mut GroupRecord,
     loss: Loss,
     effects: &mut Effects,
-) -> Result<Option<Made>, ApplyError> {
+) -> Result<Option<QueuedChange>, ApplyError> {
     let slots = match loss {
         Loss::Nothing => Some(Vec::new()),
         Loss::Permissions | Loss::Badge { .. } => reserve(view, app, group, Quota::Regular)?,

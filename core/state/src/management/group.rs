@@ -26,7 +26,7 @@ pub(super) fn create_group(
     kind: GroupKind,
     effects: &mut Effects,
 ) -> Outcome {
-    nobody(number)?;
+    refuse_app_number(number)?;
     refuse_erased(view, number)?;
     let key = keys::group(app, group);
     let existing = read::<GroupRecord>(view, &key)?;
@@ -51,7 +51,7 @@ pub(super) fn create_group(
             created: false,
         });
     }
-    let before = end::succeed(view, app, group, effects)?;
+    let before = end::take_tombstone(view, app, group, effects)?;
     let (version, fenced, epoch) = match before {
         None => (FIRST_VERSION, 0, FIRST_EPOCH),
         Some(gone) => (one_more(&key, gone.version)?, gone.version, gone.epoch),
@@ -107,7 +107,7 @@ pub(super) fn channel_unknown(group: &GroupId, channel: &ChannelId) -> Stop {
 }
 
 /// Refuses user number 0, which stands for the app and must not be impersonated.
-pub(super) fn nobody(number: UserNumber) -> Outcome<()> {
+pub(super) fn refuse_app_number(number: UserNumber) -> Outcome<()> {
     match number == UserNumber(0) {
         true => Err(Stop::refused(Code::InvalidField, "0 is not a valid user number")),
         false => Ok(()),

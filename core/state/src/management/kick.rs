@@ -24,11 +24,11 @@ pub(super) fn kick(
         return Err(group::unknown(target.group));
     };
     direct::refuse(record.kind, "members")?;
-    target.judge(view, &record, by, Permissions::KICK)?;
+    target.authorize(view, &record, by, Permissions::KICK)?;
     let key = keys::member(target.app, target.group, target.number);
     let member = read::<MemberRecord>(view, &key)?;
     let Some(member) = member.filter(|member| since.is_none_or(|since| since == member.since)) else {
-        return over(view, target, since);
+        return already_ended(view, target, since);
     };
     if member.name != *target.user {
         return Err(target.not_member());
@@ -45,7 +45,7 @@ pub(super) fn kick(
 }
 
 /// The reply if the membership does not exist: the kick that ended it, or else `NotMember`.
-fn over(view: &dyn View, target: &Target<'_>, since: Option<u64>) -> Outcome {
+fn already_ended(view: &dyn View, target: &Target<'_>, since: Option<u64>) -> Outcome {
     let kicked = |ledger: &LedgerRecord| match since {
         Some(since) => ledger.kicked > since,
         // A non-member cannot be muted, so the last fence is the one that ended the membership.

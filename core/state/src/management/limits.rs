@@ -5,7 +5,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId};
 use throng_protocol::model::GroupLimits;
 
-use super::fence::{self, Loss, tell_all, unchanged};
+use super::fence::{self, Loss, broadcast_loss, unchanged};
 use super::{group, role};
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
@@ -35,8 +35,8 @@ pub(super) fn set(
         false => Loss::Nothing,
     };
     record.limits = *limits;
-    let told = tell_all(view, app, of, &mut record, loss, effects)?;
-    let Some((version, sent)) = told else {
+    let queued = broadcast_loss(view, app, of, &mut record, loss, effects)?;
+    let Some((version, sent)) = queued else {
         return Err(fence::busy(of));
     };
     Ok(Reply::Fenced {

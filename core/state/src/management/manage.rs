@@ -5,7 +5,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupRef, UserNumber};
 use throng_protocol::model::{AccessChange, Permissions};
 
-use super::access::Entrant;
+use super::access::MemberAccess;
 use super::fence::unchanged;
 use super::{group, role};
 use crate::outcome::{Outcome, Stop};
@@ -17,7 +17,7 @@ struct Manager<'a> {
     view: &'a dyn View,
     of: GroupRef<'a>,
     group: GroupRecord,
-    entrant: Entrant<'a>,
+    member_access: MemberAccess<'a>,
 }
 
 impl<'a> Manager<'a> {
@@ -26,7 +26,7 @@ impl<'a> Manager<'a> {
         let Some(group) = read::<GroupRecord>(view, &keys::group(of.app, of.group))? else {
             return Err(group::unknown(of.group));
         };
-        let Some(entrant) = Entrant::of(view, of, number)? else {
+        let Some(member_access) = MemberAccess::of(view, of, number)? else {
             let text = format!("only members of {} may manage it", of.group);
             return Err(Stop::refused(Code::NotMember, text));
         };
@@ -38,40 +38,40 @@ impl<'a> Manager<'a> {
             view,
             of,
             group,
-            entrant,
+            member_access,
         })
     }
 
     /// Whether the channel exists and the member has access to it.
-    fn finds(&self, channel: &ChannelId) -> Result<bool, ApplyError> {
+    fn can_see(&self, channel: &ChannelId) -> Result<bool, ApplyError> {
         match read::<ChannelRecord>(self.view, &keys::channel(self.of.app, self.of.group, channel))? {
-            Some(channel) => self.entrant.gets_into(&channel),
+            Some(channel) => self.member_access.can_access(&channel),
             None => Ok(false),
         }
     }
 }
 
 /// Checks that `by` may administer a channel. The app's back end (`None`) always may.
-pub(super) fn judge(
+pub(super) fn authorize_channel(
     view: &dyn View,
     of: GroupRef<'_>,
     by: Option<UserNumber>,
     channel: &ChannelId,
 ) -> Outcome<()> {
     let Some(by) = by else { return Ok(()) };
-    match Manager::of(view, of, by)?.finds(channel)? {
+    match Manager::of(view, of, by)?.can_see(channel)? {
         true => Ok(()),
         false => Err(group::channel_unknown(of.group, channel)),
     }
 }
 
 /// Checks that a member has the permission `manage`. The app itself needs none.
-pub(super) fn judge_group(view: &dyn View, of: GroupRef<'_>, by: Option<UserNumber>) -> Outcome<()> {
+pub(super) fn authorize_group(view: &dyn View, of: GroupRef<'_>, by: Option<UserNumber>) -> Outcome<()> {
     by.map_or(Ok(()), |number| Manager::of(view, of, number).map(drop))
 }
 
 /// Checks that `by` may make an access change. Also stops the command if it would clear a default channel that `by` cannot see.
-pub(super) fn judge_access(
+pub(super) fn authorize_access(
     view: &dyn View,
     of: GroupRef<'_>,
     by: Option<UserNumber>,
@@ -85,12 +85,12 @@ pub(super) fn judge_access(
         | AccessChange::DeleteChannel { channel, .. }
         | AccessChange::SetDefault {
             channel: Some(channel),
-        } => judge(view, of, by, channel),
+        } => authorize_channel(view, of, by, channel),
         AccessChange::SetDefault { channel: None } => {
             let manager = Manager::of(view, of, number)?;
             match &manager.group.default_channel {
                 // The member cannot see the default channel, so it appears to be unset already.
-                Some(default) if !manager.finds(default)? => {
+                Some(default) if !manager.can_see(default)? => {
                     Err(Stop::with(unchanged(manager.group.version)))
                 }
                 _ => Ok(()),

@@ -24,7 +24,7 @@ pub(super) fn join(
     at_ms: u64,
     effects: &mut Effects,
 ) -> Outcome {
-    group::nobody(number)?;
+    group::refuse_app_number(number)?;
     group::refuse_erased(view, number)?;
     let GroupRef { app, group } = of;
     let group_key = keys::group(app, group);
@@ -60,7 +60,7 @@ pub(super) fn join_all(
     }
     members
         .iter()
-        .try_for_each(|(_, number)| group::nobody(*number))?;
+        .try_for_each(|(_, number)| group::refuse_app_number(*number))?;
     let group_key = keys::group(of.app, of.group);
     let Some(mut record) = read::<GroupRecord>(view, &group_key)? else {
         return Err(group::unknown(of.group));

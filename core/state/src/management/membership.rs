@@ -61,13 +61,13 @@ pub(crate) fn find(
 }
 
 /// Whether the backfill is complete.
-pub(crate) fn are_known(view: &dyn View) -> Result<bool, ApplyError> {
+pub(crate) fn is_backfilled(view: &dyn View) -> Result<bool, ApplyError> {
     let record = read::<MembershipsRecord>(view, &keys::memberships())?;
     Ok(record.is_some_and(|record| record.done))
 }
 
 /// Backfills the next batch of memberships from before cluster version 2. Returns whether more may be left.
-pub(crate) fn record_next(view: &dyn View, effects: &mut Effects) -> Result<bool, ApplyError> {
+pub(crate) fn backfill_next(view: &dyn View, effects: &mut Effects) -> Result<bool, ApplyError> {
     let mut record = read::<MembershipsRecord>(view, &keys::memberships())?.unwrap_or_default();
     if record.done {
         return Ok(false);

@@ -22,7 +22,7 @@ pub(super) fn mute(
     let Some(record) = read::<GroupRecord>(view, &keys::group(target.app, target.group))? else {
         return Err(group::unknown(target.group));
     };
-    target.judge(view, &record, by, Permissions::MUTE)?;
+    target.authorize(view, &record, by, Permissions::MUTE)?;
     let key = keys::member(target.app, target.group, target.number);
     if read::<MemberRecord>(view, &key)?.is_none_or(|member| member.name != *target.user) {
         return Err(target.not_member());

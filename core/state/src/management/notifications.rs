@@ -5,7 +5,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupRef, UserNumber};
 use throng_protocol::notify::{CHANNEL_SETTINGS_MAX, SMALL_GROUP_MEMBERS_MAX};
 
-use super::access::Entrant;
+use super::access::MemberAccess;
 use super::{group, manage};
 use crate::command::SetNotifyDefault;
 use crate::effect::Effects;
@@ -17,7 +17,7 @@ use crate::{ApplyError, Reply, View, keys};
 pub(super) fn set_default(view: &dyn View, set: &SetNotifyDefault, effects: &mut Effects) -> Outcome {
     let (app, group) = (&set.app, &set.group);
     let of = GroupRef { app, group };
-    manage::judge_group(view, of, set.by)?;
+    manage::authorize_group(view, of, set.by)?;
     let channel = resolve(view, of, set.channel.as_ref(), set.by)?;
     let changed = update(view, of, effects, |record| match (channel, set.level) {
         (None, level) => record.level = level,
@@ -48,7 +48,7 @@ pub(crate) fn resolve(
     if view.get(&keys::group(app, group))?.is_none() {
         return Err(group::unknown(group));
     }
-    let member = match by.map(|number| Entrant::of(view, of, number)).transpose()? {
+    let member = match by.map(|number| MemberAccess::of(view, of, number)).transpose()? {
         Some(None) => {
             let text = format!("only members of {group} have notification settings in it");
             return Err(Stop::refused(Code::NotMember, text));
@@ -57,7 +57,7 @@ pub(crate) fn resolve(
     };
     let Some(channel) = channel else { return Ok(None) };
     match read::<ChannelRecord>(view, &keys::channel(app, group, channel))? {
-        Some(record) if member.map_or(Ok(true), |member| member.gets_into(&record))? => {
+        Some(record) if member.map_or(Ok(true), |member| member.can_access(&record))? => {
             Ok(Some(record.info.number))
         }
         _ => Err(group::channel_unknown(group, channel)),

@@ -45,9 +45,9 @@ pub(super) fn set_heading(view: &dyn View, set: &SetHeading, effects: &mut Effec
         return Err(group::unknown(group));
     }
     match channel {
-        None => manage::judge_group(view, of, set.by)?,
+        None => manage::authorize_group(view, of, set.by)?,
         Some(channel) => {
-            manage::judge(view, of, set.by, channel)?;
+            manage::authorize_channel(view, of, set.by, channel)?;
             if view.get(&keys::channel(app, group, channel))?.is_none() {
                 return Err(group::channel_unknown(group, channel));
             }

@@ -10,7 +10,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, Badge, GroupId, GroupRef, RoleId, UserNumber};
 use throng_protocol::model::{EVERYONE, FenceKind, Permissions};
 
-use super::fence::{self, Change, Loss, Target, tell_all, unchanged};
+use super::fence::{self, Change, Loss, Target, broadcast_loss, unchanged};
 use super::{access_history, direct, group};
 use crate::command::RoleChange;
 use crate::effect::Effects;
@@ -138,8 +138,8 @@ impl Roles<'_> {
             true => Loss::Nothing,
             false => Loss::Permissions,
         };
-        let told = tell_all(self.view, self.app, self.group, &mut record, loss, effects)?;
-        let Some((version, sent)) = told else {
+        let queued = broadcast_loss(self.view, self.app, self.group, &mut record, loss, effects)?;
+        let Some((version, sent)) = queued else {
             return Err(fence::busy(self.group));
         };
         let since = existing.map_or(version, |existing| existing.since);
@@ -179,8 +179,8 @@ impl Roles<'_> {
             true => Loss::Nothing,
             false => Loss::Permissions,
         };
-        let told = tell_all(self.view, self.app, self.group, &mut record, loss, effects)?;
-        let Some((version, sent)) = told else {
+        let queued = broadcast_loss(self.view, self.app, self.group, &mut record, loss, effects)?;
+        let Some((version, sent)) = queued else {
             return Err(fence::busy(self.group));
         };
         effects.delete(key);

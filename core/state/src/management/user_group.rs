@@ -9,7 +9,7 @@ use throng_protocol::model::FenceKind;
 
 use super::access::Access;
 use super::access_history::{self, MemberHistory};
-use super::fence::{self, Change, Loss, Target, tell_all, unchanged};
+use super::fence::{self, Change, Loss, Target, broadcast_loss, unchanged};
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
@@ -90,7 +90,7 @@ impl Access<'_> {
             changed: version,
         };
         effects.put(key, &record);
-        Ok(made(version))
+        Ok(applied_locally(version))
     }
 
     /// Deletes a user group. Its members' own records are not rewritten: they refer to its id, which is never reused.
@@ -104,7 +104,7 @@ impl Access<'_> {
             true => Loss::Badge { at_ms: self.at_ms },
             false => Loss::Nothing,
         };
-        let Some((version, sent)) = tell_all(self.view, self.app, self.group, &mut group, loss, effects)?
+        let Some((version, sent)) = broadcast_loss(self.view, self.app, self.group, &mut group, loss, effects)?
         else {
             return Err(fence::busy(self.group));
         };
@@ -115,7 +115,7 @@ impl Access<'_> {
         }
         effects.affects(self.app, self.group, Affected::Holders { badge, version });
         let members = keys::in_user_group_after(self.app, self.group, badge, UserNumber(0));
-        purge::doom(
+        purge::enqueue(
             keys::doomed(self.app, self.group, version),
             vec![members],
             effects,
@@ -128,7 +128,7 @@ impl Access<'_> {
     }
 
     /// Adds members to a user group, and skips those that are already in it. Nothing is revoked, so there is no fence.
-    pub(super) fn fill(
+    pub(super) fn add_members(
         &self,
         name: &UserGroupId,
         members: &[(UserId, UserNumber)],
@@ -181,11 +181,11 @@ impl Access<'_> {
             MemberHistory { view, of, number }.end_user_groups(None, self.at_ms, effects)?;
             effects.affects(self.app, self.group, Affected::Member { number, version });
         }
-        Ok(made(version))
+        Ok(applied_locally(version))
     }
 
     /// Removes a member from a user group, with a fence if the group has private channels.
-    pub(super) fn take_out(&self, name: &UserGroupId, target: &Target<'_>, effects: &mut Effects) -> Outcome {
+    pub(super) fn remove_member(&self, name: &UserGroupId, target: &Target<'_>, effects: &mut Effects) -> Outcome {
         let group = self.group_record()?;
         let key = keys::user_group(self.app, self.group, name);
         let Some(mut record) = read::<UserGroupRecord>(self.view, &key)? else {
@@ -223,7 +223,7 @@ impl Access<'_> {
 }
 
 /// The reply to a change that needs no outbox record.
-fn made(version: u64) -> Reply {
+fn applied_locally(version: u64) -> Reply {
     Reply::Fenced {
         version,
         changed: true,

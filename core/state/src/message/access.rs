@@ -19,7 +19,7 @@ use crate::record::{
 use crate::{ApplyError, Effect, View, keys, purge};
 
 /// Checks a grant against a channel's access list. The caller has already validated it against the group's fences.
-pub(crate) fn judge(view: &dyn View, log: &LogRecord, claims: &GrantClaims) -> Result<Right, ApplyError> {
+pub(crate) fn check_access(view: &dyn View, log: &LogRecord, claims: &GrantClaims) -> Result<Right, ApplyError> {
     // User number 0 is the app, which has access to all channels.
     if log.private == 0 || claims.number == UserNumber(0) {
         return Ok(Right::Held);
@@ -49,7 +49,7 @@ pub(crate) fn judge(view: &dyn View, log: &LogRecord, claims: &GrantClaims) -> R
 }
 
 /// Applies a delivery that changes a channel's access list, or deletes a channel or group.
-pub(super) fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
+pub(super) fn apply(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
     match delivery {
         Delivery::Access {
             app,
@@ -76,7 +76,7 @@ pub(super) fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> O
                     number: UserNumber(0),
                     kind: FenceKind::Channel(*channel),
                 };
-                fence::take(
+                fence::apply(
                     at,
                     GroupRef { app, group },
                     &fence,
@@ -100,7 +100,7 @@ pub(super) fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> O
             at_ms,
         } => {
             effects.delete(keys::let_in(*channel, fence.number));
-            fence::take(at, GroupRef { app, group }, fence, user, *at_ms, effects)?;
+            fence::apply(at, GroupRef { app, group }, fence, user, *at_ms, effects)?;
         }
         Delivery::Delete {
             app, group, channel, ..
@@ -189,7 +189,7 @@ fn delete(
     if at.view.get(&keys::rewritten(channel))?.is_some() {
         effects.delete(keys::rewritten(channel));
     }
-    purge::doom_log(channel, app, group, effects);
+    purge::enqueue_log(channel, app, group, effects);
     let change = match log.private {
         0 => ListChange::Gone(log.info.channel, log.epoch),
         _ => ListChange::For(vec![Whom::Channel(channel).mark()]),

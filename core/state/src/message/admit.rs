@@ -22,7 +22,7 @@ use crate::record::{EntryRecord, JournalRecord, LogRecord, SentRecord, TailRecor
 use crate::{ApplyError, Effect, Reply, View, keys};
 
 /// The fields of a message or change that admission depends on.
-pub(super) struct Writing<'a> {
+pub(super) struct EntryRequest<'a> {
     pub channel: ChannelNumber,
     pub claims: &'a GrantClaims,
     pub id: ClientMessageId,
@@ -33,7 +33,7 @@ pub(super) struct Writing<'a> {
     /// The permissions that the sender needs.
     pub permission: Permissions,
     /// Whether a mute forbids it, as it does for messages, edits and extensions.
-    pub speaks: bool,
+    pub mute_applies: bool,
 }
 
 /// The result of a successful admission.
@@ -53,7 +53,7 @@ pub(super) struct NextEntry {
     sent_key: Key,
 }
 
-impl Writing<'_> {
+impl EntryRequest<'_> {
     /// Assigns the timestamp, deduplicates, and then checks the grant, archiving and the age of the first attempt.
     pub fn admit(&self, view: &dyn View, level: Level) -> Outcome<Admitted> {
         let channel = self.channel;
@@ -92,18 +92,18 @@ impl Writing<'_> {
             Known::No => {}
         }
         // Authorize after deduplication, so that a retry of a message that was acked before a fence gets the same ack.
-        let entitled = entitled(
+        let authorized = authorize(
             view,
             Some(&log),
             claims,
             self.permission,
-            self.speaks,
+            self.mute_applies,
             // The log's time never decreases across leaders. It is capped in case a wrong clock once moved it far ahead.
             ts.millis().min(self.proposed_ms.saturating_add(LEADERS_APART_MS)),
         );
-        match entitled {
+        match authorized {
             Err(Stop::Answer(_)) if planted!("fence_not_judged_in_apply") => {}
-            judged => judged?,
+            result => result?,
         }
         // The app (user number 0) may still write to an archived channel.
         let spared = planted!("archive_lets_expand") && self.permission == Permissions::EXPAND;
@@ -111,11 +111,11 @@ impl Writing<'_> {
             let text = format!("channel {} is archived", log.info.channel);
             return Err(Stop::refused(Code::ChannelArchived, text));
         }
-        let told = match keys.is_by_stamps() || keys.may_have_lost(&tail, self.first_attempt_ms) {
+        let now_ms = match keys.uses_timestamps() || keys.may_have_lost(&tail, self.first_attempt_ms) {
             true => ts.millis(),
             false => self.proposed_ms,
         };
-        self.timely(told, ts)?;
+        self.check_age(now_ms, ts)?;
         Ok(Admitted::New(Box::new(NextEntry {
             log,
             ts,
@@ -131,12 +131,12 @@ impl Writing<'_> {
     ///
     /// The age is measured against `now_ms`. That is normally the leader's clock, from which clients derive theirs. Where keys expired by
     /// timestamps, as at cluster version 1, it is the log's time, which one wrong clock advances permanently.
-    fn timely(&self, told_ms: u64, ts: Ts) -> Outcome<()> {
+    fn check_age(&self, now_ms: u64, ts: Ts) -> Outcome<()> {
         let (first, now) = (self.first_attempt_ms, ts.millis());
-        if first.saturating_add(IDEMPOTENCY_WINDOW_MS) < told_ms {
+        if first.saturating_add(IDEMPOTENCY_WINDOW_MS) < now_ms {
             let text = format!(
                 "the first attempt was {} ms ago, a retry is known for {IDEMPOTENCY_WINDOW_MS} ms",
-                told_ms - first
+                now_ms - first
             );
             return Err(Stop::refused(Code::RetryTooOld, text));
         }
@@ -148,18 +148,18 @@ impl Writing<'_> {
     }
 }
 
-/// Checks a grant against the group's fences and the channel's access list, and then as [`granted`] does. `log` is `None` for an action on
+/// Checks a grant against the group's fences and the channel's access list, and then as [`check_claims`] does. `log` is `None` for an action on
 /// the whole group.
-pub(super) fn entitled(
+pub(super) fn authorize(
     view: &dyn View,
     log: Option<&LogRecord>,
     claims: &GrantClaims,
     permission: Permissions,
-    speaks: bool,
+    mute_applies: bool,
     now_ms: u64,
 ) -> Outcome<()> {
     let right = match (rights::to_act(view, claims)?, log) {
-        (Right::Held, Some(log)) => access::judge(view, log, claims)?,
+        (Right::Held, Some(log)) => access::check_access(view, log, claims)?,
         (right, _) => right,
     };
     match right {
@@ -172,15 +172,15 @@ pub(super) fn entitled(
             );
             Err(Stop::refused(Code::Unavailable, text))
         }
-        Right::Held => granted(claims, permission, speaks, now_ms),
+        Right::Held => check_claims(claims, permission, mute_applies, now_ms),
     }
 }
 
-/// Checks only the grant's own claims: that it has `permission` and, if `speaks` is set, that the user is not muted.
-pub(super) fn granted(
+/// Checks only the grant's own claims: that it has `permission` and, if `mute_applies` is set, that the user is not muted.
+pub(super) fn check_claims(
     claims: &GrantClaims,
     permission: Permissions,
-    speaks: bool,
+    mute_applies: bool,
     now_ms: u64,
 ) -> Outcome<()> {
     if !claims.permissions.has(permission) {
@@ -190,7 +190,7 @@ pub(super) fn granted(
         }
         return Err(Stop::refused(Code::Forbidden, text));
     }
-    if speaks && now_ms < claims.muted_until {
+    if mute_applies && now_ms < claims.muted_until {
         let text = format!(
             "{} is muted in {} until {} (Unix milliseconds)",
             claims.user, claims.group, claims.muted_until
@@ -207,8 +207,8 @@ impl NextEntry {
     }
 
     /// Whether the unread index covers the entry at `seq`.
-    pub fn tallies(&self, seq: Seq) -> bool {
-        self.tail.tallies(seq)
+    pub fn is_indexed(&self, seq: Seq) -> bool {
+        self.tail.is_indexed(seq)
     }
 
     /// The oldest retained entry.
@@ -225,7 +225,7 @@ impl NextEntry {
     pub fn write(
         mut self,
         at: &At<'_>,
-        writing: &Writing<'_>,
+        writing: &EntryRequest<'_>,
         entry: EntryRecord,
         effects: &mut Effects,
     ) -> Result<Seq, ApplyError> {
@@ -251,7 +251,7 @@ impl NextEntry {
         };
         effects.put(self.sent_key, &sent);
         self.keys.store(effects);
-        unread::note(at.view, channel, seq, &entry, effects)?;
+        unread::index_entry(at.view, channel, seq, &entry, effects)?;
         if self.log.capped {
             JournalRecord::of_entry(self.tail.head, &entry).write(at.view, at.index, channel, effects)?;
         }
@@ -262,7 +262,7 @@ impl NextEntry {
 
 impl TailRecord {
     /// Whether the unread index covers the entry at `seq`.
-    pub(crate) fn tallies(&self, seq: Seq) -> bool {
+    pub(crate) fn is_indexed(&self, seq: Seq) -> bool {
         self.tallied != Seq(0) && seq >= self.tallied
     }
 
@@ -289,9 +289,9 @@ impl TailRecord {
         self.counted += u64::from(entry.counts());
         entry.counted = self.counted;
         self.bytes = self.bytes.saturating_add(entry.size());
-        self.news += u64::from(entry.is_news());
+        self.news += u64::from(entry.is_quote_notice());
         self.changed = entry.index;
-        if entry.kind == EntryKind::Message && !entry.is_for_some() {
+        if entry.kind == EntryKind::Message && !entry.is_targeted() {
             self.spoken = seq;
         }
         effects.put(keys::entry(channel, seq), &entry);
@@ -302,7 +302,7 @@ impl TailRecord {
 
 impl EntryRecord {
     /// Whether the entry is targeted at specific members.
-    pub(crate) fn is_for_some(&self) -> bool {
+    pub(crate) fn is_targeted(&self) -> bool {
         let qualities = self.qualities.as_deref();
         qualities.is_some_and(|qualities| !qualities.said.targets.is_empty())
     }
@@ -320,7 +320,7 @@ impl EntryRecord {
     }
 
     /// Whether the entry is a notice that a quoted message in another channel has changed. Its author may have no rights in this channel.
-    pub(super) fn is_news(&self) -> bool {
+    pub(super) fn is_quote_notice(&self) -> bool {
         self.kind == EntryKind::Quoted
     }
 

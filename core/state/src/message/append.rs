@@ -7,7 +7,7 @@ use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::model::{EntryKind, KeptQualities, Level, Permissions, check_expansion};
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
-use super::admit::{Admitted, Writing};
+use super::admit::{Admitted, EntryRequest};
 use super::{At, dedupe, mention, quote};
 use crate::command::AppendMessage;
 use crate::effect::Effects;
@@ -30,7 +30,7 @@ pub(super) fn append(at: &At<'_>, message: &AppendMessage, effects: &mut Effects
         Admitted::Repeat { log, seq, ts } => return Ok(repeated(log.epoch, seq, ts)),
     };
     if !planted!("group_limits_ignored") {
-        judge_size(message)?;
+        check_group_limits(message)?;
     }
     let (epoch, ts) = (place.log.epoch, place.ts);
     let quote = message.qualities.as_deref().and_then(KeptQualities::quote);
@@ -71,7 +71,7 @@ pub(crate) fn forecast(view: &dyn View, level: Level, message: &AppendMessage) -
         Admitted::New(place) => place,
         Admitted::Repeat { log, seq, ts } => return Ok(Forecast::Stored(repeated(log.epoch, seq, ts))),
     };
-    judge_size(message)?;
+    check_group_limits(message)?;
     if let Some(quote) = message.qualities.as_deref().and_then(KeptQualities::quote) {
         quote::refer(
             view,
@@ -94,8 +94,8 @@ fn repeated(epoch: Epoch, seq: Seq, ts: Ts) -> Reply {
     }
 }
 
-fn writing(message: &AppendMessage, level: Level) -> Writing<'_> {
-    Writing {
+fn writing(message: &AppendMessage, level: Level) -> EntryRequest<'_> {
+    EntryRequest {
         channel: message.channel,
         claims: &message.claims,
         id: message.client_message_id,
@@ -103,7 +103,7 @@ fn writing(message: &AppendMessage, level: Level) -> Writing<'_> {
         proposed_ms: message.proposed_ms,
         fields: dedupe::hash(message, level),
         permission: permission(message),
-        speaks: true,
+        mute_applies: true,
     }
 }
 
@@ -117,14 +117,14 @@ fn permission(message: &AppendMessage) -> Permissions {
 }
 
 /// Checks the message against the group's limits, which the grant carries.
-fn judge_size(message: &AppendMessage) -> Outcome<()> {
+fn check_group_limits(message: &AppendMessage) -> Outcome<()> {
     let limits = message.claims.limits.unwrap_or_default();
-    let judged = limits.judge(
+    let checked = limits.judge(
         message.body.len(),
         message.qualities.as_deref().map(|qualities| &qualities.said),
         &message.expansion,
     );
-    judged.map_err(|over| Stop::refused(Code::GroupLimit, over.to_string()))
+    checked.map_err(|over| Stop::refused(Code::GroupLimit, over.to_string()))
 }
 
 /// Validates the push text, options and extensions. These checks do not depend on the sender or the state.

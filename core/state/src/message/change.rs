@@ -14,7 +14,7 @@ use throng_protocol::model::{
     Mentions, Permissions, Qualities,
 };
 
-use super::admit::{Admitted, NextEntry, Writing};
+use super::admit::{Admitted, NextEntry, EntryRequest};
 use super::sums::Sums;
 use super::unread::Removed;
 use super::{At, added, dedupe, mention, mentioning, quote, versions};
@@ -42,14 +42,14 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
     };
     let (channel, target) = (message.channel, message.target);
     let mut changing = changeable(at.view, &place, channel, target, message.claims.number)?;
-    changing.judge(&message.change.said, &message.claims)?;
+    changing.authorize(&message.change.said, &message.claims)?;
     changing.check(&message.change.said, &message.claims)?;
     let Some(quoted) = quote::reserve(at.view, channel, target.seq, &changing.entry, kind)? else {
         let text = "too many records wait for a shard with channels that quote the message";
         return Err(Stop::refused(Code::Unavailable, text));
     };
     let added_before = added::mentions(target.seq, &changing.entry, &changing.changed);
-    let mentioned_before = mention_anew(at, &place, message, &mut changing.entry, effects)?;
+    let mentioned_before = update_mentions(at, &place, message, &mut changing.entry, effects)?;
     let size = changing.entry.size();
     let touched = changing.make(&message.change.said, &message.claims, effects)?;
     place.resize(size, changing.entry.size());
@@ -69,7 +69,7 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
     };
     let log = place.log.clone();
     let seq = place.write(at, &writing, entry, effects)?;
-    quote::tell_all(quoted, &log, target.seq, seq, ts.millis(), effects);
+    quote::notify_all(quoted, &log, target.seq, seq, ts.millis(), effects);
     if !planted!("change_without_version") {
         changing.changed.version = seq;
     }
@@ -84,7 +84,7 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
         );
     }
     effects.put(keys::changed(channel, target.seq), &changing.changed);
-    versions::note(channel, target.seq, seq, effects);
+    versions::set_version(channel, target.seq, seq, effects);
     Ok(Reply::Changed {
         epoch,
         seq,
@@ -102,7 +102,7 @@ pub(crate) fn forecast(view: &dyn View, level: Level, message: &ChangeMessage) -
     };
     let (change, claims) = (&message.change.said, &message.claims);
     let changing = changeable(view, &place, message.channel, message.target, claims.number)?;
-    changing.judge(change, claims)?;
+    changing.authorize(change, claims)?;
     changing.check(change, claims)?;
     let removes = matches!(change, Change::Recall | Change::Delete);
     Ok(match removes && changing.entry.sender_number != claims.number {
@@ -124,7 +124,7 @@ fn repeated(view: &dyn View, log: &LogRecord, seq: Seq, ts: Ts) -> Outcome {
 }
 
 /// Updates the mention records of the change's target. If an edit alters the mentions, returns the marks of the previous ones.
-fn mention_anew(
+fn update_mentions(
     at: &At<'_>,
     place: &NextEntry,
     message: &ChangeMessage,
@@ -146,7 +146,7 @@ fn mention_anew(
                 said: Mentions::clone(mentions),
                 found: found.clone(),
             };
-            let counts = place.tallies(seq);
+            let counts = place.is_indexed(seq);
             let before = entry.qualities.as_deref().map(|kept| kept.said.mentions.clone());
             let mut marks = mentioning::marks(entry);
             let mut sums = Sums::of(at.view, message.channel);
@@ -170,9 +170,9 @@ fn mention_anew(
 }
 
 /// The admission parameters of a change.
-fn writing(message: &ChangeMessage) -> Writing<'_> {
+fn writing(message: &ChangeMessage) -> EntryRequest<'_> {
     let kind = message.change.said.kind();
-    Writing {
+    EntryRequest {
         channel: message.channel,
         claims: &message.claims,
         id: message.client_message_id,
@@ -189,7 +189,7 @@ fn writing(message: &ChangeMessage) -> Writing<'_> {
             Change::Expand { .. } => Permissions::EXPAND,
             Change::Recall | Change::Delete => Permissions::NONE,
         },
-        speaks: matches!(kind, EntryKind::Modify | EntryKind::Expand),
+        mute_applies: matches!(kind, EntryKind::Modify | EntryKind::Expand),
     }
 }
 
@@ -226,7 +226,7 @@ fn changeable<'a>(
         seq,
         entry,
         changed,
-        tallied: place.tallies(seq),
+        indexed: place.is_indexed(seq),
     })
 }
 
@@ -251,7 +251,7 @@ struct Changing<'a> {
     entry: EntryRecord,
     changed: ChangedRecord,
     /// Whether the unread index covers the message.
-    tallied: bool,
+    indexed: bool,
 }
 
 impl Changing<'_> {
@@ -274,7 +274,7 @@ impl Changing<'_> {
     }
 
     /// Checks that the author of the change may make it, and that the message is not already removed.
-    fn judge(&self, change: &Change, claims: &GrantClaims) -> Outcome<()> {
+    fn authorize(&self, change: &Change, claims: &GrantClaims) -> Outcome<()> {
         // A recalled message may still be deleted, which replaces the reason of its hole.
         let gone = match (self.changed.hole, change) {
             (Hole::None, _) | (Hole::Recalled, Change::Delete) => None,
@@ -333,7 +333,7 @@ impl Changing<'_> {
                 if self.changed.hole == Hole::None && effects.level().keeps_removed_mentions() {
                     self.changed.removed_mentions = mentioning::marked(&self.entry);
                 }
-                if self.tallied && self.changed.hole == Hole::None {
+                if self.indexed && self.changed.hole == Hole::None {
                     let mut removed = Removed::of(self.view, self.channel);
                     removed.remove(self.seq, &self.entry, effects)?;
                     removed.store(effects);

@@ -174,7 +174,7 @@ pub(super) fn lookup(
     let sent = view.get_growing(sent_key)?;
     let sent = sent.map(|sent| SentRecord::decode(sent_key, &sent)).transpose()?;
     Ok(match sent {
-        Some(sent) if now.is_over(&sent) => Known::No,
+        Some(sent) if now.is_expired(&sent) => Known::No,
         Some(SentRecord {
             seq,
             ts,
@@ -196,7 +196,7 @@ pub(crate) fn stored(
 ) -> Result<Option<(Seq, Ts)>, ApplyError> {
     let now = KeyTime::last(view, tail.last_ts)?;
     let sent = read::<SentRecord>(view, sent_key)?;
-    let sent = sent.filter(|sent| !now.is_over(sent));
+    let sent = sent.filter(|sent| !now.is_expired(sent));
     Ok(sent.map(|sent| (sent.seq, sent.ts)))
 }
 

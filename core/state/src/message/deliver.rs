@@ -18,20 +18,20 @@ pub(super) fn deliver(
     delivery: &Delivery,
     effects: &mut Effects,
 ) -> Outcome {
-    outbox::await_turn(at.view, source, number)?;
+    outbox::require_next(at.view, source, number)?;
     match Impact::of(at.view, delivery)? {
-        None => take(at, delivery, effects)?,
+        None => apply_delivery(at, delivery, effects)?,
         Some(impact) => {
             let mut batch = Batch::new(at.view, effects);
-            batch.run(|_, effects| take(at, delivery, effects))?;
+            batch.run(|_, effects| apply_delivery(at, delivery, effects))?;
             batch.run(|after, effects| Ok(impact.write(at, after, effects)?))?;
         }
     }
-    Ok(outbox::taken(source, number, effects))
+    Ok(outbox::mark_applied(source, number, effects))
 }
 
 /// The effects of a delivery that are the same for both kinds of group.
-fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
+fn apply_delivery(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
     match delivery {
         Delivery::Roster(_) => {}
         Delivery::OpenChannel {
@@ -46,18 +46,18 @@ fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> 
             fence,
             user,
             at_ms,
-        } => fence::take(at, GroupRef { app, group }, fence, user, *at_ms, effects)?,
+        } => fence::apply(at, GroupRef { app, group }, fence, user, *at_ms, effects)?,
         Delivery::Archive {
             channel, archived, ..
         } => open::archive(at.view, *channel, *archived, effects)?,
         Delivery::Quotes { .. } | Delivery::Quoted { .. } | Delivery::Unquotes { .. } => {
-            quoting(at, delivery, effects)?
+            apply_quote_delivery(at, delivery, effects)?
         }
         Delivery::Access { .. }
         | Delivery::LetIn { .. }
         | Delivery::PutOut { .. }
         | Delivery::Delete { .. }
-        | Delivery::DeleteGroup { .. } => access::take(at, delivery, effects)?,
+        | Delivery::DeleteGroup { .. } => access::apply(at, delivery, effects)?,
         Delivery::Rights { app, group, version } => {
             fence::rights(at.view, GroupRef { app, group }, *version, effects)?;
         }
@@ -73,7 +73,7 @@ fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> 
 }
 
 /// Applies a delivery about cross-channel quotes.
-fn quoting(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
+fn apply_quote_delivery(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
     match delivery {
         Delivery::Quotes {
             app,
@@ -87,7 +87,7 @@ fn quoting(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<(
                 shard: *shard,
             };
             let (quoted, position) = *original;
-            quote::note(at, app, group, quoted, position, by, effects)?;
+            quote::register(at, app, group, quoted, position, by, effects)?;
         }
         Delivery::Quoted {
             app,
@@ -97,13 +97,13 @@ fn quoting(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<(
             at_ms,
             channels,
         } => {
-            let news = quote::News {
+            let notice = quote::QuoteNotice {
                 group: (app, group),
                 original,
                 version: *version,
                 at_ms: *at_ms,
             };
-            news.take(at, channels, effects)?;
+            notice.append(at, channels, effects)?;
         }
         Delivery::Unquotes { quotes } => {
             unquote::forget(at.view, quotes, effects)?;

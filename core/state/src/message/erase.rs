@@ -221,7 +221,7 @@ fn outdate_previews(
     }
     let change = if seq < spoken {
         ListChange::For(Whom::hiding(channel, &[spoken]))
-    } else if entry.is_for_some() {
+    } else if entry.is_targeted() {
         let readers = unread::exceptions(entry).into_iter();
         ListChange::For(readers.map(|(user, _)| Whom::User(user).mark()).collect())
     } else if log.private > 0 {

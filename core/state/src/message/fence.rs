@@ -61,7 +61,7 @@ pub(super) fn end(GroupRef { app, group }: GroupRef<'_>, version: u64, effects: 
         badges: version,
     };
     effects.put(keys::fences(app, group), &ends);
-    purge::doom_fences(app, group, version, effects);
+    purge::enqueue_fences(app, group, version, effects);
 }
 
 /// Deletes a user's [`FencedUserRecord`], unless it has a fence after `version`.
@@ -95,7 +95,7 @@ pub(super) fn rights(
 }
 
 /// Stores a fence. One that is not newer than the last is a duplicate or below the floor, and is ignored.
-pub(super) fn take(
+pub(super) fn apply(
     at: &At<'_>,
     GroupRef { app, group }: GroupRef<'_>,
     fence: &Fence,

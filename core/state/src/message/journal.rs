@@ -15,7 +15,7 @@ use crate::{ApplyError, Effect, Reply, View, keys};
 impl JournalRecord {
     /// The record of an entry that follows `prev`.
     pub(super) fn of_entry(prev: Seq, entry: &EntryRecord) -> Self {
-        let targeted = entry.qualities.as_deref().filter(|_| entry.is_for_some());
+        let targeted = entry.qualities.as_deref().filter(|_| entry.is_targeted());
         let only = targeted.map(|options| [&options.target_numbers[..], &[entry.sender_number]].concat());
         Self {
             head: prev.next(),

@@ -23,23 +23,23 @@ pub(crate) struct KeyTime {
     /// The wall-clock time at which the shard clock started, Unix milliseconds; 0 at cluster version 1.
     begun_ms: u64,
     /// The new clock record, if it is due to be stored.
-    news: Option<ClockRecord>,
+    to_store: Option<ClockRecord>,
 }
 
 impl KeyTime {
     /// The time for a command that the leader proposed at `leader_ms`. `log` is the time of the channel's log.
-    pub fn at(view: &dyn View, level: Level, told_ms: u64, log: Ts) -> Result<Self, ApplyError> {
+    pub fn at(view: &dyn View, level: Level, leader_ms: u64, log: Ts) -> Result<Self, ApplyError> {
         if !level.has_shard_clock() {
-            return Ok(Self::by_stamps(log));
+            return Ok(Self::from_timestamp(log));
         }
         let stored = read::<ClockRecord>(view, &keys::clock())?;
-        let now = stored.map_or(ClockRecord::begin(told_ms), |stored| stored.at(told_ms));
-        let is_news = stored.is_none_or(|stored| stored.told_ms.abs_diff(now.told_ms) >= CLOCK_STORED_MS);
+        let now = stored.map_or(ClockRecord::begin(leader_ms), |stored| stored.at(leader_ms));
+        let is_outdated = stored.is_none_or(|stored| stored.told_ms.abs_diff(now.told_ms) >= CLOCK_STORED_MS);
         Ok(Self {
             now: Ts::from_millis(now.lived_ms),
             level,
             begun_ms: now.begun_ms,
-            news: is_news.then_some(now),
+            to_store: is_outdated.then_some(now),
         })
     }
 
@@ -49,27 +49,27 @@ impl KeyTime {
         let stored = read::<ClockRecord>(view, &keys::clock())?;
         match stored.filter(|_| level.has_shard_clock()) {
             Some(stored) => Self::at(view, level, stored.told_ms, log),
-            None => Ok(Self::by_stamps(log)),
+            None => Ok(Self::from_timestamp(log)),
         }
     }
 
-    fn by_stamps(now: Ts) -> Self {
+    fn from_timestamp(now: Ts) -> Self {
         Self {
             now,
             level: Level::FIRST,
             begun_ms: 0,
-            news: None,
+            to_store: None,
         }
     }
 
     /// Whether keys expire by the timestamps of their entries, and not by the shard clock.
-    pub fn is_by_stamps(self) -> bool {
+    pub fn uses_timestamps(self) -> bool {
         !self.level.has_shard_clock()
     }
 
     /// The shard clock in milliseconds; 0 at cluster version 1.
     pub fn lived_ms(self) -> u64 {
-        match self.is_by_stamps() {
+        match self.uses_timestamps() {
             true => 0,
             false => self.now.millis(),
         }
@@ -82,7 +82,7 @@ impl KeyTime {
     }
 
     /// Whether an idempotency record has expired.
-    pub fn is_over(self, key: &SentRecord) -> bool {
+    pub fn is_expired(self, key: &SentRecord) -> bool {
         self.has_passed(key.ts, key.lived_ms)
     }
 
@@ -93,7 +93,7 @@ impl KeyTime {
 
     /// Whether a key has expired that was used at this timestamp and shard clock.
     pub fn has_passed(self, ts: Ts, lived_ms: u64) -> bool {
-        let (used_ms, valid_ms) = match self.is_by_stamps() {
+        let (used_ms, valid_ms) = match self.uses_timestamps() {
             true => (ts.millis(), SENT_VALID_MS),
             false => (lived_ms, KEY_VALID_MS),
         };
@@ -107,20 +107,20 @@ impl KeyTime {
 
     /// Stores the shard clock, if that is due.
     pub fn store(self, effects: &mut Effects) {
-        if let Some(clock) = &self.news {
+        if let Some(clock) = &self.to_store {
             effects.put(keys::clock(), clock);
         }
     }
 }
 
 /// Whether the leader must report the time: no clock is stored, or the stored one is at least half of [`LEAP_MS`] off.
-pub(crate) fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
+pub(crate) fn needs_time_report(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
     if !level::read(view)?.has_shard_clock() {
         return Ok(false);
     }
     let stored = read::<ClockRecord>(view, &keys::clock())?;
-    let is_news = |stored: ClockRecord| stored.at(now_ms).told_ms.abs_diff(stored.told_ms) >= LEAP_MS / 2;
-    Ok(stored.is_none_or(is_news))
+    let is_outdated = |stored: ClockRecord| stored.at(now_ms).told_ms.abs_diff(stored.told_ms) >= LEAP_MS / 2;
+    Ok(stored.is_none_or(is_outdated))
 }
 
 impl ClockRecord {

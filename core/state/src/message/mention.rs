@@ -76,7 +76,7 @@ pub(super) fn rewrite(
     if qualities.said.mentions.are_of(&new.said) {
         return Ok(());
     }
-    for shard in told(entry).into_keys() {
+    for shard in inbox_recipients(entry).into_keys() {
         if outbox::reserve(at.view, shard)?.is_none() {
             let text = "too many records wait for a shard of users whom the message mentions";
             return Err(Stop::refused(Code::Unavailable, text));
@@ -84,7 +84,7 @@ pub(super) fn rewrite(
     }
     let before = match planted!("mention_outlives_edit") {
         true => ByShard::new(),
-        false => take_back(&place.log, entry, effects),
+        false => retract(&place.log, entry, effects),
     };
     let position = Position {
         epoch: place.log.epoch,
@@ -120,23 +120,23 @@ pub(super) fn forget(
     if planted!("mention_outlives_message") {
         return Ok(());
     }
-    let told = take_back(log, entry, effects);
+    let recipients = retract(log, entry, effects);
     let position = Position {
         epoch: log.epoch,
         seq,
     };
-    unmention(view, &log.info, position, told, effects)
+    unmention(view, &log.info, position, recipients, effects)
 }
 
 /// Deletes the message's mention record on this shard, if it has one. Returns the users who have it in their inboxes instead.
-fn take_back(log: &LogRecord, entry: &EntryRecord, effects: &mut Effects) -> ByShard {
+fn retract(log: &LogRecord, entry: &EntryRecord, effects: &mut Effects) -> ByShard {
     let ChannelInfo { app, group, .. } = &log.info;
-    forget_swept(app, group, entry, effects);
-    told(entry)
+    delete_local_record(app, group, entry, effects);
+    inbox_recipients(entry)
 }
 
 /// The users to whose inboxes the message's mentions were sent.
-fn told(entry: &EntryRecord) -> ByShard {
+fn inbox_recipients(entry: &EntryRecord) -> ByShard {
     let qualities = entry.qualities.as_deref();
     let qualities = qualities.filter(|qualities| !qualities.found.inboxes.is_empty());
     let named = qualities.map(|qualities| named(qualities, &entry.sender, entry.sender_number));
@@ -148,10 +148,10 @@ fn unmention(
     view: &dyn View,
     info: &ChannelInfo,
     position: Position,
-    told: ByShard,
+    recipients: ByShard,
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
-    for (shard, users) in told {
+    for (shard, users) in recipients {
         // A full outbox must not block a recall, whose main purpose is to remove the content.
         if let Some(slot) = outbox::reserve_within(view, shard, UNMENTIONS_PENDING_MAX)? {
             let delivery = Delivery::Unmention {
@@ -198,11 +198,11 @@ fn write(
     };
     // Only this shard can check access to a private channel, which it does when the mention is read.
     let stays = qualities.said.mentions.is_wide() || said.log.private > 0;
-    let told = match stays {
+    let recipients = match stays {
         true => None,
         false => reserve(at.view, &named, before.clone())?,
     };
-    let Some(told) = told else {
+    let Some(recipients) = recipients else {
         let key = keys::mention(&info.app, &info.group, at.index);
         if !(planted!("wide_mention_lost") && at.index.is_multiple_of(8)) {
             effects.put(key, &record(named.into_keys().collect()));
@@ -210,11 +210,11 @@ fn write(
         (qualities.found.place, qualities.found.inboxes) = (at.index, Vec::new());
         return unmention(at.view, info, said.position, before, effects);
     };
-    for MentionNews {
+    for InboxChanges {
         slot,
         users,
         no_longer,
-    } in told
+    } in recipients
     {
         let delivery = Delivery::Mention {
             app: info.app.clone(),
@@ -230,7 +230,7 @@ fn write(
 
 /// Deletes a message's mention record on this shard, as for retention or a purge. Inbox entries stay and lead to a missing message: a
 /// command has one slot per outbox, but may remove hundreds of messages.
-pub(crate) fn forget_swept(app: &AppId, group: &GroupId, entry: &EntryRecord, effects: &mut Effects) {
+pub(crate) fn delete_local_record(app: &AppId, group: &GroupId, entry: &EntryRecord, effects: &mut Effects) {
     let beside = |kept: &&KeptQualities| !kept.said.mentions.is_empty() && kept.found.inboxes.is_empty();
     if let Some(kept) = entry.qualities.as_deref().filter(beside) {
         effects.delete(keys::mention(app, group, kept.found.place));
@@ -281,7 +281,7 @@ fn by_shard(named: &BTreeMap<UserId, Option<ShardId>>) -> Option<ByShard> {
 }
 
 /// The inbox changes for one session shard, with their outbox slot.
-struct MentionNews {
+struct InboxChanges {
     slot: Slot,
     /// The users who are mentioned now.
     users: Vec<UserId>,
@@ -294,12 +294,12 @@ fn reserve(
     view: &dyn View,
     named: &BTreeMap<UserId, Option<ShardId>>,
     mut before: ByShard,
-) -> Result<Option<Vec<MentionNews>>, ApplyError> {
+) -> Result<Option<Vec<InboxChanges>>, ApplyError> {
     let Some(mut now) = by_shard(named) else {
         return Ok(None);
     };
     let shards: BTreeSet<ShardId> = now.keys().chain(before.keys()).copied().collect();
-    let mut told = Vec::new();
+    let mut recipients = Vec::new();
     for shard in shards {
         let Some(slot) = outbox::reserve(view, shard)? else {
             return Ok(None);
@@ -307,11 +307,11 @@ fn reserve(
         let users = now.remove(&shard).unwrap_or_default();
         let mut no_longer = before.remove(&shard).unwrap_or_default();
         no_longer.retain(|user| !users.contains(user));
-        told.push(MentionNews {
+        recipients.push(InboxChanges {
             slot,
             users,
             no_longer,
         });
     }
-    Ok(Some(told))
+    Ok(Some(recipients))
 }

@@ -182,7 +182,7 @@ fn count_all(
     if user != EVERYBODY {
         sum -= sums::after(view, channel, Of::MentionsOfAll(user), after, tail.head)?;
     }
-    let counts = |seq: Seq| seq > after && seq <= tail.head && tail.tallies(seq) && seq >= tail.oldest;
+    let counts = |seq: Seq| seq > after && seq <= tail.head && tail.is_indexed(seq) && seq >= tail.oldest;
     for seq in hidden.iter().filter(|seq| counts(**seq)) {
         let entry = read::<EntryRecord>(view, &keys::entry(channel, *seq))?;
         let changed = read::<ChangedRecord>(view, &keys::changed(channel, *seq))?;

@@ -37,7 +37,7 @@ pub(super) fn refer(
 ) -> Outcome<()> {
     let of = &place.log.info;
     if quote.channel.is_none() || quote.number == of.number {
-        return within(view, place, quote.position, by);
+        return check_same_channel(view, place, quote.position, by);
     }
     if quote.number == ChannelNumber(0) {
         // The edge found no such channel that the sender can access. Deduplication comes first, so a retry still gets its ack.
@@ -71,7 +71,7 @@ pub(super) fn refer(
 }
 
 /// Checks that an original in the same channel is a retained message that `by` may read.
-fn within(view: &dyn View, place: &NextEntry, original: Position, by: UserNumber) -> Outcome<()> {
+fn check_same_channel(view: &dyn View, place: &NextEntry, original: Position, by: UserNumber) -> Outcome<()> {
     let unknown = |text: String| Err(Stop::refused(Code::TargetUnknown, text));
     let Position { epoch, seq } = original;
     if epoch != place.log.epoch {
@@ -95,7 +95,7 @@ pub(super) struct QuotingChannel {
 }
 
 /// Registers a channel that quotes a message of this shard. An invalid original is ignored; a reader gets the error when fetching it.
-pub(super) fn note(
+pub(super) fn register(
     at: &At<'_>,
     app: &AppId,
     group: &GroupId,
@@ -113,8 +113,8 @@ pub(super) fn note(
     let tail: TailRecord = read_present(at.view, &keys::tail(channel))?;
     let entry = read::<EntryRecord>(at.view, &keys::entry(channel, position.seq))?;
     // Ignore targeted messages, whose changes must not be revealed to other members.
-    let can_be_told = |entry: EntryRecord| entry.kind == EntryKind::Message && !entry.is_for_some();
-    if position.seq < tail.oldest || !entry.is_none_or(can_be_told) {
+    let is_public_message = |entry: EntryRecord| entry.kind == EntryKind::Message && !entry.is_targeted();
+    if position.seq < tail.oldest || !entry.is_none_or(is_public_message) {
         return Ok(());
     }
     let (from, to) = keys::quoted_by(channel, position.seq);
@@ -134,7 +134,7 @@ pub(super) fn note(
             return Ok(());
         };
         let original = original(&log, position);
-        tell(
+        notify(
             slot,
             &log,
             &original,
@@ -148,7 +148,7 @@ pub(super) fn note(
 }
 
 /// An outbox slot to a shard, with the quoting channels on that shard.
-pub(super) type ToldOfQuotes = (Slot, Vec<ChannelNumber>);
+pub(super) type NoticeSlot = (Slot, Vec<ChannelNumber>);
 
 /// Reserves the outbox slots for notifying quoting channels of a change; `None` if an outbox is full. A targeted message needs none.
 pub(super) fn reserve(
@@ -157,8 +157,8 @@ pub(super) fn reserve(
     seq: Seq,
     entry: &EntryRecord,
     kind: EntryKind,
-) -> Result<Option<Vec<ToldOfQuotes>>, ApplyError> {
-    if entry.is_for_some() {
+) -> Result<Option<Vec<NoticeSlot>>, ApplyError> {
+    if entry.is_targeted() {
         return Ok(Some(Vec::new()));
     }
     // A recall or deletion is never blocked. Other changes share the bound of quotes, which could otherwise use up their room.
@@ -185,8 +185,8 @@ pub(super) fn reserve(
 }
 
 /// Queues the notices of a change for all channels that quote the message.
-pub(super) fn tell_all(
-    slots: Vec<ToldOfQuotes>,
+pub(super) fn notify_all(
+    slots: Vec<NoticeSlot>,
     log: &LogRecord,
     seq: Seq,
     version: Seq,
@@ -200,7 +200,7 @@ pub(super) fn tell_all(
     let original = original(log, position);
     for (slot, channels) in slots {
         if !planted!("quote_not_told") {
-            tell(slot, log, &original, version, at_ms, channels, effects);
+            notify(slot, log, &original, version, at_ms, channels, effects);
         }
     }
 }
@@ -217,7 +217,7 @@ fn original(log: &LogRecord, position: Position) -> KeptQuote {
     }
 }
 
-fn tell(
+fn notify(
     slot: Slot,
     log: &LogRecord,
     original: &KeptQuote,
@@ -238,7 +238,7 @@ fn tell(
 }
 
 /// A notice that a quoted message in another channel has changed.
-pub(super) struct News<'a> {
+pub(super) struct QuoteNotice<'a> {
     pub group: (&'a AppId, &'a GroupId),
     pub original: &'a KeptQuote,
     /// The seq of that change.
@@ -247,9 +247,9 @@ pub(super) struct News<'a> {
     pub at_ms: u64,
 }
 
-impl News<'_> {
+impl QuoteNotice<'_> {
     /// Appends a `Quoted` entry to each of these channels that exists.
-    pub(super) fn take(&self, at: &At<'_>, channels: &[ChannelNumber], effects: &mut Effects) -> Outcome<()> {
+    pub(super) fn append(&self, at: &At<'_>, channels: &[ChannelNumber], effects: &mut Effects) -> Outcome<()> {
         let (app, group) = self.group;
         let sender = match UserId::new(app.as_str()) {
             Ok(sender) => sender,

@@ -101,7 +101,7 @@ fn step(
             true => mentioning::put(&mut counts.0, seq, &entry, effects)?,
             false => counts.add_all(seq, &entry, -1)?,
         }
-        if tail.spoken == Seq(0) && entry.kind == EntryKind::Message && !entry.is_for_some() {
+        if tail.spoken == Seq(0) && entry.kind == EntryKind::Message && !entry.is_targeted() {
             tail.spoken = seq;
         }
     }

@@ -69,7 +69,7 @@ pub(super) fn sweep(
             left = left.saturating_sub(log.sweep(at.index, left, &mut unquoted, effects)?);
         }
     }
-    unquoted.tell(at.view, effects)?;
+    unquoted.send(at.view, effects)?;
     // Advance the shard clock, so that idempotency keys also expire on an idle shard.
     KeyTime::at(at.view, at.level, proposed_ms, Ts::default())?.store(effects);
     Ok(Reply::Done)
@@ -113,7 +113,7 @@ impl<'a> Log<'a> {
         }))
     }
 
-    fn has_stubs(&self) -> bool {
+    fn has_tombstones(&self) -> bool {
         self.tail.expired.next() < self.tail.oldest
     }
 
@@ -127,23 +127,23 @@ impl<'a> Log<'a> {
     }
 
     /// Whether the oldest of the `kept` entries, which has the timestamp `ts`, must be removed now.
-    fn goes(&self, ts: Ts, kept: &Kept) -> bool {
+    fn must_remove(&self, ts: Ts, kept: &Kept) -> bool {
         let entries = kept.entries + u64::from(planted!("sweep_takes_one_more"));
         !self.record.retention.keeps(ts, self.at) || !self.record.retention.holds(entries, kept.bytes)
     }
 
     fn is_due(&self) -> Result<bool, ApplyError> {
-        if self.has_stubs() && self.keys.is_due(&self.tail) {
+        if self.has_tombstones() && self.keys.is_due(&self.tail) {
             return Ok(true);
         }
         if self.record.retention == Retention::FOREVER {
-            return Ok(!self.has_stubs());
+            return Ok(!self.has_tombstones());
         }
         if self.tail.oldest > self.tail.head {
             return Ok(false);
         }
         let oldest = EntryStamp::read(self.view, &keys::entry(self.channel, self.tail.oldest))?;
-        Ok(self.goes(oldest.ts, &self.kept()))
+        Ok(self.must_remove(oldest.ts, &self.kept()))
     }
 
     /// Expires idempotency records and removes entries, at most `most` in total. Returns their number.
@@ -161,14 +161,14 @@ impl<'a> Log<'a> {
         }
         let expired = seqs(before.expired, self.tail.expired);
         let removed = self.remove(most.saturating_sub(expired), unquoted, effects)?;
-        if self.record.retention == Retention::FOREVER && !self.has_stubs() {
+        if self.record.retention == Retention::FOREVER && !self.has_tombstones() {
             effects.delete(keys::retained(self.channel));
         }
         if self.tail.oldest != before.oldest {
             self.tail.changed = index;
         }
         if self.tail != before {
-            if self.keys.is_by_stamps() {
+            if self.keys.uses_timestamps() {
                 // Records have expired as of this time, so later entries must not have an earlier one. Otherwise a retry could find its
                 // record gone and still pass the age check.
                 self.tail.last_ts = self.now;
@@ -194,51 +194,51 @@ impl<'a> Log<'a> {
         unquoted: &mut unquote::Gone,
         effects: &mut Effects,
     ) -> Result<u32, ApplyError> {
-        let mut going = Vec::new();
+        let mut removable = Vec::new();
         let (mut seq, mut kept, mut beside) = (self.tail.oldest, self.kept(), 0);
-        while seq <= self.tail.head && going.len() < most as usize {
+        while seq <= self.tail.head && removable.len() < most as usize {
             let entry: EntryRecord = read_present(self.view, &keys::entry(self.channel, seq))?;
             // If the entry's key is about to expire, wait for that, so that the entry needs no tombstone.
             let passed_soon =
-                self.keys.is_by_stamps() && seq > self.tail.expired && self.keys.has_passed(entry.ts, 0);
-            if !self.goes(entry.ts, &kept) || passed_soon {
+                self.keys.uses_timestamps() && seq > self.tail.expired && self.keys.has_passed(entry.ts, 0);
+            if !self.must_remove(entry.ts, &kept) || passed_soon {
                 break;
             }
             if effects.level().counts_unread() {
                 beside += exceptions(&entry).len() + mentioning::mentioned(&entry).len();
-                if beside > SWEPT_RECORDS_MAX && !going.is_empty() {
+                if beside > SWEPT_RECORDS_MAX && !removable.is_empty() {
                     break;
                 }
             }
             kept.without(&entry);
-            going.push((seq, entry));
+            removable.push((seq, entry));
             seq = seq.next();
         }
-        let until = self.remove_around(self.tail.oldest, seq, effects)?;
+        let until = self.remove_side_records(self.tail.oldest, seq, effects)?;
         let removed = seqs(self.tail.oldest, until);
         let mut uncounted = Removed::of(self.view, self.channel);
-        for (seq, entry) in going.into_iter().take_while(|(seq, _)| *seq < until) {
+        for (seq, entry) in removable.into_iter().take_while(|(seq, _)| *seq < until) {
             if effects.level().counts_unread() {
                 self.tail.gone = entry.counted;
             }
             self.record.swept_index = entry.index;
-            if self.tail.tallies(seq) {
+            if self.tail.is_indexed(seq) {
                 uncounted.forget(seq, &entry, effects)?;
             }
             self.tail.bytes = self.tail.bytes.saturating_sub(entry.size());
-            self.tail.news = self.tail.news.saturating_sub(u64::from(entry.is_news()));
-            mention::forget_swept(&self.record.info.app, &self.record.info.group, &entry, effects);
+            self.tail.news = self.tail.news.saturating_sub(u64::from(entry.is_quote_notice()));
+            mention::delete_local_record(&self.record.info.app, &self.record.info.group, &entry, effects);
             if planted!("sweep_forgets_keys") {
                 let (sender, id) = (entry.sender_number, entry.client_message_id);
                 effects.delete(keys::sent(self.channel, sender, id));
             }
-            let (stub, quoted) = entry.into_stub();
+            let (tombstone, quoted) = entry.into_tombstone();
             self.forget_quote(seq, quoted.as_deref(), unquoted, effects)?;
             let key = keys::entry(self.channel, seq);
             if seq <= self.tail.expired {
                 effects.delete(key);
             } else {
-                effects.put(key, &stub);
+                effects.put(key, &tombstone);
             }
         }
         uncounted.store(effects);
@@ -248,18 +248,18 @@ impl<'a> Log<'a> {
     }
 
     /// Deletes the side table records of the messages `from..to`, within the budget. Returns the exclusive end of the cleared range.
-    fn remove_around(&self, from: Seq, to: Seq, effects: &mut Effects) -> Result<Seq, ApplyError> {
+    fn remove_side_records(&self, from: Seq, to: Seq, effects: &mut Effects) -> Result<Seq, ApplyError> {
         if from >= to {
             return Ok(to);
         }
         let mut until = to;
         let mut found = Vec::new();
-        for table in keys::BESIDE_MESSAGES {
-            let (low, high) = keys::beside(table, self.channel, from, until);
+        for table in keys::SIDE_TABLES {
+            let (low, high) = keys::side_table(table, self.channel, from, until);
             let records = self.view.scan(&low, &high, SWEPT_RECORDS_MAX)?;
             let full = records.len() == SWEPT_RECORDS_MAX;
             for (key, _) in records {
-                let seq = keys::beside_seq(&key);
+                let seq = keys::side_table_seq(&key);
                 let seq =
                     seq.ok_or_else(|| corrupt(&key, "the key does not refer to a message".to_owned()))?;
                 found.push((seq, key));
@@ -305,7 +305,7 @@ struct Kept {
 
 impl Kept {
     fn without(&mut self, entry: &EntryRecord) {
-        self.entries = self.entries.saturating_sub(u64::from(!entry.is_news()));
+        self.entries = self.entries.saturating_sub(u64::from(!entry.is_quote_notice()));
         self.bytes = self.bytes.saturating_sub(entry.size());
     }
 }
@@ -317,12 +317,12 @@ fn seqs(from: Seq, to: Seq) -> u32 {
 
 impl EntryRecord {
     /// Splits the entry into its tombstone, which stays until its idempotency record expires, and its options.
-    fn into_stub(self) -> (Self, Option<Box<KeptQualities>>) {
-        let stub = Self {
+    fn into_tombstone(self) -> (Self, Option<Box<KeptQualities>>) {
+        let tombstone = Self {
             qualities: None,
             body: Bytes::new(),
             ..self
         };
-        (stub, self.qualities)
+        (tombstone, self.qualities)
     }
 }

@@ -27,16 +27,16 @@ pub(crate) fn to_act(view: &dyn View, claims: &GrantClaims) -> Result<Right, App
     if claims.version < ends.rights {
         return Ok(Right::Stale);
     }
-    judge(view, claims, &ends, FencedUserRecord::newest)
+    validate(view, claims, &ends, FencedUserRecord::newest)
 }
 
 /// Validates a grant for reading. Mutes and lost permissions do not make it stale.
 pub(crate) fn to_read(view: &dyn View, claims: &GrantClaims) -> Result<Right, ApplyError> {
     let ends = ends(view, claims.group_ref())?;
-    judge(view, claims, &ends, |last| last.ended)
+    validate(view, claims, &ends, |last| last.ended)
 }
 
-fn judge(
+fn validate(
     view: &dyn View,
     claims: &GrantClaims,
     ends: &FencesRecord,

@@ -6,7 +6,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, UserNumber};
 use throng_protocol::model::{GrantClaims, Permissions};
 
-use super::admit::{entitled, granted};
+use super::admit::{authorize, check_claims};
 use super::fence::ends;
 use super::rights::{self, Right};
 use crate::outcome::{Outcome, Stop};
@@ -17,19 +17,19 @@ use crate::{Reply, View, keys};
 const WANTED: Permissions = Permissions::SEND;
 
 /// A mute forbids signals too.
-const SPEAKS: bool = true;
+const MUTE_APPLIES: bool = true;
 
 /// Authorizes a signal to a group of which this shard may have no state. Known revocations apply, but missing fences are not awaited.
-pub(crate) fn judge_grant(view: &dyn View, claims: &GrantClaims, now_ms: u64) -> Outcome<()> {
+pub(crate) fn authorize_by_grant(view: &dyn View, claims: &GrantClaims, now_ms: u64) -> Outcome<()> {
     if rights::to_act(view, claims)? == Right::Stale {
         return Err(Stop::with(Reply::GrantStale));
     }
-    granted(claims, WANTED, SPEAKS, now_ms)
+    check_claims(claims, WANTED, MUTE_APPLIES, now_ms)
 }
 
 /// Authorizes a signal to a channel or to the whole group. Returns the version of the group's last fence, or the refusal that a message
 /// would get.
-pub(crate) fn judge(
+pub(crate) fn authorize_signal(
     view: &dyn View,
     channel: Option<ChannelNumber>,
     claims: &GrantClaims,
@@ -54,9 +54,9 @@ pub(crate) fn judge(
         );
         return Err(Stop::refused(Code::Forbidden, text));
     }
-    match entitled(view, log.as_ref(), claims, WANTED, SPEAKS, now_ms) {
+    match authorize(view, log.as_ref(), claims, WANTED, MUTE_APPLIES, now_ms) {
         Err(Stop::Answer(_)) if planted!("signal_not_judged") => {}
-        judged => judged?,
+        result => result?,
     }
     if let Some(log) = log.filter(|log| log.archived && claims.number != UserNumber(0)) {
         let text = format!("channel {} is archived", log.info.channel);

@@ -35,7 +35,7 @@ impl Gone {
     }
 
     /// Queues one delivery per shard. A shard whose outbox is full is skipped, and keeps sending notices, which is harmless.
-    pub(crate) fn tell(self, view: &dyn View, effects: &mut Effects) -> Result<(), ApplyError> {
+    pub(crate) fn send(self, view: &dyn View, effects: &mut Effects) -> Result<(), ApplyError> {
         for (shard, quotes) in self.0 {
             if planted!("unquoted_still_told") {
                 continue;

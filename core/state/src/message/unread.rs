@@ -24,7 +24,7 @@ use crate::record::{ChangedRecord, EntryRecord, ExceptionRecord, Record, TailRec
 use crate::{ApplyError, View, keys};
 
 /// Writes the per-user corrections of a new entry, and indexes its mentions.
-pub(super) fn note(
+pub(super) fn index_entry(
     view: &dyn View,
     channel: ChannelNumber,
     seq: Seq,
@@ -60,7 +60,7 @@ pub(crate) fn exceptions(entry: &EntryRecord) -> Vec<(UserNumber, i8)> {
     if entry.kind != EntryKind::Message {
         return Vec::new();
     }
-    if !entry.is_for_some() {
+    if !entry.is_targeted() {
         let own = sender.filter(|_| !uncounted).map(|sender| (sender, -1));
         return own.into_iter().collect();
     }
@@ -79,7 +79,7 @@ pub(crate) fn exceptions(entry: &EntryRecord) -> Vec<(UserNumber, i8)> {
 pub(crate) fn counts_for_all(entry: &EntryRecord) -> bool {
     let qualities = entry.qualities.as_deref();
     let uncounted = qualities.is_some_and(|qualities| qualities.said.uncounted);
-    entry.kind == EntryKind::Message && !uncounted && !entry.is_for_some()
+    entry.kind == EntryKind::Message && !uncounted && !entry.is_targeted()
 }
 
 /// Buffers the corrections for the messages that one command removes, because the view lacks the command's own writes.

@@ -27,7 +27,7 @@ use crate::record::{
 use crate::{ApplyError, View, keys};
 
 /// Sets the version of the target's block to the change entry `version`.
-pub(super) fn note(channel: ChannelNumber, target: Seq, version: Seq, effects: &mut Effects) {
+pub(super) fn set_version(channel: ChannelNumber, target: Seq, version: Seq, effects: &mut Effects) {
     effects.put(keys::block(channel, Block::of(target)), &BlockRecord { version });
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn versions(
             next = Some(block.block.first());
             break;
         }
-        named.extend(reading.told(block)?);
+        named.extend(reading.visible_version(block)?);
         next = full.then(|| block.block.next().first());
     }
     let through = next.map_or(wanted.to, |next| before(next).min(wanted.to));
@@ -123,7 +123,7 @@ struct Reading<'a> {
 
 impl Reading<'_> {
     /// The block with the latest change that the reader may see; `None` if there is none after `since`.
-    fn told(&mut self, block: ChangedBlock) -> Result<Option<ChangedBlock>, ApplyError> {
+    fn visible_version(&mut self, block: ChangedBlock) -> Result<Option<ChangedBlock>, ApplyError> {
         if block.version <= self.wanted.since {
             return Ok(None);
         }

@@ -12,7 +12,7 @@ use throng_protocol::model::ChannelInfo;
 
 use super::management::{listed_channel, member_info};
 use crate::limits::CHANNELS_LOOKED_MAX;
-use crate::management::access::Entrant;
+use crate::management::access::MemberAccess;
 use crate::record::{
     ChannelRecord, ListedRecord, MemberRecord, Record, RoleRecord, UserGroupRecord, corrupt, read,
 };
@@ -33,16 +33,16 @@ fn entered_by_name<'a, T>(
     of: GroupRef<'_>,
     number: UserNumber,
     channels: impl IntoIterator<Item = &'a ChannelId>,
-    make: impl Fn(&Entrant<'_>, ChannelRecord) -> Result<T, ApplyError>,
+    make: impl Fn(&MemberAccess<'_>, ChannelRecord) -> Result<T, ApplyError>,
 ) -> Result<Vec<T>, ApplyError> {
     let mut found = Vec::new();
-    if let Some(entrant) = Entrant::of(view, of, number)? {
+    if let Some(member_access) = MemberAccess::of(view, of, number)? {
         for channel in channels {
             let record = read::<ChannelRecord>(view, &keys::channel(of.app, of.group, channel))?;
             if let Some(record) = record
-                && entrant.gets_into(&record)?
+                && member_access.can_access(&record)?
             {
-                found.push(make(&entrant, record)?);
+                found.push(make(&member_access, record)?);
             }
         }
     }
@@ -83,9 +83,9 @@ pub fn named_channels(
     entered_by_name(view, of, number, channels, place)
 }
 
-fn place(entrant: &Entrant<'_>, record: ChannelRecord) -> Result<ChannelPlace, ApplyError> {
+fn place(member_access: &MemberAccess<'_>, record: ChannelRecord) -> Result<ChannelPlace, ApplyError> {
     Ok(ChannelPlace {
-        since_ms: entrant.access_ms(&record)?.unwrap_or(0),
+        since_ms: member_access.access_ms(&record)?.unwrap_or(0),
         private: record.access.private > 0,
         channel: record.info.channel,
         number: record.info.number,
@@ -135,10 +135,10 @@ fn entered<T>(
     number: UserNumber,
     after: Option<&ChannelId>,
     limit: usize,
-    make: impl Fn(&Entrant<'_>, ChannelRecord) -> Result<T, ApplyError>,
+    make: impl Fn(&MemberAccess<'_>, ChannelRecord) -> Result<T, ApplyError>,
 ) -> Result<Option<Entered<T>>, ApplyError> {
     let GroupRef { app, group } = of;
-    let Some(entrant) = Entrant::of(view, of, number)? else {
+    let Some(member_access) = MemberAccess::of(view, of, number)? else {
         return Ok(None);
     };
     let (from, to) = match after {
@@ -154,8 +154,8 @@ fn entered<T>(
         }
         let record = ChannelRecord::decode(&key, &value)?;
         looked = Some(record.info.channel.clone());
-        if entrant.gets_into(&record)? || planted!("list_names_private") {
-            made.push(make(&entrant, record)?);
+        if member_access.can_access(&record)? || planted!("list_names_private") {
+            made.push(make(&member_access, record)?);
         }
     }
     let looked = looked.filter(|_| !is_last);

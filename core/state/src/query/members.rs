@@ -13,7 +13,7 @@ use throng_protocol::model::Permissions;
 
 use super::member_index::{Index, Kind, Merge, admitted, member};
 use crate::limits::MEMBER_INDEX_READS_MAX;
-use crate::management::access::Entrant;
+use crate::management::access::MemberAccess;
 use crate::management::role;
 use crate::record::{ChannelRecord, GroupRecord, MemberRecord, RoleRecord, UserGroupRecord, read};
 use crate::{ApplyError, View, keys};
@@ -29,7 +29,7 @@ pub fn list_members(
     let Some(group) = read::<GroupRecord>(view, &keys::group(app, name))? else {
         return refuse(Code::GroupUnknown, format!("there is no group {name}"));
     };
-    let Some(reader) = Entrant::of(view, of, by)? else {
+    let Some(reader) = MemberAccess::of(view, of, by)? else {
         let text = format!("only members of {name} may list its members");
         return refuse(Code::NotMember, text);
     };
@@ -64,7 +64,7 @@ struct MemberList<'a> {
     view: &'a dyn View,
     of: GroupRef<'a>,
     group: GroupRecord,
-    reader: Entrant<'a>,
+    reader: MemberAccess<'a>,
 }
 
 impl MemberList<'_> {
@@ -140,7 +140,7 @@ impl MemberList<'_> {
     fn accessible(&self, name: &ChannelId) -> Result<Option<ChannelRecord>, ApplyError> {
         let key = keys::channel(self.of.app, self.of.group, name);
         Ok(match read::<ChannelRecord>(self.view, &key)? {
-            Some(channel) if self.reader.gets_into(&channel)? => Some(channel),
+            Some(channel) if self.reader.can_access(&channel)? => Some(channel),
             _ => None,
         })
     }

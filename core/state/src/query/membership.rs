@@ -21,7 +21,7 @@ pub fn memberships(
     after: Option<&GroupId>,
     limit: usize,
 ) -> Result<Option<Vec<(GroupId, MembershipRecord)>>, ApplyError> {
-    if !membership::are_known(view)? {
+    if !membership::is_backfilled(view)? {
         return Ok(None);
     }
     let mut groups = Vec::new();

@@ -212,7 +212,7 @@ pub fn right_in(
         return Ok(None);
     };
     Ok(Some(match rights::to_read(view, claims)? {
-        Right::Held => access::judge(view, &log, claims)?,
+        Right::Held => access::check_access(view, &log, claims)?,
         other => other,
     }))
 }
@@ -230,7 +230,7 @@ pub fn signal(
     claims: &GrantClaims,
     now_ms: u64,
 ) -> Result<Verdict<u64>, ApplyError> {
-    verdict(signals::judge(view, channel, claims, now_ms))
+    verdict(signals::authorize_signal(view, channel, claims, now_ms))
 }
 
 /// Authorizes a signal to a group of which this shard may have no state.
@@ -239,12 +239,12 @@ pub fn signal_by_grant(
     claims: &GrantClaims,
     now_ms: u64,
 ) -> Result<Verdict<()>, ApplyError> {
-    verdict(signals::judge_grant(view, claims, now_ms))
+    verdict(signals::authorize_by_grant(view, claims, now_ms))
 }
 
 /// Whether the leader must propose a retention pass to advance the shard clock, because no command has done so for long.
 pub fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
-    lived::is_to_be_told(view, now_ms)
+    lived::needs_time_report(view, now_ms)
 }
 
 /// Examines the next `limit` channels with a retention policy after `after`. Returns those that need a retention pass, and the last one

@@ -83,7 +83,7 @@ struct Builder<'a> {
 impl Builder<'_> {
     fn add(&mut self, seq: Seq, entry: &EntryRecord) -> Result<(), ApplyError> {
         match entry.kind {
-            EntryKind::Message if entry.is_for_some() => self.ask_readers(entry),
+            EntryKind::Message if entry.is_targeted() => self.ask_readers(entry),
             EntryKind::Message => {
                 self.last = Some(seq);
                 self.push(seq, Seq(0), entry)?;
@@ -108,14 +108,14 @@ impl Builder<'_> {
     fn push(&mut self, seq: Seq, removes: Seq, message: &EntryRecord) -> Result<(), ApplyError> {
         let is_removal = removes > Seq(0);
         let mentioned = self.mentioned(if is_removal { removes } else { seq }, message)?;
-        let is_told = !(mentioned.is_empty() || is_removal && planted!("mention_kept_after_recall"));
+        let has_mentions = !(mentioned.is_empty() || is_removal && planted!("mention_kept_after_recall"));
         self.update.entries.push(UpdateEntry {
             seq,
             removes,
             sender: message.sender_number,
             at_ms: message.ts.millis(),
-            uncounted: !unread::counts_for_all(message) || is_removal && !self.tail.tallies(removes),
-            mentioned: is_told.then(|| Box::new(mentioned)),
+            uncounted: !unread::counts_for_all(message) || is_removal && !self.tail.is_indexed(removes),
+            mentioned: has_mentions.then(|| Box::new(mentioned)),
         });
         Ok(())
     }
@@ -136,7 +136,7 @@ impl Builder<'_> {
     fn add_change(&mut self, seq: Seq, change: &EntryRecord) -> Result<(), ApplyError> {
         let channel = self.update.number;
         let target: EntryRecord = read_present(self.view, &keys::entry(channel, change.target))?;
-        if target.is_for_some() {
+        if target.is_targeted() {
             self.ask_readers(&target);
             return Ok(());
         }

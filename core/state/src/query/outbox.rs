@@ -104,14 +104,14 @@ pub fn fence_waits(
     for (key, _) in view.scan(&from, &to, CHANNELS_PER_GROUP_MAX as usize)? {
         let target = keys::group_shard_of(&key)
             .ok_or_else(|| corrupt(&key, "the key has no valid shard id".to_owned()))?;
-        let tells = |delivery: &Delivery| {
+        let is_awaited = |delivery: &Delivery| {
             let change = delivery.change();
             change.is_some_and(|(of, within, made)| of == app && within == group && made <= version)
         };
         let (mut after, mut last) = (0, None);
         loop {
             let pending = outbox_pending(view, target, after, WAITS_READ)?;
-            if let Some(found) = pending.iter().rfind(|pending| tells(&pending.delivery)) {
+            if let Some(found) = pending.iter().rfind(|pending| is_awaited(&pending.delivery)) {
                 last = Some(found.number);
             }
             match pending.last() {

@@ -6,7 +6,7 @@ use throng_protocol::ids::{AppId, ChannelId, GroupRef, UserId, UserNumber};
 
 use super::user_number;
 use crate::limits::PROFILE_CHANGES_MAX;
-use crate::management::access::Entrant;
+use crate::management::access::MemberAccess;
 use crate::record::{
     AppSettingsRecord, ChannelRecord, HeadingRecord, ProfileChangeRecord, ProfileRecord, Record, read,
 };
@@ -59,7 +59,7 @@ pub fn group_profile(
         let text = format!("there is no group {group}");
         return Ok(Err(Reply::refused(Code::GroupUnknown, text)));
     }
-    let member = match by.map(|number| Entrant::of(view, of, number)).transpose()? {
+    let member = match by.map(|number| MemberAccess::of(view, of, number)).transpose()? {
         Some(None) => {
             let text = format!("only members of {group} may read its profile");
             return Ok(Err(Reply::refused(Code::NotMember, text)));
@@ -71,7 +71,7 @@ pub fn group_profile(
         if let Some(record) = read::<ChannelRecord>(view, &keys::channel(app, group, channel))?
             && member
                 .as_ref()
-                .map_or(Ok(true), |member| member.gets_into(&record))?
+                .map_or(Ok(true), |member| member.can_access(&record))?
         {
             channels.push((channel.clone(), heading(view, of, Some(channel))?));
         }

@@ -16,7 +16,7 @@ use super::{group_defaults, group_push, heading};
 use crate::erasure::is_erased;
 use crate::keys::Key;
 use crate::limits::{PUSH_INDEX_READS_MAX, PUSH_WALK_ACCESSES_MAX};
-use crate::management::access::Entrant;
+use crate::management::access::MemberAccess;
 use crate::management::access_history::Badges;
 use crate::management::membership::joined_at_ms;
 use crate::record::{
@@ -213,12 +213,12 @@ impl<'a> Rights<'a> {
         let roles = self.roles(number, &mut badges)?;
         let user_groups = self.user_groups(number, &mut badges)?;
         let joined_ms = joined_at_ms(self.view, self.of, number)?;
-        let entrant = Entrant::new(self.view, self.of, number, record.since, badges);
+        let member_access = MemberAccess::new(self.view, self.of, number, record.since, badges);
         let mut access_ms = Vec::with_capacity(self.channels.len());
         for channel in self.channels {
             let let_in_ms = channel
                 .as_ref()
-                .map_or(Ok(None), |channel| entrant.access_ms(channel))?;
+                .map_or(Ok(None), |channel| member_access.access_ms(channel))?;
             access_ms.push(let_in_ms.map(|let_in_ms| let_in_ms.max(joined_ms)));
         }
         let roles = roles.into_iter().map(|one| (Audience::Role(one.role), one.held));

@@ -19,8 +19,8 @@ use crate::{ApplyError, View, keys};
 /// Whether a channel has changed after a log index; also if its log is not on this shard.
 pub fn has_changed(view: &dyn View, channel: ChannelNumber, since: u64) -> Result<bool, ApplyError> {
     let tail = read::<TailRecord>(view, &keys::tail(channel))?;
-    let is_unheard = planted!("list_misses_changes");
-    Ok(tail.is_none_or(|tail| tail.changed > since && !is_unheard))
+    let misses_changes = planted!("list_misses_changes");
+    Ok(tail.is_none_or(|tail| tail.changed > since && !misses_changes))
 }
 
 /// The unread counts of a channel for the holder of a grant. They start after the latest of the read position, the "mark all as read"
@@ -41,7 +41,7 @@ pub fn unread(
     let position = ask.position.filter(|position| position.epoch == log.epoch);
     let read_to = position.map_or(Seq(0), |position| position.seq).min(tail.head);
     let read_to = read_to.max(place_of(view, channel, &tail, read_to, ask.all)?);
-    let mut after = got_in(view, channel, &tail, read_to, since_ms(ask, now_ms))?;
+    let mut after = access_start(view, channel, &tail, read_to, since_ms(ask, now_ms))?;
     if ask.since_ms == 0 && !ask.again {
         // Without a start of access, as for members from before cluster version 2, older messages count only after a "mark as unread".
         let upgraded = read::<UpgradedRecord>(view, &keys::upgraded(channel))?.unwrap_or_default();
@@ -53,7 +53,7 @@ pub fn unread(
     };
     let mut count = unread::count(view, channel, &tail, claims.number, after)?;
     for seq in hidden.iter().filter(|seq| **seq > after && **seq <= tail.head) {
-        if tail.tallies(*seq)
+        if tail.is_indexed(*seq)
             && *seq >= tail.oldest
             && unread::counts_for(view, channel, *seq, claims.number)?
         {
@@ -100,7 +100,7 @@ fn place_of(
 }
 
 /// The later of the read position and the last entry before the user's access began.
-fn got_in(
+fn access_start(
     view: &dyn View,
     channel: ChannelNumber,
     tail: &TailRecord,

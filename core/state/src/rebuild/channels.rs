@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupId, ShardId, UserNumber};
 use throng_protocol::model::{ChannelInfo, Retention};
 
-use super::{Rebuild, Way};
+use super::{Rebuild, ShardPair};
 use crate::effect::Effects;
 use crate::limits::CHANNEL_COUNTER_BITS;
 use crate::message::open::empty_tail;
@@ -28,7 +28,7 @@ pub(super) struct Channels {
     listed: BTreeMap<ChannelNumber, Vec<(UserNumber, u64)>>,
     logs: BTreeMap<ChannelNumber, LogRecord>,
     /// The outbox records that open a log.
-    opening: BTreeMap<ChannelNumber, (Way, u64)>,
+    opening: BTreeMap<ChannelNumber, (ShardPair, u64)>,
     /// The logs that an outbox record deletes.
     deleting: BTreeSet<ChannelNumber>,
     /// The number of private channels of each group.
@@ -70,13 +70,13 @@ impl Channels {
     /// Takes the retention from each log whose shard has received more records than management has sent.
     pub fn keep_later_retention(
         &mut self,
-        outboxes: &BTreeMap<Way, OutboxRecord>,
-        inboxes: &BTreeMap<Way, u64>,
+        outboxes: &BTreeMap<ShardPair, OutboxRecord>,
+        inboxes: &BTreeMap<ShardPair, u64>,
     ) {
         for (number, channel) in &mut self.managed {
             let issuer = u32::try_from(number.0 >> CHANNEL_COUNTER_BITS).unwrap_or_default();
-            let way = (ShardId(issuer), channel.info.shard);
-            let is_ahead = inboxes.get(&way).copied() > outboxes.get(&way).map(|outbox| outbox.last);
+            let pair = (ShardId(issuer), channel.info.shard);
+            let is_ahead = inboxes.get(&pair).copied() > outboxes.get(&pair).map(|outbox| outbox.last);
             if let Some(log) = self.logs.get(number).filter(|_| is_ahead) {
                 channel.retention = log.retention;
             }
@@ -87,7 +87,7 @@ impl Channels {
     pub fn settle(
         &mut self,
         groups: &BTreeMap<(AppId, GroupId), u64>,
-        inboxes: &BTreeMap<Way, u64>,
+        inboxes: &BTreeMap<ShardPair, u64>,
         now_ms: u64,
     ) {
         let group_of = |info: &ChannelInfo| (info.app.clone(), info.group.clone());
@@ -95,7 +95,7 @@ impl Channels {
         self.managed
             .retain(|_, channel| groups.contains_key(&group_of(&channel.info)));
         self.opening
-            .retain(|_, (way, number)| inboxes.get(way).is_none_or(|last| *last < *number));
+            .retain(|_, (pair, number)| inboxes.get(pair).is_none_or(|last| *last < *number));
         for (number, ChannelRecord { info, access, .. }) in &mut self.managed {
             let private = self.logs.get(number).map_or(0, |log| log.private);
             if access.private == 0 && private > access.changed {
@@ -205,7 +205,7 @@ impl Rebuild {
         // No command has had the log indexes just below the new incarnation's.
         for (log, index) in obsolete.zip((0..self.incarnation.first_counter()).rev()) {
             let info = &log.info;
-            effects.put(keys::fences(&info.app, &info.group), &self.all_void());
+            effects.put(keys::fences(&info.app, &info.group), &self.void_all_grants());
             if channels.deleting.contains(&info.number) {
                 // The outbox records before the deletion need the log.
                 let epoch = self.epoch_of(info.number);
@@ -225,7 +225,7 @@ impl Rebuild {
 
     fn put_log(&self, log: &LogRecord, effects: &mut Effects) {
         let (info, number) = (&log.info, log.info.number);
-        effects.put(keys::fences(&info.app, &info.group), &self.all_void());
+        effects.put(keys::fences(&info.app, &info.group), &self.void_all_grants());
         if !self.channels.has_log(number) {
             effects.put(keys::tail(number), &empty_tail(effects.level()));
         }
@@ -267,7 +267,7 @@ fn delete_log(info: &ChannelInfo, index: u64, effects: &mut Effects) {
     for key in [keys::log, keys::tail, keys::retained, keys::rewritten] {
         effects.delete(key(info.number));
     }
-    purge::doom_log(info.number, &info.app, &info.group, effects);
+    purge::enqueue_log(info.number, &info.app, &info.group, effects);
     if effects.level().scrubs_channels() {
         let list = DeletedChannelsRecord {
             app: info.app.clone(),

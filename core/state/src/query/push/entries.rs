@@ -126,7 +126,7 @@ impl<'a> Log<'a> {
 impl Message {
     /// Whether the entry `at`, which is this message or an edit of it, makes it due in rounds of a kind.
     pub(super) fn is_due(&self, at: Seq, kind: RoundKind) -> bool {
-        let (is_new, is_targeted) = (at == self.seq, self.entry.is_for_some());
+        let (is_new, is_targeted) = (at == self.seq, self.entry.is_targeted());
         let adds = |by_name: bool| {
             let mut mentions = self.mentions.iter();
             mentions.any(|(audience, seq)| *seq == at && matches!(audience, Audience::User(_)) == by_name)
