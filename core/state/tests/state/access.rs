@@ -31,7 +31,7 @@ fn shards() -> (MapView, MapView) {
     management.reply(&put_user_group("t"));
     assert_eq!(group_version(&management), 7);
     let mut message = MapView::new(Plane::Message);
-    hand_over(&mut management, &mut message, 100);
+    deliver_outbox(&mut management, &mut message, 100);
     (management, message)
 }
 
@@ -83,35 +83,35 @@ fn an_access_list_change_goes_only_to_the_channels_shard_and_a_retry_waits_for_i
 #[test]
 fn sends_and_changes_need_access_but_a_retry_of_an_acked_send_does_not() {
     let (mut management, mut message_shard) = shards();
-    let mut said = message(2, 1, "before");
-    said.channel = NUMBER;
-    said.claims = grant_now(&management, 2).expect("a member");
-    appends(&mut message_shard, &said);
+    let mut sent = message(2, 1, "before");
+    sent.channel = NUMBER;
+    sent.claims = grant_now(&management, 2).expect("a member");
+    appends(&mut message_shard, &sent);
     management.reply(&set_list("c", true, &["r"], &[]));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     assert!(
         matches!(
-            message_shard.reply(&append(&said)),
+            message_shard.reply(&append(&sent)),
             Reply::Appended { repeat: true, .. }
         ),
         "a retry gets its ack"
     );
-    said.client_message_id.0 = 2;
+    sent.client_message_id.0 = 2;
     assert_eq!(
-        message_shard.reply(&append(&said)),
+        message_shard.reply(&append(&sent)),
         Reply::GrantStale,
         "a grant from before the channel became private is stale"
     );
-    said.claims = grant_now(&management, 2).expect("a member");
-    unchanged(&mut message_shard, &append(&said), &Reply::NoAccess);
+    sent.claims = grant_now(&management, 2).expect("a member");
+    unchanged(&mut message_shard, &append(&sent), &Reply::NoAccess);
     let mut modified = change(2, 3, 1, modify("late"));
-    (modified.channel, modified.claims) = (NUMBER, said.claims.clone());
+    (modified.channel, modified.claims) = (NUMBER, sent.claims.clone());
     unchanged(&mut message_shard, &command(&modified), &Reply::NoAccess);
     // Gaining access needs no outbox record, because the next grant carries the role.
     management.reply(&assign(2, &["r"]));
     assert_eq!(deliveries(&management, MESSAGE), []);
-    said.claims = grant_now(&management, 2).expect("a member");
-    appends(&mut message_shard, &said);
+    sent.claims = grant_now(&management, 2).expect("a member");
+    appends(&mut message_shard, &sent);
     // The app has access to all of its channels.
     let mut by_app = message(1, 9, "from the app");
     by_app.channel = NUMBER;
@@ -141,7 +141,7 @@ fn losing_a_role_or_user_group_is_a_fence_only_if_private_channels_exist() {
     let early = grant_now(&management, 3).expect("a member");
     management.reply(&set_list("c", true, &["r"], &["t"]));
     management.reply(&assign(2, &["r"]));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     assert_eq!(right(&message_shard, &management, 2), Some(Right::Held));
     assert_eq!(right(&message_shard, &management, 3), Some(Right::Held));
     assert_eq!(
@@ -156,7 +156,7 @@ fn losing_a_role_or_user_group_is_a_fence_only_if_private_channels_exist() {
         fences(&management),
         [(2, FenceKind::Access), (3, FenceKind::Access)]
     );
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     assert_eq!(
         query::right_in(&message_shard, NUMBER, &held).expect("readable"),
         Some(Right::Stale)
@@ -170,16 +170,16 @@ fn losing_a_role_or_user_group_is_a_fence_only_if_private_channels_exist() {
 #[test]
 fn shrinking_an_access_list_puts_a_channel_wide_fence_into_the_feed() {
     let (mut management, mut message_shard) = shards();
-    let mut said = message(1, 1, "before");
-    said.channel = NUMBER;
-    said.claims = grant_now(&management, 1).expect("a member");
-    message_shard.reply(&append(&said));
+    let mut sent = message(1, 1, "before");
+    sent.channel = NUMBER;
+    sent.claims = grant_now(&management, 1).expect("a member");
+    message_shard.reply(&append(&sent));
     management.reply(&set_list("c", true, &["r"], &["t"]));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     management.reply(&set_list("c", true, &["r"], &[]));
     management.reply(&set_list("c", true, &["r"], &["t"]));
     management.reply(&set_list("c", false, &[], &[]));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     let mut at = FEED_START;
     let mut fences = Vec::new();
     loop {
@@ -215,7 +215,7 @@ fn access_list_and_user_group_entries_end_with_the_membership() {
     let user_groups = query::user_groups(&management, &app(), &group("g")).expect("readable");
     assert_eq!(user_groups[0].members, 1);
     management.reply(&join_all("g", &[2, 3]));
-    hand_over(&mut management, &mut message_shard, 99);
+    deliver_outbox(&mut management, &mut message_shard, 99);
     for (number, expected) in [
         (2, Right::NoAccess),
         (3, Right::NoAccess),
@@ -236,7 +236,7 @@ fn access_list_and_user_group_entries_end_with_the_membership() {
 fn a_new_private_channel_admits_no_member_and_cannot_be_looked_up_without_access() {
     let (mut management, mut message_shard) = shards();
     management.reply(&create_private("g", "d", true));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     let number = ChannelNumber(NUMBER.0 + 1);
     let claims = grant_now(&management, 2).expect("a member");
     assert_eq!(
@@ -252,10 +252,10 @@ fn a_new_private_channel_admits_no_member_and_cannot_be_looked_up_without_access
 fn a_deleted_channel_is_gone_at_once_and_its_records_are_purged_in_steps() {
     let (mut management, mut message_shard) = shards();
     for id in 1..=u64::try_from(PURGED_MAX).expect("small") + 10 {
-        let mut said = message(1, id, "x");
-        said.channel = NUMBER;
-        said.claims = grant_now(&management, 1).expect("a member");
-        message_shard.reply(&append(&said));
+        let mut sent = message(1, id, "x");
+        sent.channel = NUMBER;
+        sent.claims = grant_now(&management, 1).expect("a member");
+        message_shard.reply(&append(&sent));
     }
     management.reply(&set_default(Some("c")));
     decides(&mut management, &delete("c"));
@@ -267,7 +267,7 @@ fn a_deleted_channel_is_gone_at_once_and_its_records_are_purged_in_steps() {
     let info = info.expect("it is there");
     assert_eq!((info.channels, info.default_channel), (0, None));
     management.reply(&create_channel("g", "c", 1));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     let gone = query::feed_step(&message_shard, NUMBER, &FEED_START);
     assert_eq!(gone.expect("readable"), None);
     let anew = ChannelNumber(NUMBER.0 + 1);
@@ -344,17 +344,17 @@ fn a_member_without_access_can_neither_signal_nor_be_mentioned() {
     let (mut management, mut shard) = shards();
     management.reply(&set_list("c", true, &["r"], &[]));
     management.reply(&let_in("c", &[1, 2]));
-    hand_over(&mut management, &mut shard, 9);
+    deliver_outbox(&mut management, &mut shard, 9);
     let grant = |number| grant_now(&management, number).expect("a member");
-    let said = |id, mentions| {
-        let mut said = mentioning(1, id, mentions);
-        (said.channel, said.claims) = (NUMBER, grant(1));
-        said.claims.permissions = Permissions::ALL;
-        append(&said)
+    let sent = |id, mentions| {
+        let mut sent = mentioning(1, id, mentions);
+        (sent.channel, sent.claims) = (NUMBER, grant(1));
+        sent.claims.permissions = Permissions::ALL;
+        append(&sent)
     };
-    shard.reply(&said(1, to_all()));
+    shard.reply(&sent(1, to_all()));
     let named = naming(1, 0, &[2, 3]).qualities.expect("some").mentions();
-    shard.reply(&said(2, named));
+    shard.reply(&sent(2, named));
     assert_eq!(
         query::outbox_pending(&shard, ShardId(201), 0, 9).expect("readable"),
         []
@@ -375,7 +375,7 @@ fn a_member_without_access_can_neither_signal_nor_be_mentioned() {
     );
     let kept = |shard: &MapView| shard.scan(&from, &to, 9).expect("readable").len();
     assert_eq!(kept(&shard), 2);
-    hand_over(&mut management, &mut shard, 9);
+    deliver_outbox(&mut management, &mut shard, 9);
     purge(&mut shard);
     assert_eq!(kept(&shard), 0);
 }
@@ -385,7 +385,7 @@ fn a_recreated_channel_has_a_new_epoch_and_survives_a_retried_deletion() {
     let (mut management, mut message_shard) = shards();
     management.reply(&delete("c"));
     management.reply(&create_channel("g", "c", 1));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     let anew = ChannelNumber(NUMBER.0 + 1);
     let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 1, 1);
     let begun = query::page(&message_shard, anew, &wanted).present();
@@ -424,18 +424,18 @@ fn a_member_sees_exactly_the_accessible_channels() {
             (names.collect::<Vec<String>>().concat(), found.looked)
         })
     };
-    let told = |names: &str, looked: Option<&str>| Some((names.to_owned(), looked.map(channel)));
+    let expected_page = |names: &str, looked: Option<&str>| Some((names.to_owned(), looked.map(channel)));
     for (number, names) in [(1, "ad"), (2, "acd"), (3, "ad"), (4, "abcd")] {
         assert_eq!(
             listed(&management, number, None, 9),
-            told(names, None),
+            expected_page(names, None),
             "{number}"
         );
     }
     assert_eq!(listed(&management, 9, None, 9), None, "no member");
-    assert_eq!(listed(&management, 1, None, 1), told("a", Some("a")));
-    assert_eq!(listed(&management, 1, Some("a"), 1), told("d", None));
-    assert_eq!(listed(&management, 4, Some("a"), 2), told("bc", Some("c")));
+    assert_eq!(listed(&management, 1, None, 1), expected_page("a", Some("a")));
+    assert_eq!(listed(&management, 1, Some("a"), 1), expected_page("d", None));
+    assert_eq!(listed(&management, 4, Some("a"), 2), expected_page("bc", Some("c")));
     let accessible = |number| {
         let names = ["b", "c", "x", "d"].map(channel);
         let found = query::accessible(

@@ -271,9 +271,9 @@ impl World {
                 let grants = USERS.filter_map(|user| grant_now(&self.management, user));
                 self.grants.extend(grants);
             }
-            Op::Deliver(most) => drop(hand_over(&mut self.management, &mut self.message, *most)),
+            Op::Deliver(most) => drop(deliver_outbox(&mut self.management, &mut self.message, *most)),
             Op::Settle => {
-                while hand_over(&mut self.management, &mut self.message, 10) > 0 {}
+                while deliver_outbox(&mut self.management, &mut self.message, 10) > 0 {}
                 return self.check();
             }
             _ => {

@@ -41,12 +41,12 @@ fn archiving_sends_one_ordered_record_to_the_channels_shard() {
     assert_eq!(waits, [outgoing(MESSAGE, 2)]);
     assert_eq!(shard.reply(&archive("c", false)), decided(4, true, &[3]));
     assert!(!is_archived(&shard));
-    let told = query::outbox_pending(&shard, MESSAGE, 1, 9).expect("readable");
-    let told: Vec<_> = told.into_iter().map(|pending| pending.delivery).collect();
+    let records = query::outbox_pending(&shard, MESSAGE, 1, 9).expect("readable");
+    let records: Vec<_> = records.into_iter().map(|pending| pending.delivery).collect();
     let number = ChannelNumber(3 << 40 | 1);
     assert_eq!(
-        told,
-        [archive_told(number, true, 3), archive_told(number, false, 4)]
+        records,
+        [archive_delivery(number, true, 3), archive_delivery(number, false, 4)]
     );
     // Creating it again returns the existing channel.
     assert!(!creates(&mut shard, &create_channel("g", "c", 1)));
@@ -66,7 +66,7 @@ fn archiving_is_refused_for_an_unknown_channel_or_a_full_outbox() {
 fn archived() -> MapView {
     let mut shard = message_shard(2);
     shard.reply(&append(&message(1, 1, "before")));
-    take(&mut shard, archive_told(ChannelNumber(1), true, 3));
+    take(&mut shard, archive_delivery(ChannelNumber(1), true, 3));
     shard
 }
 
@@ -90,7 +90,7 @@ fn members_cannot_write_to_an_archived_channel_until_it_is_unarchived() {
     // A duplicate of the record that opened the channel does not unarchive it.
     assert_eq!(shard.reply(&deliver(1, info(1))), Reply::Done);
     refused(&mut shard, &append(&message(1, 2, "late")), Code::ChannelArchived);
-    take(&mut shard, archive_told(ChannelNumber(1), false, 4));
+    take(&mut shard, archive_delivery(ChannelNumber(1), false, 4));
     appends(&mut shard, &message(1, 2, "late"));
 }
 
@@ -114,6 +114,6 @@ fn an_archived_channel_is_readable_and_acks_retries_of_stored_messages() {
 #[test]
 fn a_record_for_an_unopened_channel_blocks_the_outbox() {
     let mut shard = message_shard(1);
-    let told = delivered(2, archive_told(ChannelNumber(9), true, 3));
-    refused(&mut shard, &told, Code::Internal);
+    let record = delivered(2, archive_delivery(ChannelNumber(9), true, 3));
+    refused(&mut shard, &record, Code::Internal);
 }

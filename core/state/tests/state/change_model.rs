@@ -21,7 +21,7 @@ enum Step {
         sender: u64,
         /// May lie beyond the end of the log.
         target: u64,
-        what: What,
+        what: ChangeKind,
         may: bool,
         /// Retry the first accepted change instead, if there is one.
         again: bool,
@@ -29,14 +29,14 @@ enum Step {
 }
 
 #[derive(Debug, Clone)]
-enum What {
+enum ChangeKind {
     Modify(u8),
     Recall,
     Delete,
     Expand { set: Vec<(u8, u8)>, remove: Vec<u8> },
 }
 
-impl What {
+impl ChangeKind {
     fn change(&self) -> Change {
         match self {
             Self::Modify(body) => modify(&format!("body {body}")),
@@ -57,13 +57,13 @@ impl What {
     }
 }
 
-fn what() -> impl Strategy<Value = What> {
+fn what() -> impl Strategy<Value = ChangeKind> {
     prop_oneof![
-        4 => any::<u8>().prop_map(What::Modify),
-        1 => Just(What::Recall),
-        1 => Just(What::Delete),
+        4 => any::<u8>().prop_map(ChangeKind::Modify),
+        1 => Just(ChangeKind::Recall),
+        1 => Just(ChangeKind::Delete),
         6 => (proptest::collection::btree_map(0..6u8, any::<u8>(), 0..4), proptest::collection::btree_set(3..9u8, 0..3))
-            .prop_map(|(set, remove)| What::Expand {
+            .prop_map(|(set, remove)| ChangeKind::Expand {
                 remove: remove.into_iter().filter(|key| !set.contains_key(key)).collect(),
                 set: set.into_iter().collect(),
             }),
@@ -80,7 +80,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// An accepted step: one entry of the model's log.
 #[derive(Debug, Clone)]
-enum Taken {
+enum Logged {
     Message {
         sender: u64,
     },
@@ -88,7 +88,7 @@ enum Taken {
         id: u64,
         sender: u64,
         target: u64,
-        what: What,
+        what: ChangeKind,
     },
 }
 
@@ -102,14 +102,14 @@ struct Message {
 
 #[derive(Default)]
 struct Model {
-    log: Vec<Taken>,
+    log: Vec<Logged>,
     ids: u64,
 }
 
 impl Model {
     /// The sender and current state of the message at `seq`, from a replay of the log.
     fn message(&self, seq: u64) -> Option<(u64, Message)> {
-        let Taken::Message { sender } = self.log.get(seq.checked_sub(1)? as usize)? else {
+        let Logged::Message { sender } = self.log.get(seq.checked_sub(1)? as usize)? else {
             return None;
         };
         let mut message = Message {
@@ -117,7 +117,7 @@ impl Model {
             ..Message::default()
         };
         for (at, taken) in (1..).zip(&self.log) {
-            let Taken::Change { target, what, .. } = taken else {
+            let Logged::Change { target, what, .. } = taken else {
                 continue;
             };
             if *target != seq {
@@ -125,10 +125,10 @@ impl Model {
             }
             message.version = at;
             match what {
-                What::Modify(body) => message.body = format!("body {body}"),
-                What::Recall => message.hole = Hole::Recalled,
-                What::Delete => message.hole = Hole::Deleted,
-                What::Expand { set, remove } => {
+                ChangeKind::Modify(body) => message.body = format!("body {body}"),
+                ChangeKind::Recall => message.hole = Hole::Recalled,
+                ChangeKind::Delete => message.hole = Hole::Deleted,
+                ChangeKind::Expand { set, remove } => {
                     let set = set
                         .iter()
                         .map(|(key, value)| (format!("k{key}"), value.to_string()));
@@ -147,9 +147,9 @@ impl Model {
     }
 
     /// The code with which a change must be refused; `None` if it must succeed.
-    fn refusal(&self, sender: u64, target: u64, what: &What, may: bool) -> Option<Code> {
+    fn refusal(&self, sender: u64, target: u64, what: &ChangeKind, may: bool) -> Option<Code> {
         let names_keys = |set: &[(u8, u8)], remove: &[u8]| !set.is_empty() || !remove.is_empty();
-        if let What::Expand { set, remove } = what
+        if let ChangeKind::Expand { set, remove } = what
             && !names_keys(set, remove)
         {
             return Some(Code::InvalidField);
@@ -158,15 +158,15 @@ impl Model {
             return Some(Code::TargetUnknown);
         };
         let allowed = match what {
-            What::Modify(_) | What::Recall => may || owner == sender,
-            What::Delete => may,
-            What::Expand { .. } => true,
+            ChangeKind::Modify(_) | ChangeKind::Recall => may || owner == sender,
+            ChangeKind::Delete => may,
+            ChangeKind::Expand { .. } => true,
         };
         if !allowed {
             return Some(Code::Forbidden);
         }
         match (message.hole, what) {
-            (Hole::None, _) | (Hole::Recalled, What::Delete) => None,
+            (Hole::None, _) | (Hole::Recalled, ChangeKind::Delete) => None,
             _ => Some(Code::TargetGone),
         }
     }
@@ -175,7 +175,7 @@ impl Model {
 fn run(shard: &mut MapView, model: &mut Model, step: &Step) -> Result<(), TestCaseError> {
     match step {
         Step::Send { sender } => {
-            model.log.push(Taken::Message { sender: *sender });
+            model.log.push(Logged::Message { sender: *sender });
             model.ids += 1;
             let body = format!("first {}", model.log.len());
             let reply = shard.reply(&append(&message(*sender, model.ids, &body)));
@@ -194,13 +194,13 @@ fn run(shard: &mut MapView, model: &mut Model, step: &Step) -> Result<(), TestCa
                 .iter()
                 .enumerate()
                 .find_map(|(place, taken)| match taken {
-                    Taken::Change {
+                    Logged::Change {
                         id,
                         sender,
                         target,
                         what,
                     } => Some((place, *id, *sender, *target, what.clone())),
-                    Taken::Message { .. } => None,
+                    Logged::Message { .. } => None,
                 });
             if let (true, Some((place, id, sender, target, what))) = (*again, earlier) {
                 let reply = shard.reply(&command(&change(sender, id, target, what.change())));
@@ -223,20 +223,20 @@ fn run(shard: &mut MapView, model: &mut Model, step: &Step) -> Result<(), TestCa
                 (
                     Reply::Changed {
                         seq,
-                        before: told,
+                        before: reported,
                         repeat: false,
                         ..
                     },
                     None,
                 ) => {
                     let (id, sender) = (model.ids, *sender);
-                    model.log.push(Taken::Change {
+                    model.log.push(Logged::Change {
                         id,
                         sender,
                         target: *target,
                         what: what.clone(),
                     });
-                    prop_assert_eq!((seq.0, told.0), (model.log.len() as u64, before));
+                    prop_assert_eq!((seq.0, reported.0), (model.log.len() as u64, before));
                 }
                 (reply, expected) => prop_assert!(false, "{:?} instead of {:?}", reply, expected),
             }
@@ -254,7 +254,7 @@ fn compare(shard: &MapView, model: &Model) -> Result<(), TestCaseError> {
         prop_assert_eq!(keys.len(), entry.expansion.len());
         prop_assert!(keys.len() <= EXPANSION_KEYS_MAX);
         match taken {
-            Taken::Message { .. } => {
+            Logged::Message { .. } => {
                 let (_, message) = model.message(entry.seq.0).expect("a message");
                 let found = Message {
                     body: String::from_utf8_lossy(&entry.body).into_owned(),
@@ -264,18 +264,18 @@ fn compare(shard: &MapView, model: &Model) -> Result<(), TestCaseError> {
                 };
                 prop_assert_eq!((entry.kind, found), (EntryKind::Message, message));
             }
-            Taken::Change { target, what, .. } => {
+            Logged::Change { target, what, .. } => {
                 let (_, now) = model.message(*target).expect("a message");
                 prop_assert_eq!((entry.target.0, entry.hole), (*target, now.hole));
                 prop_assert!(entry.version.0 < entry.seq.0);
-                let body = if matches!(what, What::Modify(_)) {
+                let body = if matches!(what, ChangeKind::Modify(_)) {
                     now.body
                 } else {
                     String::new()
                 };
                 prop_assert_eq!(&entry.body[..], body.as_bytes());
                 let touched: Vec<String> = match what {
-                    What::Expand { set, remove } if now.hole == Hole::None => set
+                    ChangeKind::Expand { set, remove } if now.hole == Hole::None => set
                         .iter()
                         .map(|(key, _)| key)
                         .chain(remove)

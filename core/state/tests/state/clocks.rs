@@ -44,15 +44,15 @@ fn new_messages_are_stored_and_retries_deduplicated_after_any_clock_error() {
 
 /// Runs due retention passes as a leader does, plus an empty one if the shard clock is overdue for a tick. Returns their number.
 fn sweep(shard: &mut MapView, now_ms: u64) -> usize {
-    let sweeps = swept(shard, now_ms).len();
+    let sweeps = run_sweeps(shard, now_ms).len();
     if !query::is_to_be_told(shard, now_ms).expect("readable") {
         return sweeps;
     }
-    let tell = MessageCommand::Sweep {
+    let tick = MessageCommand::Sweep {
         channels: Vec::new(),
         proposed_ms: now_ms,
     };
-    assert_eq!(shard.reply(&Command::Message(tell)), Reply::Done);
+    assert_eq!(shard.reply(&Command::Message(tick)), Reply::Done);
     assert!(!query::is_to_be_told(shard, now_ms).expect("readable"));
     sweeps + 1
 }
@@ -74,8 +74,8 @@ fn an_idempotency_key_lasts_for_the_window_and_expires_on_an_idle_shard_too() {
     assert_eq!(send(&mut shard, now, 1, now), (1, false));
     pass(&mut shard, &mut now, IDEMPOTENCY_WINDOW_MS);
     assert_eq!(send(&mut shard, now, 1, NOW), (1, true));
-    let told = pass(&mut shard, &mut now, 5 * HOUR_MS);
-    assert!(told <= 11, "{told} sweeps in five hours");
+    let sweeps = pass(&mut shard, &mut now, 5 * HOUR_MS);
+    assert!(sweeps <= 11, "{sweeps} sweeps in five hours");
     let mut retry = at(NOW, message(1, 1, "text"));
     retry.proposed_ms = now;
     refused(&mut shard, &append(&retry), Code::RetryTooOld);
@@ -129,18 +129,18 @@ fn sweeps_alone_remove_the_tombstones_of_an_idle_channel() {
         max_age_ms: Some(HOUR_MS),
         ..Retention::FOREVER
     };
-    take(&mut shard, retention_told(C, short, 9));
+    take(&mut shard, retention_delivery(C, short, 9));
     for id in 1..=3 {
         send(&mut shard, now, id, now);
     }
-    let stubs = |shard: &MapView| {
+    let tombstones = |shard: &MapView| {
         let tag = keys::entry(C, Seq(1))[0];
         shard.records.keys().filter(|key| key[0] == tag).count()
     };
     pass(&mut shard, &mut now, IDEMPOTENCY_WINDOW_MS);
-    assert_eq!(stubs(&shard), 3);
+    assert_eq!(tombstones(&shard), 3);
     pass(&mut shard, &mut now, 6 * HOUR_MS);
-    assert_eq!(stubs(&shard), 0);
+    assert_eq!(tombstones(&shard), 0);
 }
 
 /// One step: time passes, the clock's error may change, and then a message is sent or retried.
@@ -184,7 +184,7 @@ proptest! {
     fn messages_are_stored_once_under_arbitrary_clock_errors(steps in prop::collection::vec(step(), 1..80)) {
         let (mut shard, mut now, mut wrong, mut leaps) = (message_shard_at(1, 2), NOW, 0_i64, 0_u64);
         let short = last_entries(3);
-        take(&mut shard, retention_told(C, short, 9));
+        take(&mut shard, retention_delivery(C, short, 9));
         let mut log: Vec<Sent> = Vec::new();
         for Step { passes_ms, wrong_ms, again } in steps {
             now += passes_ms;
@@ -192,18 +192,18 @@ proptest! {
                 leaps += u64::from(next > wrong);
                 wrong = next;
             }
-            let told = now.saturating_add_signed(wrong);
+            let leader_ms = now.saturating_add_signed(wrong);
             // The leader's last sweep was ten seconds ago.
-            sweep(&mut shard, told.saturating_sub(10_000));
+            sweep(&mut shard, leader_ms.saturating_sub(10_000));
             let place = again.filter(|_| !log.is_empty()).map(|index| index.index(log.len()));
             let Some(place) = place else {
                 let id = log.len() as u64 + 1;
-                prop_assert_eq!(send(&mut shard, told, id, told), (id, false));
-                log.push(Sent { at_ms: now, first_attempt_ms: told, wrong_ms: wrong, leaps });
+                prop_assert_eq!(send(&mut shard, leader_ms, id, leader_ms), (id, false));
+                log.push(Sent { at_ms: now, first_attempt_ms: leader_ms, wrong_ms: wrong, leaps });
                 continue;
             };
             let (id, sent) = (place as u64 + 1, &log[place]);
-            let mut retry = at(told, message(1, id, "text"));
+            let mut retry = at(leader_ms, message(1, id, "text"));
             retry.first_attempt_ms = sent.first_attempt_ms;
             // Each forward jump may have aged the key by up to `LEAP_MS`.
             let lived_ms = now - sent.at_ms + (leaps - sent.leaps) * LEAP_MS;

@@ -96,7 +96,7 @@ fn commands() -> Vec<(Plane, Command)> {
         delivered(3, fence(6, 2, FenceKind::Mute)),
         delivered(4, fence(7, 2, FenceKind::Rights)),
         delivered(5, rights_lost(1)),
-        delivered(6, archive_told(ChannelNumber(1), false, 3)),
+        delivered(6, archive_delivery(ChannelNumber(1), false, 3)),
         append(&message(2, 1, "hello")),
         append(&message(1, 1, "hello")),
         command(&change(1, 7, 1, modify("better"))),
@@ -157,7 +157,7 @@ fn commands_replies_and_deliveries_round_trip() {
         delivery,
         fence(5, 2, FenceKind::Left),
         rights_lost(9),
-        archive_told(ChannelNumber(1), true, 3),
+        archive_delivery(ChannelNumber(1), true, 3),
         crate::quotes::quoted(),
     ] {
         assert_eq!(Delivery::decode(&delivery.encode(Level::FIRST)), Ok(delivery));

@@ -56,7 +56,7 @@ impl Planes {
     }
 
     pub fn flush_outbox(&mut self) {
-        while hand_over(&mut self.management, &mut self.message, 100) > 0 {}
+        while deliver_outbox(&mut self.management, &mut self.message, 100) > 0 {}
     }
 
     pub fn number(&self, name: &str) -> Option<ChannelNumber> {
@@ -306,9 +306,9 @@ fn catch_up_keeps_its_budget_and_reports_a_gap_only_if_retention_removed_unseen_
     );
     // Below the minimum that management accepts.
     let retention = last_entries(2);
-    let delivery = retention_told(planes.number("a").unwrap(), retention, 9);
+    let delivery = retention_delivery(planes.number("a").unwrap(), retention, 9);
     take(&mut planes.message, delivery);
-    swept(&mut planes.message, NOW);
+    run_sweeps(&mut planes.message, NOW);
     assert_eq!(ranges(&planes.diffuse()), [(1, 4, 4)]);
     assert_eq!(planes.missed(1, cursors[0], AMPLE), (0, vec![3, 4], false));
     assert_eq!(planes.missed(1, cursors[1], AMPLE), (2, vec![3, 4], false));

@@ -73,7 +73,7 @@ impl World {
 
     /// Delivers all outbox records.
     fn deliver(&mut self) {
-        hand_over(&mut self.management, &mut self.message, usize::MAX);
+        deliver_outbox(&mut self.management, &mut self.message, usize::MAX);
         for record in query::outbox_pending(&self.message, SESSION, 0, usize::MAX).expect("readable") {
             let deliver = delivered_to_session(MESSAGE, record.number, record.delivery);
             assert_eq!(self.session.reply(&deliver), Reply::Done);

@@ -36,7 +36,7 @@ enum Op {
         part: prop::sample::Index,
     },
     /// Reads up to `steps` events from a channel's feed.
-    Tell { channel: usize, steps: usize },
+    ReadFeed { channel: usize, steps: usize },
     /// Runs retention, keeping the last `keep` entries of a channel.
     Sweep { channel: usize, keep: u64 },
 }
@@ -48,7 +48,7 @@ fn op() -> impl Strategy<Value = Op> {
         6 => (0..CHANNELS, USERS, 0..6_u64, prop::bool::weighted(0.1))
             .prop_map(|(channel, user, behind, early)| Op::Append { channel, user, behind, early }),
         1 => (0..CHANNELS, any::<prop::sample::Index>()).prop_map(|(channel, part)| Op::Open { channel, part }),
-        2 => (0..CHANNELS, 1..4_usize).prop_map(|(channel, steps)| Op::Tell { channel, steps }),
+        2 => (0..CHANNELS, 1..4_usize).prop_map(|(channel, steps)| Op::ReadFeed { channel, steps }),
         1 => (0..CHANNELS, 0..6_u64).prop_map(|(channel, keep)| Op::Sweep { channel, keep }),
     ]
 }
@@ -142,13 +142,13 @@ impl World {
                 let from = part.index(self.heads[channel] as usize + 1) as u64;
                 self.open(channel, from.max(self.gone[channel]))
             }
-            Op::Tell { channel, steps } => self.tell(channel, steps).map(drop),
+            Op::ReadFeed { channel, steps } => self.read_feed(channel, steps).map(drop),
             Op::Sweep { channel, keep } => {
                 let number = ChannelNumber(channel as u64 + 1);
                 let kept = last_entries(keep);
-                take(&mut self.shard, retention_told(number, kept, 9));
-                swept(&mut self.shard, NOW);
-                take(&mut self.shard, retention_told(number, Retention::FOREVER, 9));
+                take(&mut self.shard, retention_delivery(number, kept, 9));
+                run_sweeps(&mut self.shard, NOW);
+                take(&mut self.shard, retention_delivery(number, Retention::FOREVER, 9));
                 let gone = self.heads[channel].saturating_sub(keep).max(self.gone[channel]);
                 self.gone[channel] = gone;
                 // A fence in the removed range moves to the last removed entry.
@@ -295,7 +295,7 @@ impl World {
     }
 
     /// Reads and checks up to `steps` events of a feed. Returns whether it has caught up.
-    fn tell(&mut self, channel: usize, steps: usize) -> Result<bool, TestCaseError> {
+    fn read_feed(&mut self, channel: usize, steps: usize) -> Result<bool, TestCaseError> {
         let Some(mut at) = self.feeds[channel] else {
             return Ok(true);
         };
@@ -328,13 +328,13 @@ impl World {
                 }
                 FeedStep::Entries { page, more } => {
                     prop_assert_eq!(page.prev.0, at.sent.0.max(self.gone[channel]));
-                    let told: Vec<FeedItem> = page
+                    let delivered_items: Vec<FeedItem> = page
                         .entries
                         .iter()
                         .map(|entry| FeedItem::Entry(entry.seq.0))
                         .collect();
-                    prop_assert_eq!(&owed[..told.len()], &told[..]);
-                    prop_assert_eq!(more, owed.len() > told.len());
+                    prop_assert_eq!(&owed[..delivered_items.len()], &delivered_items[..]);
+                    prop_assert_eq!(more, owed.len() > delivered_items.len());
                     prop_assert_eq!(page.oldest.0, self.gone[channel] + 1);
                     (at.sent, at.oldest) = (page.entries.last().expect("not empty").seq, page.oldest);
                 }
@@ -407,10 +407,10 @@ proptest! {
             world.step(op)?;
         }
         for channel in 0..CHANNELS {
-            prop_assert!(world.tell(channel, 4 * ops.len() + 2)?, "a feed does not terminate");
+            prop_assert!(world.read_feed(channel, 4 * ops.len() + 2)?, "a feed does not terminate");
             for from in world.gone[channel]..=world.heads[channel] {
                 world.open(channel, from)?;
-                prop_assert!(world.tell(channel, 4 * ops.len() + 2)?, "a feed does not terminate");
+                prop_assert!(world.read_feed(channel, 4 * ops.len() + 2)?, "a feed does not terminate");
             }
             world.check_pages(channel, limit)?;
         }

@@ -17,7 +17,7 @@ mod push;
 mod rate_limits;
 mod records;
 mod specs;
-mod words;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -53,14 +53,14 @@ fn written(level: Level) -> Written {
         .collect();
     written.extend(commands.map(|(name, bytes)| (format!("command {name}"), bytes)));
     written.extend(deliveries.map(|(name, bytes)| (format!("delivery {name}"), bytes)));
-    written.insert("grant".to_owned(), Grant::write(&words::claims(), level));
-    written.extend(left(level));
+    written.insert("grant".to_owned(), Grant::write(&values::claims(), level));
+    written.extend(state_hashes(level));
     written
 }
 
 /// A hash of all records that a fixed log leaves in a shard of each plane. It also pins computed values that no sample
 /// covers, such as the message hashes in idempotency records.
-fn left(level: Level) -> Written {
+fn state_hashes(level: Level) -> Written {
     let hash = |shard: &MapView| {
         let mut hash = Sha256::new();
         for part in shard
@@ -159,13 +159,13 @@ fn the_newest_level_stores_every_field() {
             "{name}"
         );
     }
-    let claims = Grant::write(&words::claims(), Level::NEWEST);
+    let claims = Grant::write(&values::claims(), Level::NEWEST);
     let grant = Grant {
         key_id: 1,
         claims,
         seal: [0; 32],
     };
-    assert_eq!(grant.read(), Ok(words::claims()));
+    assert_eq!(grant.read(), Ok(values::claims()));
 }
 
 #[test]

@@ -99,15 +99,15 @@ fn only_a_lowered_limit_is_sent_to_shards_and_grants_carry_the_limits() {
     let mut shard = MapView::new(Plane::Management);
     shard.reply(&create_group("g", 1));
     channels(&mut shard, &["a"]);
-    let told = |reply: Reply| match reply {
+    let outcome = |reply: Reply| match reply {
         Reply::Fenced { changed, sent, .. } => (changed, sent.len()),
         other => panic!("{other:?}"),
     };
-    assert_eq!(told(shard.reply(&set(limits(4, 9)))), (true, 1));
-    assert_eq!(told(shard.reply(&set(limits(4, 9)))), (false, 0));
-    assert_eq!(told(shard.reply(&set(limits(5, 9)))), (true, 0));
+    assert_eq!(outcome(shard.reply(&set(limits(4, 9)))), (true, 1));
+    assert_eq!(outcome(shard.reply(&set(limits(4, 9)))), (false, 0));
+    assert_eq!(outcome(shard.reply(&set(limits(5, 9)))), (true, 0));
     assert_eq!(grant_now(&shard, 1).expect("a member").limits, Some(limits(5, 9)));
-    assert_eq!(told(shard.reply(&set(limits(5, 8)))), (true, 1));
+    assert_eq!(outcome(shard.reply(&set(limits(5, 8)))), (true, 1));
     let above = limits(131_073, 9);
     refused(&mut shard, &set(above), Code::InvalidField);
     let nowhere = Command::Management(ManagementCommand::SetLimits {

@@ -348,14 +348,14 @@ impl World {
                     kind: at.kind,
                 })
                 .collect();
-            let told: Vec<Fence> = group
+            let expected: Vec<Fence> = group
                 .fences
                 .iter()
                 .filter(|fence| fence.version > group.floor)
                 .copied()
                 .collect();
-            prop_assert_eq!(&found, &told);
-            let last = told.last().map_or(group.floor, |fence| fence.version);
+            prop_assert_eq!(&found, &expected);
+            let last = expected.last().map_or(group.floor, |fence| fence.version);
             prop_assert_eq!(page.fenced, last);
         }
         Ok(())

@@ -49,7 +49,7 @@ enum Step {
         sessions: bool,
     },
     /// Delivers one outbox record. Its acknowledgement may be lost.
-    Carry {
+    DeliverOne {
         from: usize,
         to: usize,
         acked: bool,
@@ -92,7 +92,7 @@ fn step() -> impl Strategy<Value = Step> {
                 sessions,
             }
         ),
-        8 => (0..3_usize, 0..4_usize, any::<bool>()).prop_map(|(from, to, acked)| Step::Carry { from, to, acked }),
+        8 => (0..3_usize, 0..4_usize, any::<bool>()).prop_map(|(from, to, acked)| Step::DeliverOne { from, to, acked }),
         3 => (1..=USERS, 1..4_u32).prop_map(|(user, limit)| Step::Read { user, limit }),
     ]
 }
@@ -177,7 +177,7 @@ impl World {
         world.manage(&put_user_group(STAFF));
         for (shard, name) in LOGS.into_iter().zip(["c1", "c2"]) {
             world.manage(&create_channel_on(shard, name, None));
-            world.carry(MANAGEMENT, shard, true);
+            world.deliver_one(MANAGEMENT, shard, true);
         }
         world
     }
@@ -191,7 +191,7 @@ impl World {
     }
 
     /// Delivers one outbox record. Returns whether there was one.
-    fn carry(&mut self, source: ShardId, target: ShardId, acked: bool) -> bool {
+    fn deliver_one(&mut self, source: ShardId, target: ShardId, acked: bool) -> bool {
         let pending = query::outbox_pending(&self.shards[&source], target, 0, 1).expect("readable");
         let Some(record) = pending.into_iter().next() else {
             return false;
@@ -258,13 +258,13 @@ impl World {
                 users,
                 sessions,
             } => self.modify(which, mentioned(all, roles, users, sessions)),
-            Step::Carry { from, to, acked } => {
+            Step::DeliverOne { from, to, acked } => {
                 let sources = [MANAGEMENT, LOGS[0], LOGS[1]];
                 let targets = [LOGS[0], LOGS[1], SESSIONS[0], SESSIONS[1]];
-                self.carry(sources[from], targets[to], acked);
+                self.deliver_one(sources[from], targets[to], acked);
             }
             Step::Read { user, limit } => {
-                self.read_on(user, limit);
+                self.read_next(user, limit);
             }
         }
     }
@@ -429,7 +429,7 @@ impl World {
     }
 
     /// Reads and checks a user's next page of mentions. Returns whether there is more.
-    fn read_on(&mut self, reader: u64, limit: u32) -> bool {
+    fn read_next(&mut self, reader: u64, limit: u32) -> bool {
         let Some(claims) = self.grant(reader) else {
             return false;
         };
@@ -459,7 +459,7 @@ impl World {
     fn settle(&mut self) {
         for source in [MANAGEMENT, LOGS[0], LOGS[1]] {
             for target in LOGS.into_iter().chain(SESSIONS) {
-                while self.carry(source, target, true) {}
+                while self.deliver_one(source, target, true) {}
             }
         }
     }
@@ -492,8 +492,8 @@ proptest! {
             prop_assert_eq!(found, world.expected(reader), "user {}", reader);
         }
         // User 1 was always a member and has read incrementally. No mention by name or of everyone may be missed.
-        while world.read_on(1, 3) {}
-        while world.read_on(1, 3) {}
+        while world.read_next(1, 3) {}
+        while world.read_next(1, 3) {}
         let seen = world.seen.remove(&1).unwrap_or_default();
         let owed = |said: &&ModelMessage| {
             let mentions = &said.mentions;

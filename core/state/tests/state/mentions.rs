@@ -66,12 +66,12 @@ fn places(mentions: Vec<(u64, Mention)>) -> Vec<u64> {
 }
 
 /// The `seq`s of a user's mentions on a message shard, newest first.
-pub fn places_known(shard: &MapView, number: u64) -> Vec<u64> {
+pub fn stored_mentions(shard: &MapView, number: u64) -> Vec<u64> {
     places(query::mentions(shard, &reader(number), &WHOLE).present().mentions)
 }
 
 /// The `seq`s of a user's mentions in their inbox on a session shard, newest first.
-fn told(shard: &MapView, number: u64) -> Vec<u64> {
+fn inbox_seqs(shard: &MapView, number: u64) -> Vec<u64> {
     let found = query::inbox_mentions(shard, &reader(number), &WHOLE);
     places(found.present().mentions)
 }
@@ -82,7 +82,7 @@ fn recall(target: u64, change: Change) -> Command {
 }
 
 /// Delivers the pending outbox records to a session shard, each twice.
-fn carry(from: &MapView, target: ShardId, to: &mut MapView) {
+fn deliver_pending(from: &MapView, target: ShardId, to: &mut MapView) {
     let after = query::inbox_position(to, MESSAGE).expect("readable");
     for pending in query::outbox_pending(from, target, after, 100).expect("readable") {
         let command = delivered_to_session(MESSAGE, pending.number, pending.delivery);
@@ -98,8 +98,8 @@ pub fn session_commands() -> Vec<Command> {
     shard.reply(&append(&naming(1, 2, &[2])));
     shard.reply(&recall(1, Change::Recall));
     let pending = query::outbox_pending(&shard, session_of(2), 0, 10).expect("readable");
-    let told = |record: query::Pending| delivered_to_session(MESSAGE, record.number, record.delivery);
-    pending.into_iter().map(told).collect()
+    let to_command = |record: query::Pending| delivered_to_session(MESSAGE, record.number, record.delivery);
+    pending.into_iter().map(to_command).collect()
 }
 
 #[test]
@@ -110,8 +110,8 @@ fn a_mention_of_everyone_writes_one_more_record_and_no_outbox_record() {
     assert!(matches!(reply, Reply::Appended { seq: Seq(2), .. }));
     assert_eq!(effects.len(), plain.len() + 1);
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::Outbox(_))));
-    assert_eq!(places_known(&shard, 2), [2]);
-    assert_eq!(places_known(&shard, 1), [0; 0], "the sender is not mentioned");
+    assert_eq!(stored_mentions(&shard, 2), [2]);
+    assert_eq!(stored_mentions(&shard, 1), [0; 0], "the sender is not mentioned");
 }
 
 #[test]
@@ -124,14 +124,14 @@ fn named_users_get_inbox_records_through_one_outbox_record_per_shard() {
     assert_eq!(outgoing.count(), 2);
     let mut sessions = [(); 2].map(|()| MapView::new(Plane::Session));
     for (target, session) in SESSIONS.into_iter().zip(&mut sessions) {
-        carry(&shard, target, session);
+        deliver_pending(&shard, target, session);
     }
     let [even, odd] = &sessions;
     assert_eq!(
-        (told(even, 2), told(even, 4), told(odd, 3)),
+        (inbox_seqs(even, 2), inbox_seqs(even, 4), inbox_seqs(odd, 3)),
         (vec![1], vec![1], vec![1])
     );
-    assert_eq!((told(odd, 1), places_known(&shard, 2)), (vec![], vec![]));
+    assert_eq!((inbox_seqs(odd, 1), stored_mentions(&shard, 2)), (vec![], vec![]));
     let found = query::inbox_mentions(even, &reader(2), &WHOLE).present();
     let (_, mention) = &found.mentions[0];
     let by_name = How {
@@ -153,20 +153,20 @@ fn mentions_stay_on_the_message_shard_if_a_session_shard_is_missing_or_backlogge
         qualities.found.inboxes.clear();
     }
     shard.reply(&append(&alone));
-    assert_eq!(places_known(&shard, 2), [1], "a cluster without session shards");
+    assert_eq!(stored_mentions(&shard, 2), [1], "a cluster without session shards");
     fill_outbox(&mut shard, session_of(3), 0);
     let reply = shard.reply(&append(&naming(1, 2, &[2, 3])));
     assert!(matches!(reply, Reply::Appended { seq: Seq(2), .. }), "{reply:?}");
     assert_eq!(
-        (places_known(&shard, 2), places_known(&shard, 3)),
+        (stored_mentions(&shard, 2), stored_mentions(&shard, 3)),
         (vec![2, 1], vec![2, 1])
     );
-    assert_eq!(places_known(&shard, 4), [0; 0]);
+    assert_eq!(stored_mentions(&shard, 4), [0; 0]);
     // Neither message was also sent to an inbox.
     assert_eq!(query::outboxes(&shard, 10).expect("readable").len(), 1);
     // The full outbox does not block a recall either.
     applies_change(&mut shard, &recall(2, Change::Recall));
-    assert_eq!(places_known(&shard, 3), [1]);
+    assert_eq!(stored_mentions(&shard, 3), [1]);
 }
 
 #[test]
@@ -176,21 +176,21 @@ fn a_recall_or_deletion_removes_the_mentions_of_a_message() {
     shard.reply(&append(&naming(1, 2, &[2])));
     shard.reply(&append(&naming(1, 3, &[2])));
     let mut session = MapView::new(Plane::Session);
-    carry(&shard, session_of(2), &mut session);
+    deliver_pending(&shard, session_of(2), &mut session);
     assert_eq!(
-        (places_known(&shard, 2), told(&session, 2)),
+        (stored_mentions(&shard, 2), inbox_seqs(&session, 2)),
         (vec![1], vec![3, 2])
     );
     let modify = modify("look there");
     for (target, change) in [(1, Change::Delete), (2, Change::Recall), (3, modify)] {
         shard.reply(&recall(target, change));
     }
-    carry(&shard, session_of(2), &mut session);
-    assert_eq!((places_known(&shard, 2), told(&session, 2)), (vec![], vec![3]));
+    deliver_pending(&shard, session_of(2), &mut session);
+    assert_eq!((stored_mentions(&shard, 2), inbox_seqs(&session, 2)), (vec![], vec![3]));
     // Deleting the recalled message succeeds, although its mention is already gone.
     applies_change(&mut shard, &recall(2, Change::Delete));
-    carry(&shard, session_of(2), &mut session);
-    assert_eq!(told(&session, 2), [3]);
+    deliver_pending(&shard, session_of(2), &mut session);
+    assert_eq!(inbox_seqs(&session, 2), [3]);
 }
 
 /// An edit that replaces the mentions of a message.
@@ -209,7 +209,7 @@ fn an_edit_replaces_the_mentions_of_a_message() {
     let mut session = MapView::new(Plane::Session);
     let named = |users: &[u64]| naming(1, 0, users).qualities.expect("some").mentions();
     let known = |shard: &MapView, session: &MapView| {
-        let both = |user| [places_known(shard, user), told(session, user)].concat();
+        let both = |user| [stored_mentions(shard, user), inbox_seqs(session, user)].concat();
         [both(2), both(4), both(6)]
     };
     shard.reply(&append(&naming(1, 1, &[2, 4])));
@@ -223,17 +223,17 @@ fn an_edit_replaces_the_mentions_of_a_message() {
         (15, named(&[6]), [vec![2], vec![], vec![1]]),
     ] {
         applies_change(&mut shard, &mention_instead(1, id, mentions));
-        carry(&shard, session_of(2), &mut session);
+        deliver_pending(&shard, session_of(2), &mut session);
         assert_eq!(known(&shard, &session), expected, "{id}");
     }
     // A message whose mentions were all removed has no options left.
     shard.reply(&mention_instead(1, 16, KeptMentions::default()));
     assert_eq!(shown(&shard)[0].qualities, None);
     shard.reply(&mention_instead(1, 17, to_all()));
-    carry(&shard, session_of(2), &mut session);
+    deliver_pending(&shard, session_of(2), &mut session);
     // A recall removes the mentions, no matter how often they were edited.
     shard.reply(&recall(1, Change::Recall));
-    carry(&shard, session_of(2), &mut session);
+    deliver_pending(&shard, session_of(2), &mut session);
     assert_eq!(known(&shard, &session), [vec![2], vec![], vec![]]);
 }
 
@@ -263,11 +263,11 @@ fn an_edit_with_the_same_mentions_sends_no_outbox_record() {
 #[test]
 fn an_edit_cannot_mention_everyone_if_targeted_or_without_the_permission() {
     let mut shard = message_shard(1);
-    let mut whisper = naming(1, 1, &[4]);
-    if let Some(qualities) = &mut whisper.qualities {
+    let mut targeted = naming(1, 1, &[4]);
+    if let Some(qualities) = &mut targeted.qualities {
         (qualities.said.targets, qualities.target_numbers) = (vec![user(4)], vec![UserNumber(4)]);
     }
-    shard.reply(&append(&whisper));
+    shard.reply(&append(&targeted));
     refused(&mut shard, &mention_instead(1, 2, to_all()), Code::InvalidField);
     let may_not = match mention_instead(1, 3, to_all()) {
         Command::Message(MessageCommand::Change(mut change)) => {
@@ -307,9 +307,9 @@ fn an_inbox_keeps_the_newest_mentions_of_each_group() {
     for id in 2..=6 {
         shard.reply(&append(&naming(1, id, &[2, 4])));
     }
-    carry(&shard, session_of(2), &mut session);
+    deliver_pending(&shard, session_of(2), &mut session);
     assert_eq!(
-        (told(&session, 2), told(&session, 4)),
+        (inbox_seqs(&session, 2), inbox_seqs(&session, 4)),
         (vec![6, 5, 4], vec![6, 5, 4])
     );
     let other = GrantClaims {
@@ -322,9 +322,9 @@ fn an_inbox_keeps_the_newest_mentions_of_each_group() {
     shard.reply(&recall(1, Change::Recall));
     shard.reply(&recall(5, Change::Recall));
     shard.reply(&append(&naming(1, 7, &[2])));
-    carry(&shard, session_of(2), &mut session);
+    deliver_pending(&shard, session_of(2), &mut session);
     assert_eq!(
-        (told(&session, 2), told(&session, 4)),
+        (inbox_seqs(&session, 2), inbox_seqs(&session, 4)),
         (vec![9, 6, 4], vec![6, 4])
     );
 }
@@ -332,14 +332,14 @@ fn an_inbox_keeps_the_newest_mentions_of_each_group() {
 #[test]
 fn a_targeted_message_mentions_only_its_recipients() {
     let mut shard = message_shard(1);
-    let mut whisper = naming(1, 1, &[2, 4]);
-    if let Some(qualities) = &mut whisper.qualities {
+    let mut targeted = naming(1, 1, &[2, 4]);
+    if let Some(qualities) = &mut targeted.qualities {
         (qualities.said.targets, qualities.target_numbers) = (vec![user(4)], vec![UserNumber(4)]);
     }
-    shard.reply(&append(&whisper));
+    shard.reply(&append(&targeted));
     let mut session = MapView::new(Plane::Session);
-    carry(&shard, session_of(2), &mut session);
-    assert_eq!((told(&session, 2), told(&session, 4)), (vec![], vec![1]));
+    deliver_pending(&shard, session_of(2), &mut session);
+    assert_eq!((inbox_seqs(&session, 2), inbox_seqs(&session, 4)), (vec![], vec![1]));
 }
 
 #[test]

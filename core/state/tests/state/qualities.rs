@@ -39,7 +39,7 @@ fn quoting(position: Position) -> Qualities {
     }
 }
 
-fn whisper() -> Qualities {
+fn targeted() -> Qualities {
     Qualities {
         targets: vec![user(2)],
         content_type: "text/plain".to_owned(),
@@ -56,7 +56,7 @@ fn targeted_and_uncounted_messages_and_changes_are_not_counted() {
     };
     shard.reply(&append(&message(1, 1, "one")));
     shard.reply(&append(&with(2, uncounted)));
-    shard.reply(&append(&with(3, whisper())));
+    shard.reply(&append(&with(3, targeted())));
     shard.reply(&command(&change(1, 4, 1, Change::Recall)));
     shard.reply(&append(&message(1, 5, "two")));
     let counted: Vec<u64> = shown(&shard).iter().map(|entry| entry.counted).collect();
@@ -113,7 +113,7 @@ fn a_retry_must_match_the_senders_fields_but_not_those_that_servers_fill_in() {
     let pair = |key: &str| (key.to_owned(), "1".to_owned());
     let first = AppendMessage {
         expansion: vec![pair("a"), pair("b")],
-        ..with(1, whisper())
+        ..with(1, targeted())
     };
     shard.reply(&append(&first));
     let mut again = first.clone();
@@ -152,7 +152,7 @@ fn a_recall_removes_mentions_and_content_type_but_keeps_the_recipients() {
     let said = Qualities {
         mentions: mentions_of(false, &[], &[2]),
         quote: None,
-        ..whisper()
+        ..targeted()
     };
     shard.reply(&append(&with(1, said)));
     shard.reply(&command(&change(1, 2, 1, Change::Recall)));
@@ -203,7 +203,7 @@ fn a_quote_of_a_deleted_channel_is_accepted_only_as_a_retry() {
 #[test]
 fn only_readers_of_a_targeted_message_can_change_or_quote_it_or_see_its_changes() {
     let mut shard = message_shard(1);
-    shard.reply(&append(&with(1, whisper())));
+    shard.reply(&append(&with(1, targeted())));
     let expand = || crate::changes::expand(&[("like", "1")], &[]);
     refused(
         &mut shard,
@@ -250,7 +250,7 @@ fn a_change_to_a_message_with_the_most_recipients_stays_within_the_limit() {
 fn refusals_of_a_message_have_a_fixed_precedence() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "one")));
-    take(&mut shard, archive_told(CHANNEL, true, 3));
+    take(&mut shard, archive_delivery(CHANNEL, true, 3));
     // The message starts with every fault. Each step fixes the one just reported.
     let mut send = with(1, quoting(at_seq(99)));
     send.body = vec![0; BODY_BYTES_MAX + 1].into();
@@ -270,7 +270,7 @@ fn refusals_of_a_message_have_a_fixed_precedence() {
     refused(&mut shard, &append(&send), Code::Muted);
     send.claims.muted_until = 0;
     refused(&mut shard, &append(&send), Code::ChannelArchived);
-    take(&mut shard, archive_told(CHANNEL, false, 4));
+    take(&mut shard, archive_delivery(CHANNEL, false, 4));
     refused(&mut shard, &append(&send), Code::RetryTooOld);
     send.first_attempt_ms = NOW;
     refused(&mut shard, &append(&send), Code::GroupLimit);
@@ -285,7 +285,7 @@ fn deduplication_precedes_authorization() {
     let mut shard = message_shard(1);
     let mut send = message(1, 1, "one");
     assert_eq!(shard.reply(&append(&send)), appended(1, stamp(1), false));
-    take(&mut shard, archive_told(CHANNEL, true, 3));
+    take(&mut shard, archive_delivery(CHANNEL, true, 3));
     send.claims.permissions = Permissions::NONE;
     send.claims.muted_until = u64::MAX;
     assert_eq!(shard.reply(&append(&send)), appended(1, stamp(1), true));

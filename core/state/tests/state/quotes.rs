@@ -292,9 +292,9 @@ fn an_unreachable_shard_delays_change_notices_but_not_quotes() {
     assert!(matches!(shards.quote(3, (1, 1)), Reply::Appended { .. }));
     assert_eq!(shards.log(3, Seq(0)).len(), 1);
     while shards.pump(1) {}
-    let told = shards.log(3, Seq(1));
+    let notices = shards.log(3, Seq(1));
     assert_eq!(
-        (told.len(), told[0].version),
+        (notices.len(), notices[0].version),
         (1, Seq(2)),
         "the earlier recall is reported"
     );
@@ -358,7 +358,7 @@ fn the_number_of_notified_channels_is_bounded() {
 }
 
 /// The number of channels registered for changes to message 1 of channel 1.
-fn told(shards: &Shards) -> usize {
+fn registered(shards: &Shards) -> usize {
     let (from, to) = keys::quoted_by(ChannelNumber(1), Seq(1));
     shards.views[0]
         .scan(&from, &to, usize::MAX)
@@ -375,7 +375,7 @@ fn a_channel_stays_registered_until_it_or_its_last_quote_is_removed() {
         shards.quote(3, (1, 1));
         shards.message(3, KeptQualities::default());
         while shards.pump(100) {}
-        assert_eq!(told(&shards), 1);
+        assert_eq!(registered(&shards), 1);
         shards
     };
     let mut deleted = quoting();
@@ -388,7 +388,7 @@ fn a_channel_stays_registered_until_it_or_its_last_quote_is_removed() {
     take(&mut deleted.views[1], delivery);
     purge(&mut deleted.views[1]);
     while deleted.pump(100) {}
-    assert_eq!(told(&deleted), 0);
+    assert_eq!(registered(&deleted), 0);
 
     // Retention ends the registration too, even if the last quote was recalled before.
     let mut retained = quoting();
@@ -403,16 +403,16 @@ fn a_channel_stays_registered_until_it_or_its_last_quote_is_removed() {
         let retention = last_entries(kept);
         take(
             &mut retained.views[1],
-            retention_told(ChannelNumber(3), retention, 9),
+            retention_delivery(ChannelNumber(3), retention, 9),
         );
-        swept(&mut retained.views[1], NOW);
+        run_sweeps(&mut retained.views[1], NOW);
         while retained.pump(100) {}
-        assert_eq!(told(&retained), channels, "{kept} are kept");
+        assert_eq!(registered(&retained), channels, "{kept} are kept");
     }
     // A new quote registers the channel again.
     retained.quote(3, (1, 1));
     while retained.pump(100) {}
-    assert_eq!(told(&retained), 1);
+    assert_eq!(registered(&retained), 1);
 }
 
 #[test]
@@ -425,14 +425,14 @@ fn change_notices_do_not_count_towards_the_entry_limit_of_retention() {
     let retention = last_entries(2);
     take(
         &mut shards.views[1],
-        retention_told(ChannelNumber(3), retention, 9),
+        retention_delivery(ChannelNumber(3), retention, 9),
     );
     for change in 0..5 {
         let body = Bytes::from(format!("change {change}"));
         let changed = shards.change(1, 1, Change::Modify { body, mentions: None });
         assert!(matches!(changed, Reply::Changed { .. }), "{changed:?}");
         while shards.pump(100) {}
-        swept(&mut shards.views[1], NOW);
+        run_sweeps(&mut shards.views[1], NOW);
     }
     let kept = |shards: &Shards| -> Vec<EntryKind> {
         let log = shards.log(3, Seq(0));
@@ -444,10 +444,10 @@ fn change_notices_do_not_count_towards_the_entry_limit_of_retention() {
     for _ in 0..2 {
         shards.message(3, KeptQualities::default());
     }
-    swept(&mut shards.views[1], NOW);
+    run_sweeps(&mut shards.views[1], NOW);
     assert_eq!(kept(&shards), [news, news, news, news, news, message, message]);
     shards.message(3, KeptQualities::default());
-    swept(&mut shards.views[1], NOW);
+    run_sweeps(&mut shards.views[1], NOW);
     assert_eq!(kept(&shards), [message, message]);
 }
 

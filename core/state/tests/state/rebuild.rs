@@ -16,20 +16,20 @@ use throng_state::{Command, Effect, Reply, keys, query};
 use crate::support::*;
 
 /// Delivers the management shard's outbox records from number `from` on. Returns the last number.
-fn tell(management: &MapView, message: &mut MapView, from: u64) -> u64 {
+fn deliver_from(management: &MapView, message: &mut MapView, from: u64) -> u64 {
     for number in from.. {
         let key = keys::outgoing(MESSAGE, number);
         let Some(value) = management.records.get(&key) else {
             return number - 1;
         };
         let delivery = OutgoingRecord::decode(&key, value).expect("readable").delivery;
-        let told = delivered(number, delivery);
-        assert_eq!(message.reply(&told), Reply::Done, "{told:?}");
+        let command = delivered(number, delivery);
+        assert_eq!(message.reply(&command), Reply::Done, "{command:?}");
     }
     unreachable!("numbers do not end")
 }
 
-fn carry_out(shard: &mut MapView, effects: Vec<Effect>) {
+fn apply_effects(shard: &mut MapView, effects: Vec<Effect>) {
     for effect in effects {
         match effect {
             Effect::Put { key, value } => drop(shard.records.insert(key, value)),
@@ -64,9 +64,9 @@ fn recover(shards: &mut [(ShardId, &mut MapView)], recovery: &Recovery) -> Resul
         let level = query::level(&**shard).expect("readable");
         for (key, value) in shard.records.clone() {
             let effects = rebuild.record(level, *id, &key, &value).expect("readable");
-            carry_out(shard, effects);
+            apply_effects(shard, effects);
         }
-        carry_out(shard, rebuild.added(level, *id));
+        apply_effects(shard, rebuild.added(level, *id));
     }
     Ok(rebuild)
 }
@@ -211,7 +211,7 @@ fn a_log_that_awaits_deletion_gets_a_lower_epoch_than_a_successor_of_its_name() 
     let Reply::Channel { info, .. } = backup.management.reply(&create_channel("g", "a", 1)) else {
         panic!("no channel");
     };
-    hand_over(&mut backup.management, &mut backup.message, 10);
+    deliver_outbox(&mut backup.management, &mut backup.message, 10);
     let (channel, number) = (info.channel, info.number);
     backup
         .management
@@ -238,12 +238,12 @@ fn outbox_delivery_works_after_a_recovery_whichever_shard_lost_commands() {
         management.run(&command);
     }
     let mut message = MapView::new(Plane::Message);
-    let first = tell(&management, &mut message, 1);
+    let first = deliver_from(&management, &mut message, 1);
     management.run(&acked(first));
     let before = (management.clone(), message.clone());
     management.run(&create_channel("g", "b", 1));
-    let told = tell(&management, &mut message, first + 1);
-    management.run(&acked(told));
+    let last = deliver_from(&management, &mut message, first + 1);
+    management.run(&acked(last));
 
     // Neither shard, or one of them, has lost the second channel.
     let (older_management, older_message) = before;
@@ -264,7 +264,7 @@ fn outbox_delivery_works_after_a_recovery_whichever_shard_lost_commands() {
         management.run(&archive("a", true));
         management.run(&kick("g", 2, None));
         management.run(&create_channel("g", "c", 1));
-        assert_eq!(tell(&management, &mut message, next), next + 2);
+        assert_eq!(deliver_from(&management, &mut message, next), next + 2);
         let key = keys::fences(&app(), &group("g"));
         let fences = FencesRecord::decode(&key, &message.records[&key]).expect("readable");
         assert!(fences.count == 1 && fences.last > fences.floor, "{fences:?}");
@@ -317,7 +317,7 @@ impl Planes {
         for command in commands {
             next.management.run(command);
         }
-        hand_over(&mut next.management, &mut next.message, 100);
+        deliver_outbox(&mut next.management, &mut next.message, 100);
         next
     }
 
@@ -440,7 +440,7 @@ fn pending_changes_of_a_lost_and_deleted_log_do_not_block_the_outbox() {
     planes.message = MapView::new(Plane::Message);
     let mut recovered = planes.recovered_with(&planes);
     assert_eq!(
-        hand_over(&mut recovered.management, &mut recovered.message, 10),
+        deliver_outbox(&mut recovered.management, &mut recovered.message, 10),
         2
     );
 }

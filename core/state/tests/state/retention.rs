@@ -13,7 +13,7 @@ use throng_state::testing::MapView;
 use throng_state::{Effect, Reply, keys};
 
 use crate::changes::{change, command, expand, modify};
-use crate::mentions::{mentioning, places_known, to_all};
+use crate::mentions::{mentioning, stored_mentions, to_all};
 use crate::support::*;
 
 const C: ChannelNumber = ChannelNumber(1);
@@ -33,7 +33,7 @@ fn shard(count: u64, kept: u64) -> MapView {
     for id in 1..=count {
         shard.reply(&append(&at(NOW + id, message(1, id, "text"))));
     }
-    take(&mut shard, retention_told(C, keep(None, Some(kept)), 9));
+    take(&mut shard, retention_delivery(C, keep(None, Some(kept)), 9));
     shard
 }
 
@@ -90,10 +90,10 @@ fn a_retention_change_sends_one_record_to_the_channels_shard() {
         [outgoing(MESSAGE, 2)],
         "a repeat waits for the same record"
     );
-    let told = query::outbox_pending(&shard, MESSAGE, 1, 9).expect("readable");
+    let pending = query::outbox_pending(&shard, MESSAGE, 1, 9).expect("readable");
     assert_eq!(
-        told[0].delivery,
-        retention_told(ChannelNumber(3 << 40 | 1), month, 3)
+        pending[0].delivery,
+        retention_delivery(ChannelNumber(3 << 40 | 1), month, 3)
     );
     fill_outbox(&mut shard, MESSAGE, 0);
     refused(
@@ -106,8 +106,8 @@ fn a_retention_change_sends_one_record_to_the_channels_shard() {
 #[test]
 fn a_record_for_an_unopened_channel_blocks_the_outbox() {
     let mut shard = message_shard(1);
-    let told = delivered(2, retention_told(ChannelNumber(9), keep(None, Some(1)), 3));
-    refused(&mut shard, &told, Code::Internal);
+    let record = delivered(2, retention_delivery(ChannelNumber(9), keep(None, Some(1)), 3));
+    refused(&mut shard, &record, Code::Internal);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_shard_whose_channels_keep_everything_has_nothing_to_sweep() {
 #[test]
 fn pages_begin_at_the_oldest_retained_entry_and_report_it() {
     let mut shard = shard(9, 4);
-    assert_eq!(swept(&mut shard, NOW).len(), 1);
+    assert_eq!(run_sweeps(&mut shard, NOW).len(), 1);
     for (anchor, direction, prev, found) in [
         (0, Direction::After, 5, &[6, 7, 8, 9][..]),
         (7, Direction::After, 7, &[8, 9]),
@@ -159,9 +159,9 @@ fn pages_begin_at_the_oldest_retained_entry_and_report_it() {
 #[test]
 fn a_log_emptied_by_retention_continues_at_its_next_seq() {
     let mut shard = shard(3, 9);
-    take(&mut shard, retention_told(C, keep(Some(HOUR_MS), None), 10));
-    assert_eq!(swept(&mut shard, NOW + HOUR_MS).len(), 0);
-    assert_eq!(swept(&mut shard, NOW + HOUR_MS + 9).len(), 1);
+    take(&mut shard, retention_delivery(C, keep(Some(HOUR_MS), None), 10));
+    assert_eq!(run_sweeps(&mut shard, NOW + HOUR_MS).len(), 0);
+    assert_eq!(run_sweeps(&mut shard, NOW + HOUR_MS + 9).len(), 1);
     let empty = page(&shard, 0, Direction::After);
     assert_eq!(
         (empty.prev, empty.oldest, empty.head, empty.entries.len()),
@@ -178,7 +178,7 @@ fn a_log_emptied_by_retention_continues_at_its_next_seq() {
 fn a_retry_is_recognised_for_the_whole_window_however_short_the_retention() {
     let mut shard = shard(3, 0);
     shard.reply(&command(&change(1, 7, 3, modify("better"))));
-    swept(&mut shard, NOW + 60_000);
+    run_sweeps(&mut shard, NOW + 60_000);
     let entry_tag = keys::entry(C, Seq(1))[0];
     assert_eq!(count(&shard, entry_tag), 4, "tombstones");
     assert!(!has_text(&shard, "text"));
@@ -202,7 +202,7 @@ fn a_retry_is_recognised_for_the_whole_window_however_short_the_retention() {
     );
     // After the idempotency window, the tombstones and keys are removed, and the retry is too old.
     let late = NOW + SENT_VALID_MS + 10;
-    assert!(!swept(&mut shard, late).is_empty());
+    assert!(!run_sweeps(&mut shard, late).is_empty());
     for table in [
         entry_tag,
         keys::sent(C, UserNumber(1), message(1, 1, "").client_message_id)[0],
@@ -222,8 +222,8 @@ fn a_removed_message_refuses_changes_and_its_earlier_changes_become_holes() {
     shard.reply(&command(&change(1, 10, 1, modify("better"))));
     shard.reply(&command(&change(2, 11, 1, expand(&[("likes", "1")], &["none"]))));
     shard.reply(&command(&change(1, 12, 1, Change::Recall)));
-    take(&mut shard, retention_told(C, keep(None, Some(4)), 10));
-    swept(&mut shard, NOW);
+    take(&mut shard, retention_delivery(C, keep(None, Some(4)), 10));
+    run_sweeps(&mut shard, NOW);
     let page = page(&shard, 0, Direction::After);
     assert_eq!(seqs(&page), [3, 4, 5, 6]);
     for entry in &page.entries[1..] {
@@ -279,15 +279,15 @@ fn the_side_records_of_a_message_are_removed_with_it_in_bounded_steps() {
             );
         }
     }
-    take(&mut shard, retention_told(C, keep(None, Some(1)), 9));
-    let sweeps = swept(&mut shard, NOW);
+    take(&mut shard, retention_delivery(C, keep(None, Some(1)), 9));
+    let sweeps = run_sweeps(&mut shard, NOW);
     assert!((3..=7).contains(&sweeps.len()), "{}", sweeps.len());
-    for (table, left) in keys_beside().into_iter().zip([1, EXPANSION_KEYS_MAX, 100]) {
+    for (table, left) in side_tables().into_iter().zip([1, EXPANSION_KEYS_MAX, 100]) {
         assert_eq!(count(&shard, table), left, "{table:x}");
     }
 }
 
-fn keys_beside() -> [u8; 3] {
+fn side_tables() -> [u8; 3] {
     let quoted = keys::quoted_by_channel(C, Seq(1), C);
     [
         keys::changed(C, Seq(1))[0],
@@ -300,13 +300,13 @@ fn keys_beside() -> [u8; 3] {
 fn a_large_backlog_is_removed_in_bounded_steps_and_its_tombstones_later() {
     let many = u64::from(SWEPT_ENTRIES_MAX) * 2 + 10;
     let mut shard = shard(many, 5);
-    let sweeps = swept(&mut shard, NOW);
+    let sweeps = run_sweeps(&mut shard, NOW);
     assert_eq!(sweeps.len(), 3);
     assert_eq!(seqs(&page(&shard, 0, Direction::After)).len(), 5);
     // Even with retention off, a later sweep removes the expired tombstones and the mark that schedules the channel.
-    take(&mut shard, retention_told(C, Retention::FOREVER, 10));
-    assert_eq!(swept(&mut shard, NOW).len(), 0);
-    assert!(!swept(&mut shard, NOW + SENT_VALID_MS + HOUR_MS).is_empty());
+    take(&mut shard, retention_delivery(C, Retention::FOREVER, 10));
+    assert_eq!(run_sweeps(&mut shard, NOW).len(), 0);
+    assert!(!run_sweeps(&mut shard, NOW + SENT_VALID_MS + HOUR_MS).is_empty());
     assert_eq!(count(&shard, keys::retained(C)[0]), 0);
     assert_eq!(count(&shard, keys::entry(C, Seq(1))[0]), 5);
 }
@@ -314,7 +314,7 @@ fn a_large_backlog_is_removed_in_bounded_steps_and_its_tombstones_later() {
 #[test]
 fn a_sweep_wakes_the_feeds_and_is_idempotent() {
     let mut shard = shard(5, 2);
-    let sweep = swept(&mut shard.clone(), NOW).remove(0);
+    let sweep = run_sweeps(&mut shard.clone(), NOW).remove(0);
     let (_, effects) = shard.run(&sweep);
     assert!(effects.contains(&Effect::Advanced {
         channel: C,
@@ -330,8 +330,8 @@ fn a_clock_that_was_briefly_ahead_expires_no_entry() {
         NOW + 9_000 * HOUR_MS,
         message(1, 9, "of a year to come"),
     )));
-    take(&mut shard, retention_told(C, keep(Some(HOUR_MS), None), 10));
-    assert_eq!(swept(&mut shard, NOW + 10).len(), 0);
+    take(&mut shard, retention_delivery(C, keep(Some(HOUR_MS), None), 10));
+    assert_eq!(run_sweeps(&mut shard, NOW + 10).len(), 0);
     assert_eq!(seqs(&page(&shard, 0, Direction::After)), [1, 2, 3, 4]);
 }
 
@@ -353,8 +353,8 @@ fn removing_the_last_quote_of_a_message_removes_its_quotes_record() {
     }
     let key = keys::quotes(C, ChannelNumber(2), quote.said.position);
     for (kept, noted) in [(2, true), (1, false)] {
-        take(&mut shard, retention_told(C, keep(None, Some(kept)), 9));
-        swept(&mut shard, NOW);
+        take(&mut shard, retention_delivery(C, keep(None, Some(kept)), 9));
+        run_sweeps(&mut shard, NOW);
         assert_eq!(shard.records.contains_key(&key), noted, "{kept} are kept");
     }
 }
@@ -365,10 +365,10 @@ fn retention_removes_the_mentions_of_everyone_with_their_messages() {
     for id in 1..=3 {
         shard.reply(&append(&mentioning(1, id, to_all())));
     }
-    take(&mut shard, retention_told(C, keep(None, Some(1)), 9));
-    let mentioned = |shard: &MapView| places_known(shard, 2);
+    take(&mut shard, retention_delivery(C, keep(None, Some(1)), 9));
+    let mentioned = |shard: &MapView| stored_mentions(shard, 2);
     assert_eq!(mentioned(&shard), [3, 2, 1]);
-    swept(&mut shard, NOW + 9);
+    run_sweeps(&mut shard, NOW + 9);
     assert_eq!(mentioned(&shard), [3]);
 }
 
@@ -388,8 +388,8 @@ fn recalls_and_edits_free_room_under_the_byte_limit() {
             max_bytes: Some(20),
             ..Retention::FOREVER
         };
-        take(&mut shard, retention_told(C, bytes, 9));
-        swept(&mut shard, NOW);
+        take(&mut shard, retention_delivery(C, bytes, 9));
+        run_sweeps(&mut shard, NOW);
         assert_eq!(page(&shard, 0, Direction::After).oldest, Seq(kept), "{recalled}");
     }
 }

@@ -118,8 +118,8 @@ impl World {
                     max_bytes,
                 };
                 let next = query::inbox_position(&self.shard, MANAGEMENT).expect("readable") + 1;
-                let told = delivered(next, retention_told(C, self.retention, 9));
-                prop_assert_eq!(self.run(&told), Reply::Done);
+                let delivery = delivered(next, retention_delivery(C, self.retention, 9));
+                prop_assert_eq!(self.run(&delivery), Reply::Done);
                 Ok(())
             }
             Step::Wait(ms) => {
@@ -127,7 +127,7 @@ impl World {
                 Ok(())
             }
             Step::Sweep => {
-                let sweeps = swept(&mut self.shard, self.now_ms);
+                let sweeps = run_sweeps(&mut self.shard, self.now_ms);
                 self.commands.extend(sweeps);
                 let now = Ts::from_millis(self.now_ms);
                 let sizes = self.sizes();
@@ -277,8 +277,8 @@ impl World {
             prop_assert!(!(1..=self.gone).any(|seq| of(&seq)), "{:x?}", key);
             let seq = keys::entry_seq(key).filter(|seq| *key == keys::entry(C, *seq) && seq.0 <= self.gone);
             if let Some(seq) = seq {
-                let stub = EntryRecord::decode(key, value).expect("an entry");
-                prop_assert!(stub.body.is_empty() && stub.qualities.is_none());
+                let tombstone = EntryRecord::decode(key, value).expect("an entry");
+                prop_assert!(tombstone.body.is_empty() && tombstone.qualities.is_none());
                 let ts = self.log[seq.0 as usize - 1].ts;
                 prop_assert!(
                     ts.millis() + SENT_VALID_MS >= self.now_ms,

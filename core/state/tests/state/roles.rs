@@ -38,7 +38,7 @@ fn fenced_at(shard: &MapView, number: u64) -> u64 {
     }
 }
 
-fn told(shard: &MapView) -> Vec<Delivery> {
+fn revocations(shard: &MapView) -> Vec<Delivery> {
     let mut all = deliveries(shard, MESSAGE);
     all.retain(|delivery| !matches!(delivery, Delivery::OpenChannel { .. }));
     all
@@ -62,7 +62,7 @@ fn changed(shard: &mut MapView, command: &throng_state::Command) -> usize {
 }
 
 /// Runs a retry, which must have no effects and return the version `waits_for`, so that it waits for the same outbox records.
-fn asked_again(shard: &mut MapView, command: &throng_state::Command, waits_for: u64) {
+fn assert_retry(shard: &mut MapView, command: &throng_state::Command, waits_for: u64) {
     let (reply, effects) = shard.run(command);
     let expected = fenced(waits_for, false, &[]);
     assert_eq!((reply, effects), (expected, vec![]));
@@ -96,7 +96,7 @@ fn a_members_permissions_are_the_union_of_everyone_and_their_roles() {
         0
     );
     assert_eq!(permissions(&shard, 3), helper.with(Permissions::KICK));
-    assert_eq!(told(&shard), []);
+    assert_eq!(revocations(&shard), []);
     let roles = query::members(&shard, &app(), &group("g"), UserNumber(0), 10).expect("readable");
     assert_eq!(roles[1].roles, [role("helper"), role("janitor")]);
     assert_eq!(roles[2].roles, [role("helper")]);
@@ -113,8 +113,8 @@ fn a_roles_loss_of_permissions_is_sent_to_every_shard_with_channels() {
     let lost = put_role("helper", Permissions::MUTE);
     let made = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &lost), 1);
-    assert_eq!(told(&shard), [rights_lost(made)]);
-    asked_again(&mut shard, &lost, made);
+    assert_eq!(revocations(&shard), [rights_lost(made)]);
+    assert_retry(&mut shard, &lost, made);
     let pending = query::fence_waits(&shard, &app(), &group("g"), made).expect("readable");
     assert_eq!(pending.len(), 1, "a retry waits for the record");
     // A later gain also waits for the pending loss, so that its reply means that the whole role is in force.
@@ -136,13 +136,13 @@ fn a_roles_loss_of_permissions_is_sent_to_every_shard_with_channels() {
         1,
         "everyone has less than by default"
     );
-    assert_eq!(told(&shard)[1..], [rights_lost(made)]);
+    assert_eq!(revocations(&shard)[1..], [rights_lost(made)]);
     assert_eq!(permissions(&shard, 3), Permissions::SEND);
     let grown = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &remove_role("everyone")), 0);
     assert_eq!(permissions(&shard, 3), Permissions::EVERYONE);
     assert!(grown > made);
-    asked_again(&mut shard, &remove_role("everyone"), made);
+    assert_retry(&mut shard, &remove_role("everyone"), made);
 }
 
 #[test]
@@ -154,13 +154,13 @@ fn a_members_loss_of_permissions_is_a_fence_for_that_member() {
     assert_eq!(fenced_at(&shard, 2), 0);
     let made = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &assign(2, &["mirror"])), 1);
-    assert_eq!(told(&shard), [fence(made, 2, FenceKind::Rights)]);
+    assert_eq!(revocations(&shard), [fence(made, 2, FenceKind::Rights)]);
     assert_eq!(fenced_at(&shard, 2), made);
     assert_eq!(fenced_at(&shard, 3), 0);
-    asked_again(&mut shard, &assign(2, &["mirror"]), made);
+    assert_retry(&mut shard, &assign(2, &["mirror"]), made);
     // Unassigning a role that added no permission needs no fence.
     assert_eq!(changed(&mut shard, &assign(2, &[])), 0);
-    asked_again(&mut shard, &assign(2, &[]), made);
+    assert_retry(&mut shard, &assign(2, &[]), made);
     // The creator keeps all permissions, regardless of roles.
     shard.reply(&assign(1, &["helper"]));
     assert_eq!(changed(&mut shard, &assign(1, &[])), 0);
@@ -174,7 +174,7 @@ fn a_removed_role_is_unassigned_and_stays_so_if_its_name_is_reused() {
     shard.reply(&assign(2, &["helper"]));
     let made = group_version(&shard) + 1;
     assert_eq!(changed(&mut shard, &remove_role("helper")), 1);
-    asked_again(&mut shard, &remove_role("helper"), made);
+    assert_retry(&mut shard, &remove_role("helper"), made);
     assert_eq!(permissions(&shard, 2), Permissions::EVERYONE);
     shard.reply(&put_role("helper", Permissions::ALL));
     assert_eq!(permissions(&shard, 2), Permissions::EVERYONE);
@@ -325,7 +325,7 @@ fn a_shard_that_gets_its_first_channel_later_receives_the_last_loss_as_a_floor()
 }
 
 /// Whether a grant of this version can send, and its right to read.
-fn worth(shard: &MapView, number: u64, version: u64) -> (bool, Right) {
+fn rights_of(shard: &MapView, number: u64, version: u64) -> (bool, Right) {
     let mut message = message(number, version, "x");
     message.claims.version = version;
     let acts = match shard.clone().reply(&append(&message)) {
@@ -340,20 +340,20 @@ fn worth(shard: &MapView, number: u64, version: u64) -> (bool, Right) {
 #[test]
 fn grants_from_before_a_loss_of_permissions_can_read_but_not_send() {
     let mut shard = message_shard(1);
-    assert_eq!(worth(&shard, 2, 4), (true, Right::Held));
+    assert_eq!(rights_of(&shard, 2, 4), (true, Right::Held));
     take(&mut shard, rights_lost(5));
     for number in [2, 3] {
-        assert_eq!(worth(&shard, number, 4), (false, Right::Held));
-        assert_eq!(worth(&shard, number, 5), (true, Right::Held));
+        assert_eq!(rights_of(&shard, number, 4), (false, Right::Held));
+        assert_eq!(rights_of(&shard, number, 5), (true, Right::Held));
     }
     // An older record does not lower the required version.
     take(&mut shard, rights_lost(3));
-    assert_eq!(worth(&shard, 2, 4), (false, Right::Held));
+    assert_eq!(rights_of(&shard, 2, 4), (false, Right::Held));
     // A fence for one member does not change the required version for others.
     take(&mut shard, fence(7, 2, FenceKind::Rights));
-    assert!(!worth(&shard, 2, 6).0);
-    assert_eq!(worth(&shard, 3, 6), (true, Right::Held));
-    assert_eq!(worth(&shard, 3, 4), (false, Right::Held));
+    assert!(!rights_of(&shard, 2, 6).0);
+    assert_eq!(rights_of(&shard, 3, 6), (true, Right::Held));
+    assert_eq!(rights_of(&shard, 3, 4), (false, Right::Held));
 }
 
 #[test]

@@ -247,7 +247,7 @@ pub fn archive(name: &str, archived: bool) -> Command {
 }
 
 /// The outbox record that archives or unarchives a channel of group `g`.
-pub fn archive_told(number: ChannelNumber, archived: bool, version: u64) -> Delivery {
+pub fn archive_delivery(number: ChannelNumber, archived: bool, version: u64) -> Delivery {
     Delivery::Archive {
         app: app(),
         group: group("g"),
@@ -269,7 +269,7 @@ pub fn set_retention(name: &str, retention: Retention) -> Command {
 }
 
 /// The outbox record that sets the retention policy of a channel of group `g`.
-pub fn retention_told(number: ChannelNumber, retention: Retention, version: u64) -> Delivery {
+pub fn retention_delivery(number: ChannelNumber, retention: Retention, version: u64) -> Delivery {
     Delivery::Retain {
         app: app(),
         group: group("g"),

@@ -34,7 +34,7 @@ struct ReaderAnswers {
     versions: Vec<(u64, u64)>,
 }
 
-fn told(shard: &MapView, reader: u64) -> ReaderAnswers {
+fn answers(shard: &MapView, reader: u64) -> ReaderAnswers {
     let reader = Some(UserNumber(reader));
     let wanted = PageWanted {
         reader,
@@ -67,7 +67,7 @@ fn seqs(entries: &[Entry]) -> Vec<u64> {
 }
 
 /// Whether an entry is a placeholder without sender or content.
-fn says_nothing(entry: &Entry) -> bool {
+fn is_placeholder(entry: &Entry) -> bool {
     let Entry {
         kind,
         sender_number,
@@ -109,26 +109,26 @@ fn a_change_to_a_targeted_message_is_visible_only_to_its_readers() {
         by_ann.claims.permissions = Permissions::ALL;
         shard.reply(&command(&by_ann));
         for reader in [ANN, BOB] {
-            let told = told(&shard, reader);
-            assert_eq!(seqs(&told.changes.entries), [1, 2], "{what:?}");
-            assert_eq!(told.changes.entries[1].version, Seq(4), "{what:?}");
-            assert_eq!(told.versions, [(0, 4)], "{what:?}");
-            assert_eq!(told.log.entries[3].target, Seq(2), "{what:?}");
-            assert_eq!(seqs(&told.places.entries), [1, 2], "changes are not messages");
+            let answers = answers(&shard, reader);
+            assert_eq!(seqs(&answers.changes.entries), [1, 2], "{what:?}");
+            assert_eq!(answers.changes.entries[1].version, Seq(4), "{what:?}");
+            assert_eq!(answers.versions, [(0, 4)], "{what:?}");
+            assert_eq!(answers.log.entries[3].target, Seq(2), "{what:?}");
+            assert_eq!(seqs(&answers.places.entries), [1, 2], "changes are not messages");
         }
-        let told = told(&shard, EVE);
-        assert_eq!(seqs(&told.changes.entries), [1], "{what:?}");
-        assert_eq!(told.versions, [(0, 3)], "{what:?}");
-        assert_eq!(seqs(&told.log.entries), [1, 2, 3, 4]);
+        let answers = answers(&shard, EVE);
+        assert_eq!(seqs(&answers.changes.entries), [1], "{what:?}");
+        assert_eq!(answers.versions, [(0, 3)], "{what:?}");
+        assert_eq!(seqs(&answers.log.entries), [1, 2, 3, 4]);
         // Omitting entry 4 would reveal that it is a change.
-        assert_eq!(seqs(&told.places.entries), [1, 2, 4], "{what:?}");
+        assert_eq!(seqs(&answers.places.entries), [1, 2, 4], "{what:?}");
         for entry in [
-            &told.log.entries[1],
-            &told.log.entries[3],
-            &told.places.entries[1],
-            &told.places.entries[2],
+            &answers.log.entries[1],
+            &answers.log.entries[3],
+            &answers.places.entries[1],
+            &answers.places.entries[2],
         ] {
-            assert!(says_nothing(entry), "{entry:?}");
+            assert!(is_placeholder(entry), "{entry:?}");
         }
     }
 }
@@ -140,8 +140,8 @@ fn a_non_recipient_sees_no_change_if_only_targeted_messages_changed() {
         shard.reply(&append(&for_bob(id, "for bob")));
         shard.reply(&command(&change(ANN, id + 10, 2 * id - 1, modify("better"))));
     }
-    let told = told(&shard, EVE);
-    assert_eq!((told.changes.entries.len(), told.versions.len()), (0, 0));
+    let answers = answers(&shard, EVE);
+    assert_eq!((answers.changes.entries.len(), answers.versions.len()), (0, 0));
 }
 
 #[test]
@@ -154,11 +154,11 @@ fn page_sizes_do_not_reveal_the_size_of_targeted_messages() {
     shard.reply(&command(&change(ANN, 10, 9, modify(&long))));
     shard.reply(&append(&message(ANN, 11, "for all")));
     shard.reply(&command(&change(ANN, 12, 11, modify("for all of you"))));
-    assert_eq!(told(&shard, BOB).log.entries.len(), 1);
-    let told = told(&shard, EVE);
-    assert_eq!((told.log.entries.len(), told.places.entries.len()), (12, 11));
+    assert_eq!(answers(&shard, BOB).log.entries.len(), 1);
+    let answers = answers(&shard, EVE);
+    assert_eq!((answers.log.entries.len(), answers.places.entries.len()), (12, 11));
     assert_eq!(
-        seqs(&told.changes.entries),
+        seqs(&answers.changes.entries),
         [11],
         "no empty page before it: that would be the end"
     );

@@ -100,7 +100,7 @@ pub fn ask(channel: ChannelNumber, position: Option<Position>) -> UnreadAsk {
     }
 }
 
-pub struct Both {
+pub struct ShardWithModel {
     pub shard: MapView,
     pub log: Vec<Sent>,
     /// The first entry that may count.
@@ -109,7 +109,7 @@ pub struct Both {
     id: u64,
 }
 
-impl Both {
+impl ShardWithModel {
     pub fn new() -> Self {
         Self {
             shard: message_shard(1),
@@ -207,8 +207,8 @@ impl Both {
             }
             Step::Keep(entries) => {
                 let retention = last_entries(entries);
-                take(&mut self.shard, retention_told(C, retention, 2));
-                swept(&mut self.shard, NOW);
+                take(&mut self.shard, retention_delivery(C, retention, 2));
+                run_sweeps(&mut self.shard, NOW);
                 self.oldest = self
                     .oldest
                     .max(self.log.len().saturating_sub(entries as usize) + 1);
@@ -228,7 +228,7 @@ impl Both {
     }
 
     /// Checks the shard's counts and last message against the model. With `hides`, every fifth entry is hidden.
-    fn judge(&self, reader: u64, after: usize, hides: bool) -> Result<(), TestCaseError> {
+    fn check(&self, reader: u64, after: usize, hides: bool) -> Result<(), TestCaseError> {
         let hidden = |place: &usize| hides && place.is_multiple_of(5);
         let places = after + 1..=self.log.len();
         let expected: Vec<usize> = places
@@ -290,18 +290,18 @@ proptest! {
         steps in prop::collection::vec(any_step(), 1..200),
         level in prop::sample::select(vec![Level::SECOND, Level::THIRD]),
     ) {
-        let mut both = Both::new();
+        let mut both = ShardWithModel::new();
         before.into_iter().for_each(|step| both.run(step));
         both.raise_to(level);
         for (number, step) in steps.into_iter().enumerate() {
             both.run(step);
             if number % 16 == 0 {
-                both.judge(number as u64 % USERS + 1, both.log.len() / 2, true)?;
+                both.check(number as u64 % USERS + 1, both.log.len() / 2, true)?;
             }
         }
         for reader in 1..=USERS + 1 {
             for after in 0..=both.log.len() {
-                both.judge(reader, after, false)?;
+                both.check(reader, after, false)?;
             }
         }
     }
@@ -316,7 +316,7 @@ proptest! {
         steps in prop::collection::vec((any_step(), any::<bool>()), 0..30),
         level in prop::sample::select(vec![Level::SECOND, Level::THIRD]),
     ) {
-        let mut both = Both::new();
+        let mut both = ShardWithModel::new();
         before.into_iter().for_each(|step| both.run(step));
         both.raise_to(level);
         for (step, records) in steps {
@@ -324,13 +324,13 @@ proptest! {
             if records {
                 both.recount();
             }
-            both.judge(1, both.first - 1, true)?;
+            both.check(1, both.first - 1, true)?;
         }
         while both.recount() {}
         let upgraded = std::mem::replace(&mut both.first, 1);
         for reader in 1..=USERS + 1 {
             for after in (0..=both.log.len()).step_by(7) {
-                both.judge(reader, after, after % 2 == 0)?;
+                both.check(reader, after, after % 2 == 0)?;
             }
         }
         // For a member from before the upgrade, earlier messages do not become unread.
@@ -350,7 +350,7 @@ fn the_last_message_is_found_before_any_number_of_entries_for_others() {
         targets: targets.to_vec(),
         mentions: Vec::new(),
     };
-    let last = |both: &Both, hidden: &[u64]| {
+    let last = |both: &ShardWithModel, hidden: &[u64]| {
         let ask = UnreadAsk {
             hidden_epoch: Epoch(1),
             hidden_last: hidden.iter().copied().map(Seq).collect(),
@@ -359,7 +359,7 @@ fn the_last_message_is_found_before_any_number_of_entries_for_others() {
         let found = query::unread(&both.shard, &ask, &message(2, 1, "").claims, NOW).present();
         found.last.map(|last| last.seq.0)
     };
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     // User 2 sees the entries 1, 121, 241 and so on. Those between are for others, or are changes.
     let seen = [&[2][..], &[], &[2], &[], &[], &[2]].map(|targets| {
@@ -383,7 +383,7 @@ fn the_last_message_is_found_before_any_number_of_entries_for_others() {
 
 #[test]
 fn retention_removes_the_unread_and_mention_records_of_its_messages() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     for number in 0..300 {
         both.run(Step::Send {
@@ -397,7 +397,7 @@ fn retention_removes_the_unread_and_mention_records_of_its_messages() {
         keys::exception(C, UserNumber(0), Seq(0)),
         keys::mentioning(ChannelNumber(C.0 + 1), "", Seq(0)),
     );
-    let left = |both: &Both| both.shard.records.range(from.clone()..to.clone()).count();
+    let left = |both: &ShardWithModel| both.shard.records.range(from.clone()..to.clone()).count();
     // One record per message for its sender, one per other recipient of a targeted message, and one per mentioned user but the sender.
     assert_eq!(
         left(&both),
@@ -413,14 +413,14 @@ fn retention_removes_the_unread_and_mention_records_of_its_messages() {
         applies_change(&mut both.shard, &command(&change));
     }
     let retention = last_entries(1);
-    take(&mut both.shard, retention_told(C, retention, 2));
-    swept(&mut both.shard, NOW);
+    take(&mut both.shard, retention_delivery(C, retention, 2));
+    run_sweeps(&mut both.shard, NOW);
     assert_eq!(left(&both), 0);
 }
 
 #[test]
 fn a_sweep_of_messages_with_many_recipients_is_bounded() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     for id in 1..=20 {
         let mut message = message(1, id, "hi");
@@ -429,7 +429,7 @@ fn a_sweep_of_messages_with_many_recipients_is_bounded() {
         appends(&mut both.shard, &message);
     }
     let retention = last_entries(1);
-    take(&mut both.shard, retention_told(C, retention, 2));
+    take(&mut both.shard, retention_delivery(C, retention, 2));
     let mut sweeps = 0;
     while !query::sweeps_due(&both.shard, ChannelNumber(0), NOW, 9)
         .expect("readable")
@@ -456,7 +456,7 @@ fn a_channel_purge_covers_the_same_tables_as_ever_at_cluster_version_1() {
 
 #[test]
 fn counting_starts_at_the_later_of_the_join_time_and_the_read_position() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     for number in 0..10 {
         let sent = append(&at(NOW + number * 1_000, message(1, number + 1, "hi")));
@@ -543,7 +543,7 @@ fn a_read_position_only_advances_unless_messages_are_marked_as_unread() {
 
 #[test]
 fn read_all_marks_the_entries_up_to_its_log_index_as_read() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     let mut indexes = Vec::new();
     for number in 0..10 {

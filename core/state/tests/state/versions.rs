@@ -141,8 +141,8 @@ fn a_query_scans_a_bounded_number_of_changes_and_continuing_it_misses_none() {
             version,
             ..ChangedRecord::default()
         };
-        let told = seq == last + 1 - BLOCK_ENTRIES;
-        let change = if told { &for_all } else { &for_bob };
+        let is_public = seq == last + 1 - BLOCK_ENTRIES;
+        let change = if is_public { &for_all } else { &for_bob };
         overwrite(&mut shard, keys::changed(C, Seq(seq)), &changed);
         shard.records.insert(keys::entry(C, version), change.clone());
         let block = BlockRecord { version };
@@ -167,8 +167,8 @@ fn a_block_version_is_deleted_when_retention_has_removed_the_whole_block() {
         shard.reply(&command(&change(ANN, id, target, modify("better"))));
     }
     // The log has 613 entries, so keeping 314 leaves those from 300 on.
-    take(&mut shard, retention_told(C, last_entries(314), 9));
-    swept(&mut shard, NOW);
+    take(&mut shard, retention_delivery(C, last_entries(314), 9));
+    run_sweeps(&mut shard, NOW);
     let tail = |shard: &MapView| TailRecord::decode(&[], &shard.records[&keys::tail(C)]).expect("a tail");
     assert_eq!(tail(&shard).oldest, Seq(300));
     assert_eq!(
@@ -176,8 +176,8 @@ fn a_block_version_is_deleted_when_retention_has_removed_the_whole_block() {
         [(0, 612), (1, 613)],
         "one entry of it is kept"
     );
-    take(&mut shard, retention_told(C, last_entries(313), 10));
-    swept(&mut shard, NOW);
+    take(&mut shard, retention_delivery(C, last_entries(313), 10));
+    run_sweeps(&mut shard, NOW);
     assert_eq!(tail(&shard).oldest, Seq(301));
     assert_eq!(versions(&shard, 1, 613, 0).0, [(1, 613)]);
     assert!(!shard.records.contains_key(&keys::block(C, Block(0))));
@@ -237,8 +237,8 @@ proptest! {
                 }
                 Step::Sweep(kept) => {
                     let next = query::inbox_position(&shard, MANAGEMENT).expect("readable") + 1;
-                    shard.reply(&delivered(next, retention_told(C, last_entries(kept), next)));
-                    swept(&mut shard, NOW);
+                    shard.reply(&delivered(next, retention_delivery(C, last_entries(kept), next)));
+                    run_sweeps(&mut shard, NOW);
                     oldest = oldest.max((head + 1).saturating_sub(kept));
                 }
             }

@@ -12,7 +12,7 @@ use throng_state::command::{
 use throng_state::erasure::JobCommand;
 use throng_state::outbox::Delivery;
 
-use super::words;
+use super::values;
 use crate::placement::{next_generation, placement, put_placement};
 use crate::support::{NOW, app, channel, group, role, user};
 
@@ -178,22 +178,22 @@ pub fn all() -> Vec<(String, Command)> {
 fn meta() -> [MetaCommand; 6] {
     [
         MetaCommand::Bootstrap {
-            map: words::map(),
-            cluster_key: words::cluster_key(),
+            map: values::map(),
+            cluster_key: values::cluster_key(),
         },
         MetaCommand::PutApp {
             app: app(),
-            keys: vec![words::app_key()],
+            keys: vec![values::app_key()],
         },
         MetaCommand::LeaseNumbers {
             shard: ShardId(1),
             count: 1_000,
             request: 2,
         },
-        MetaCommand::PutMap { map: words::map() },
+        MetaCommand::PutMap { map: values::map() },
         MetaCommand::AddApiKey {
             app: app(),
-            key: words::api_key(),
+            key: values::api_key(),
         },
         MetaCommand::RemoveApiKey {
             app: app(),
@@ -205,11 +205,11 @@ fn meta() -> [MetaCommand; 6] {
 fn app_changes() -> [MetaCommand; 5] {
     let changes = [
         AppChange::Create {
-            key: words::app_key(),
+            key: values::app_key(),
             restore_data: true,
         },
         AppChange::Delete,
-        AppChange::AddKey(words::app_key()),
+        AppChange::AddKey(values::app_key()),
         AppChange::RemoveKey {
             kid: "one".to_owned(),
             even_last: true,
@@ -247,7 +247,7 @@ fn of_groups() -> [ManagementCommand; 10] {
             issuer: ShardId(1),
             target: ShardId(101),
             private: true,
-            configured: words::limits(),
+            configured: values::limits(),
         },
         ManagementCommand::Join {
             app: app.clone(),
@@ -327,13 +327,13 @@ fn of_rights() -> [ManagementCommand; 9] {
             app: app.clone(),
             group: group.clone(),
             channel: channel("hall"),
-            retention: words::retention(),
+            retention: values::retention(),
             by,
         }),
         ManagementCommand::SetLimits {
             app: app.clone(),
             group: group.clone(),
-            limits: words::limits(),
+            limits: values::limits(),
         },
         ManagementCommand::SetListInterval {
             app: app.clone(),
@@ -360,7 +360,7 @@ fn of_policies() -> [ManagementCommand; 2] {
             app: app.clone(),
             group: group.clone(),
             channel: Some(channel("hall")),
-            settings: words::delivery(),
+            settings: values::delivery(),
         }),
         ManagementCommand::SetPresence {
             app,
@@ -371,7 +371,7 @@ fn of_policies() -> [ManagementCommand; 2] {
 }
 
 fn of_access() -> Vec<ManagementCommand> {
-    let (hall, number, user_group) = (channel("hall"), UserNumber(5), words::user_group());
+    let (hall, number, user_group) = (channel("hall"), UserNumber(5), values::user_group());
     let changes = [
         AccessChange::SetList {
             channel: hall.clone(),
@@ -425,11 +425,11 @@ fn message() -> [MessageCommand; 10] {
     let change = |change| {
         MessageCommand::Change(ChangeMessage {
             channel: ChannelNumber(70_000),
-            claims: words::claims(),
+            claims: values::claims(),
             client_message_id: ClientMessageId(u64::MAX),
             first_attempt_ms: NOW - 1,
             proposed_ms: NOW,
-            target: words::position(),
+            target: values::position(),
             change,
         })
     };
@@ -441,25 +441,25 @@ fn message() -> [MessageCommand; 10] {
         },
         MessageCommand::Append(AppendMessage {
             channel: ChannelNumber(70_000),
-            claims: words::claims(),
+            claims: values::claims(),
             client_message_id: ClientMessageId(u64::MAX),
             first_attempt_ms: NOW - 1,
             proposed_ms: NOW,
             body: Bytes::from_static(b"hello"),
-            qualities: words::qualities(),
-            expansion: words::expansion(),
+            qualities: values::qualities(),
+            expansion: values::expansion(),
         }),
         change(KeptChange {
             said: Change::Modify {
                 body: Bytes::from_static(b"better"),
-                mentions: Some(Box::new(words::mentions().said)),
+                mentions: Some(Box::new(values::mentions().said)),
             },
-            found: words::mentions().found,
+            found: values::mentions().found,
         }),
         change(Change::Recall.into()),
         change(Change::Delete.into()),
         change(KeptChange::from(Change::Expand {
-            set: words::expansion(),
+            set: values::expansion(),
             remove: vec!["gone".to_owned()],
         })),
         MessageCommand::OutboxAcked {
@@ -517,7 +517,7 @@ fn session() -> [SessionCommand; 10] {
             shards: vec![(ShardId(101), 300)],
         },
         keep(KeepChange::Pin(true)),
-        keep(KeepChange::Hide(words::position())),
+        keep(KeepChange::Hide(values::position())),
         keep(KeepChange::Draft(Bytes::from_static(b"draft"))),
         SessionCommand::Forget(ForgetStep::Channels {
             channels: vec![ChannelNumber(70_000)],

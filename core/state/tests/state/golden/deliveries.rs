@@ -5,7 +5,7 @@ use throng_protocol::model::FenceKind;
 use throng_state::outbox::Delivery;
 
 use super::records::mention;
-use super::words::{fence, info, position, quote, retention};
+use super::values::{fence, info, position, quote, retention};
 use crate::support::{NOW, app, group, user};
 
 /// The name of a delivery in the golden files. A new delivery needs a name here and a sample below.

@@ -23,7 +23,7 @@ use throng_state::record::{
 };
 use throng_state::record::{Backfill, ChannelMarkRecord, DeletedChannelsRecord, ForgettingRecord};
 
-use super::words;
+use super::values;
 use crate::support::{NOW, app, channel, group, role, user};
 
 /// The name of a record's type, and a function that encodes the sample at a level.
@@ -98,18 +98,18 @@ fn app_history() -> Sample {
 
 fn meta() -> Vec<Sample> {
     vec![
-        of(MapRecord { map: words::map() }),
+        of(MapRecord { map: values::map() }),
         of(throng_state::record::PastNodesRecord {
             nodes: vec![throng_protocol::ids::NodeId(2)],
         }),
         of(ClusterKeyRecord {
-            key: words::cluster_key(),
+            key: values::cluster_key(),
         }),
         of(AppRecord {
-            keys: vec![words::app_key()],
+            keys: vec![values::app_key()],
         }),
         of(ApiKeysRecord {
-            keys: vec![words::api_key()],
+            keys: vec![values::api_key()],
         }),
         app_history(),
         of(LeaseHeadRecord { next: 1_001 }),
@@ -165,11 +165,11 @@ fn of_groups() -> Vec<Sample> {
             private: 2,
             default_channel: Some(channel("hall")),
             epoch: Epoch(2),
-            limits: words::limits(),
+            limits: values::limits(),
             closed: true,
             creator_lists_members: true,
             list_interval_s: 30,
-            delivery: words::delivery(),
+            delivery: values::delivery(),
             presence_visible: true,
             kind: throng_protocol::cluster::GroupKind::Capped(300),
         }),
@@ -182,10 +182,10 @@ fn of_groups() -> Vec<Sample> {
             name: user(5),
         }),
         of(ChannelRecord {
-            info: words::info(),
+            info: values::info(),
             archived: true,
             decided: 14,
-            retention: words::retention(),
+            retention: values::retention(),
             access: ChannelAccess {
                 private: 12,
                 changed: 13,
@@ -196,7 +196,7 @@ fn of_groups() -> Vec<Sample> {
                 opened_before_ms: NOW - 3,
                 ended: vec![span(AccessPath::Public)],
             },
-            delivery: words::delivery(),
+            delivery: values::delivery(),
         }),
         of(AccessHistoryRecord {
             spans: vec![
@@ -231,7 +231,7 @@ fn assigned_role() -> AssignedRole {
 
 fn assigned_user_group() -> AssignedUserGroup {
     AssignedUserGroup {
-        user_group: words::user_group(),
+        user_group: values::user_group(),
         since: 12,
         held: 13,
         held_ms: NOW,
@@ -270,10 +270,10 @@ fn of_rights() -> Vec<Sample> {
 fn of_logs() -> Vec<Sample> {
     vec![
         of(LogRecord {
-            info: words::info(),
+            info: values::info(),
             epoch: Epoch(2),
             archived: true,
-            retention: words::retention(),
+            retention: values::retention(),
             private: 12,
             badges: vec![Badge(11)],
             capped: true,
@@ -297,7 +297,7 @@ fn of_logs() -> Vec<Sample> {
         }),
         of(MentioningRecord {
             sender_number: UserNumber(300),
-            mentions: words::mentions(),
+            mentions: values::mentions(),
         }),
         of(ExceptionRecord { step: -1, sum: -300 }),
         of(SumsRecord {
@@ -334,7 +334,7 @@ fn of_messages() -> Vec<Sample> {
         sender: user(5),
         client_message_id: ClientMessageId(u64::MAX),
         counted: 299,
-        qualities: words::qualities(),
+        qualities: values::qualities(),
         body: Bytes::from_static(b"hello"),
     };
     let kinds = [
@@ -394,11 +394,11 @@ pub fn mention() -> MentionRecord {
     MentionRecord {
         channel: channel("hall"),
         number: ChannelNumber(70_000),
-        position: words::position(),
+        position: values::position(),
         ts: Ts::from_millis(NOW),
         sender_number: UserNumber(300),
         sender: user(5),
-        mentions: words::mentions(),
+        mentions: values::mentions(),
     }
 }
 
@@ -462,7 +462,7 @@ fn of_users() -> Vec<Sample> {
         }),
         of(KeptChannelRecord {
             pinned: true,
-            hidden: words::position(),
+            hidden: values::position(),
             draft: Bytes::from_static(b"draft"),
             changed: 301,
         }),

@@ -84,7 +84,7 @@ pub fn take(shard: &mut MapView, delivery: Delivery) {
 }
 
 /// Delivers and acknowledges up to `most` outbox records from a management shard to a message shard. Returns their number.
-pub fn hand_over(management: &mut MapView, message: &mut MapView, most: usize) -> usize {
+pub fn deliver_outbox(management: &mut MapView, message: &mut MapView, most: usize) -> usize {
     let pending = query::outbox_pending(management, MESSAGE, 0, most).expect("readable");
     for record in &pending {
         let taken = message.reply(&delivered(record.number, record.delivery.clone()));
@@ -97,7 +97,7 @@ pub fn hand_over(management: &mut MapView, message: &mut MapView, most: usize) -
 }
 
 /// Runs retention passes until none is due, as a shard's leader does. Returns their commands.
-pub fn swept(shard: &mut MapView, now_ms: u64) -> Vec<Command> {
+pub fn run_sweeps(shard: &mut MapView, now_ms: u64) -> Vec<Command> {
     let mut sweeps = Vec::new();
     loop {
         let found = query::sweeps_due(shard, ChannelNumber(0), now_ms, 9).expect("readable");

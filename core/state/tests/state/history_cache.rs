@@ -46,9 +46,9 @@ enum Step {
     Write(Write),
     Read(Read),
     /// Backs up the shard.
-    Copy,
+    Backup,
     /// Restores the shard from the last backup.
-    PutBack,
+    Restore,
 }
 
 /// A shard with one log, and an edge's cache of it.
@@ -69,7 +69,7 @@ impl Log {
         };
         if let Some(max_entries) = keep {
             let retention = last_entries(max_entries);
-            take(&mut log.shard, retention_told(C, retention, 1));
+            take(&mut log.shard, retention_delivery(C, retention, 1));
         }
         for _ in 0..messages {
             log.write(&Write::Message {
@@ -106,7 +106,7 @@ impl Log {
                 };
                 self.shard.reply(&command(&change));
             }
-            Write::Sweep => drop(swept(&mut self.shard, self.now_ms)),
+            Write::Sweep => drop(run_sweeps(&mut self.shard, self.now_ms)),
         }
     }
 
@@ -168,7 +168,7 @@ impl Log {
             }
         }
         let longer = shorter.and_then(|shorter| shorter.with(self.stretch(shorter.rest(unit)), unit));
-        let found = longer.unwrap_or_else(|| self.bring(unit));
+        let found = longer.unwrap_or_else(|| self.fetch(unit));
         let again = Kept::from_bytes(&found.to_bytes());
         assert_eq!(again.as_ref(), Some(&found), "the encoding round-trips");
         self.kept.insert(unit, found.clone());
@@ -181,7 +181,7 @@ impl Log {
     }
 
     /// Reads a unit from the shard. For a whole block, also prefetches the next block unless it is cached.
-    fn bring(&mut self, unit: Unit) -> Kept {
+    fn fetch(&mut self, unit: Unit) -> Kept {
         let next = Unit::of_block(C, unit.epoch, unit.end());
         if unit == Unit::of_block(C, unit.epoch, unit.first) && !self.kept.contains_key(&next) {
             let read = self.stretch((unit.first, next.end()));
@@ -197,7 +197,7 @@ impl Log {
     }
 
     /// Restores the shard to an earlier state. The edge restarts too, so it keeps only its disk cache, which has whole blocks.
-    fn put_back(&mut self, earlier: MapView) {
+    fn restore(&mut self, earlier: MapView) {
         self.shard = earlier;
         self.kept
             .retain(|unit, _| *unit == Unit::of_block(C, unit.epoch, unit.first));
@@ -219,7 +219,7 @@ fn assert_same(made: &Page, read: &Page, reader: Option<UserNumber>) {
     for (made, read) in made.entries.iter().zip(&read.entries) {
         match seen(made) {
             Ok(made) => assert_eq!(&made, read),
-            Err(told) => assert_eq!(told, (read.seq, read.ts, read.counted)),
+            Err(placeholder) => assert_eq!(placeholder, (read.seq, read.ts, read.counted)),
         }
     }
 }
@@ -253,14 +253,14 @@ fn read(messages: u64) -> impl Strategy<Value = Read> {
     )
 }
 
-fn story() -> impl Strategy<Value = (u64, Option<u64>, Vec<Step>)> {
+fn scenario() -> impl Strategy<Value = (u64, Option<u64>, Vec<Step>)> {
     let messages = prop_oneof![0..10_u64, 290..310_u64, 580..620_u64];
     messages.prop_flat_map(|messages| {
         let step = prop_oneof![
             8 => write(messages).prop_map(Step::Write),
             8 => read(messages).prop_map(Step::Read),
-            1 => Just(Step::Copy),
-            1 => Just(Step::PutBack),
+            1 => Just(Step::Backup),
+            1 => Just(Step::Restore),
         ];
         let keep = proptest::option::of(messages / 2 + 1..messages + 50);
         (Just(messages), keep, vec(step, 1..60))
@@ -271,15 +271,15 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
     #[test]
-    fn a_page_from_the_cache_equals_the_page_from_the_shard((messages, keep, steps) in story()) {
+    fn a_page_from_the_cache_equals_the_page_from_the_shard((messages, keep, steps) in scenario()) {
         let mut log = Log::new(messages, keep);
-        let mut copy = log.shard.clone();
+        let mut backup = log.shard.clone();
         for step in &steps {
             match step {
                 Step::Write(write) => log.write(write),
                 Step::Read(read) => log.read(read),
-                Step::Copy => copy = log.shard.clone(),
-                Step::PutBack => log.put_back(copy.clone()),
+                Step::Backup => backup = log.shard.clone(),
+                Step::Restore => log.restore(backup.clone()),
             }
         }
     }

@@ -36,7 +36,7 @@ fn shards() -> (MapView, MapView) {
     // A kick and a rejoin leave a fence and a ledger record to purge.
     management.reply(&kick("g", 3, None));
     management.reply(&join_all("g", &[3]));
-    hand_over(&mut management, &mut message_shard, 9);
+    deliver_outbox(&mut management, &mut message_shard, 9);
     for nth in [1, 2] {
         let mut said = mentioning(1, nth, to_all());
         said.channel = number(nth);
@@ -79,7 +79,7 @@ fn a_purged_group_leaves_only_tombstones_and_counters() {
     let waits = query::fence_waits(&management, &app(), &group("g"), *version).expect("readable");
     assert_eq!(&waits, sent);
 
-    hand_over(&mut management, &mut shard, 9);
+    deliver_outbox(&mut management, &mut shard, 9);
     assert_eq!(right(&shard, 1, &before), None, "there is no such channel");
     purge(&mut management);
     purge(&mut shard);
@@ -99,7 +99,7 @@ fn a_recreated_group_shares_no_state_with_the_deleted_one() {
     assert!(creates_group(&mut management));
     assert!(matches!(standing(&management, 1), Standing::NotMember { .. }));
     management.reply(&create_channel("g", "a", 2));
-    hand_over(&mut management, &mut shard, 9);
+    deliver_outbox(&mut management, &mut shard, 9);
     // A grant of the deleted group is not valid in the new one.
     assert_eq!(right(&shard, 3, &before), Some(Right::Stale));
     let now = grant_now(&management, 2).expect("its creator");

@@ -14,7 +14,7 @@ use throng_state::query::UpdateRange;
 
 use crate::changes::{change, command};
 use crate::support::*;
-use crate::unread::{Both, C, Step, USERS, any_step, ask};
+use crate::unread::{ShardWithModel, C, Step, USERS, any_step, ask};
 
 const NOW_S: u64 = NOW / 1_000;
 
@@ -41,7 +41,7 @@ fn row(found: ChannelUnread, read: u64) -> ListRow {
 }
 
 /// The channel's update after a log index, read in steps of three entries.
-fn update(both: &Both, since: u64) -> ChannelUpdate {
+fn update(both: &ShardWithModel, since: u64) -> ChannelUpdate {
     let read = |through| {
         let range = UpdateRange {
             since,
@@ -71,27 +71,27 @@ struct Reader {
     number: u64,
     read: u64,
     list: ChannelList,
-    asked: usize,
+    refreshes: usize,
     /// The mentions by name. Base updates do not change them.
     named: u64,
 }
 
 impl Reader {
     /// The row that a fresh query of the shard returns.
-    fn told(&self, both: &Both) -> ListRow {
+    fn fresh_row(&self, both: &ShardWithModel) -> ListRow {
         row(self.counted(both), self.read)
     }
 
-    fn counted(&self, both: &Both) -> ChannelUnread {
+    fn counted(&self, both: &ShardWithModel) -> ChannelUnread {
         let position = at_seq(self.read);
         let claims = message(self.number, 1, "").claims;
         let found = query::unread(&both.shard, &ask(C, Some(position)), &claims, NOW);
         found.present()
     }
 
-    fn refresh(&mut self, both: &Both) {
-        let rows = vec![self.told(both)];
-        self.asked += 1;
+    fn refresh(&mut self, both: &ShardWithModel) {
+        let rows = vec![self.fresh_row(both)];
+        self.refreshes += 1;
         self.named = self.counted(both).named;
         self.list.apply(List {
             request: 1,
@@ -109,7 +109,7 @@ impl Reader {
     }
 
     /// Applies an update, as an edge and a client do.
-    fn hear(&mut self, both: &Both, update: &ChannelUpdate, form: Form) {
+    fn apply_update(&mut self, both: &ShardWithModel, update: &ChannelUpdate, form: Form) {
         let recipient = Recipient::of(&message(self.number, 1, "").claims);
         let own = [Whom::User(recipient.number).mark(), recipient.name];
         let personal = form != Form::Base;
@@ -166,16 +166,16 @@ proptest! {
             (Level::THIRD, Form::Summary),
         ]),
     ) {
-        let mut both = Both::new();
+        let mut both = ShardWithModel::new();
         both.raise_to(level);
         let mut readers: Vec<Reader> = (1..=USERS)
-            .map(|number| Reader { number, read: 0, list: ChannelList::default(), asked: 0, named: 0 })
+            .map(|number| Reader { number, read: 0, list: ChannelList::default(), refreshes: 0, named: 0 })
             .collect();
         let mut since = both.shard.index;
         readers.iter_mut().for_each(|reader| reader.refresh(&both));
-        for (number, (step, is_told)) in steps.into_iter().enumerate() {
+        for (number, (step, is_delivered)) in steps.into_iter().enumerate() {
             both.run(step);
-            if !is_told {
+            if !is_delivered {
                 continue;
             }
             // Every third update overlaps the previous one.
@@ -183,9 +183,9 @@ proptest! {
             since = both.shard.index;
             let update = update(&both, from);
             for reader in &mut readers {
-                reader.hear(&both, &update, form);
+                reader.apply_update(&both, &update, form);
                 let held = reader.list.get(&group("g"), &info(C.0).channel).expect("it is in the list");
-                prop_assert_eq!(held, &reader.told(&both), "user {}", reader.number);
+                prop_assert_eq!(held, &reader.fresh_row(&both), "user {}", reader.number);
                 prop_assert_eq!(reader.named, reader.counted(&both).named, "user {}", reader.number);
                 // Occasionally a user reads further and refreshes the list.
                 if number % 7 == reader.number as usize {
@@ -199,27 +199,27 @@ proptest! {
 
 #[test]
 fn updates_for_plain_messages_cause_no_refresh() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     let mut reader = Reader {
         number: 2,
         read: 0,
         list: ChannelList::default(),
-        asked: 0,
+        refreshes: 0,
         named: 0,
     };
     reader.refresh(&both);
     for id in 1..=50 {
         let since = both.shard.index;
         both.shard.reply(&append(&message(id % 3 + 1, id, "hi")));
-        reader.hear(&both, &update(&both, since), Form::Base);
+        reader.apply_update(&both, &update(&both, since), Form::Base);
     }
-    assert_eq!((reader.asked, reader.list.unread().0), (1, 33));
+    assert_eq!((reader.refreshes, reader.list.unread().0), (1, 33));
 }
 
 #[test]
 fn edited_mentions_make_only_the_affected_users_refresh() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     both.shard.reply(&append(&message(1, 1, "hi")));
     let since = both.shard.index;
@@ -238,7 +238,7 @@ fn edited_mentions_make_only_the_affected_users_refresh() {
 
 #[test]
 fn a_recall_names_the_mentions_that_the_message_had() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise_to(Level::THIRD);
     let (uncounted, targets) = (false, Vec::new());
     both.run(Step::Send {
@@ -262,14 +262,14 @@ fn a_recall_names_the_mentions_that_the_message_had() {
 
 #[test]
 fn losses_name_only_those_who_lost_access_however_many() {
-    let mut both = Both::new();
+    let mut both = ShardWithModel::new();
     both.raise();
     let (app, name) = (app(), group("g"));
     let of = GroupRef {
         app: &app,
         group: &name,
     };
-    let losses = |both: &Both, since| {
+    let losses = |both: &ShardWithModel, since| {
         query::losses_since(&both.shard, of, since)
             .expect("readable")
             .0
