@@ -6,11 +6,11 @@ pub(crate) mod access;
 pub(crate) mod access_history;
 mod capped;
 mod channel;
-mod decide;
+mod channel_settings;
 pub(crate) mod delivery;
 pub(crate) mod direct;
 mod directory;
-mod end;
+mod group_deletion;
 pub(crate) mod erase;
 mod fence;
 mod group;
@@ -134,7 +134,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             by,
         } => {
             manage::authorize_channel(view, GroupRef { app, group }, *by, channel)?;
-            decide::archive(view, app, group, channel, *archived, effects)
+            channel_settings::archive(view, app, group, channel, *archived, effects)
         }
         Command::SetLimits { app, group, limits } => limits::set(view, app, group, limits, effects),
         Command::Roles { app, group, change } => Roles { view, app, group }.change(change, effects),
@@ -154,7 +154,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             };
             access.change(change, effects)
         }
-        Command::SetRetention(set) => decide::retain(view, set, bounds, effects),
+        Command::SetRetention(set) => channel_settings::retain(view, set, bounds, effects),
         Command::SetProfile(set) => profile::set_profile(view, set, effects),
         Command::SetHeading(set) => profile::set_heading(view, set, effects),
         Command::SetNotifyDefault(set) => notifications::set_default(view, set, effects),

@@ -2,7 +2,7 @@
 //! whether an entry is appended runs when the command is applied, so log order alone decides the outcome.
 
 pub(crate) mod access;
-pub(crate) mod added;
+pub(crate) mod mention_history;
 mod admit;
 pub(crate) mod append;
 pub(crate) mod change;
@@ -13,14 +13,14 @@ pub(crate) mod erase;
 pub(crate) mod fence;
 pub(crate) mod journal;
 pub(crate) mod last;
-pub(crate) mod lived;
+pub(crate) mod shard_clock;
 pub(crate) mod mention;
-pub(crate) mod mentioning;
+pub(crate) mod unread_mentions;
 pub(crate) mod open;
 pub(crate) mod page;
-pub(crate) mod place;
+pub(crate) mod search;
 mod quote;
-pub(crate) mod recount;
+pub(crate) mod unread_backfill;
 pub(crate) mod retention;
 pub(crate) mod rights;
 mod roster;
@@ -29,7 +29,7 @@ mod sums;
 pub(crate) mod unquote;
 pub(crate) mod unread;
 pub(crate) mod versions;
-pub(crate) mod within;
+pub(crate) mod fence_order;
 
 use throng_protocol::model::Level;
 

@@ -8,7 +8,7 @@ use crate::effect::Effects;
 use crate::keys::Key;
 use crate::limits::{PURGED_BYTES_MAX, PURGED_LOGS_MAX, PURGED_MAX, PURGED_SCANS_MAX, PURGED_SMALL_MAX};
 use crate::management::membership;
-use crate::message::{At, fence, mention, recount, unquote};
+use crate::message::{At, fence, mention, unread_backfill, unquote};
 use crate::outcome::Outcome;
 use crate::record::{DoomedRecord, EntryRecord, FenceRecord, Record};
 use crate::{ApplyError, Reply, View, keys};
@@ -93,7 +93,7 @@ fn store_remaining(key: Bytes, doomed: &DoomedRecord, effects: &mut Effects) {
 pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
     let view = at.view;
     let Some(first) = first(view)? else {
-        let more = effects.level().counts_unread() && recount::next(view, at.index, effects)?;
+        let more = effects.level().counts_unread() && unread_backfill::next(view, at.index, effects)?;
         return Ok(Reply::Purged { more });
     };
     let mut budget = Budget {

@@ -19,7 +19,7 @@ mod mentions;
 mod message;
 mod meta;
 mod missed;
-mod news;
+mod list_update;
 mod notifications;
 mod outbox;
 mod past_nodes;
@@ -36,7 +36,7 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::Plane;
 
 use crate::management::membership as memberships_of_users;
-use crate::message::recount;
+use crate::message::unread_backfill;
 use crate::{ApplyError, View, purge};
 
 pub use crate::management::delivery::delivery_policy;
@@ -73,7 +73,7 @@ pub use message::{
 pub(crate) use meta::app_history;
 pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms, placement};
 pub use missed::{MissedBudget, missed};
-pub use news::{UpdateRange, channel_update, is_fenced_since, losses_since};
+pub use list_update::{UpdateRange, channel_update, is_fenced_since, losses_since};
 pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};
 pub use outbox::{
     OutboxStatus, Pending, coalesce, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,
@@ -106,7 +106,7 @@ pub fn is_doomed(view: &dyn View, plane: Plane) -> Result<bool, ApplyError> {
     let level = level(view)?;
     Ok(match plane {
         Plane::Management => level.indexes_memberships() && !memberships_of_users::is_backfilled(view)?,
-        Plane::Message => level.counts_unread() && !recount::is_done(view)?,
+        Plane::Message => level.counts_unread() && !unread_backfill::is_done(view)?,
         _ => false,
     })
 }

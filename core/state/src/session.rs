@@ -6,10 +6,10 @@ pub(crate) mod erase;
 mod forget;
 pub(crate) mod hidden;
 pub(crate) mod inbox;
-mod kept;
+mod list_settings;
 mod mentions;
 mod notifications;
-mod reading;
+mod read_positions;
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{LogRef, ShardId, UserRef};
@@ -48,9 +48,9 @@ pub(crate) fn apply(
         SessionCommand::Inbox(command) => inbox::apply(view, index, command, effects),
         SessionCommand::Forget(step) => forget::step(view, step, effects),
         SessionCommand::ChangeNotifySettings(command) => notifications::change(view, command, effects),
-        SessionCommand::Read { reads } => reading::read(view, index, reads, effects),
+        SessionCommand::Read { reads } => read_positions::read(view, index, reads, effects),
         SessionCommand::ReadAll { app, user, shards } => {
-            reading::read_all(view, index, UserRef { app, user }, shards, effects)
+            read_positions::read_all(view, index, UserRef { app, user }, shards, effects)
         }
         SessionCommand::Keep {
             app,
@@ -59,7 +59,7 @@ pub(crate) fn apply(
             change,
             inbox: key,
         } => {
-            if kept::keep(view, index, UserRef { app, user }, *channel, change, effects)? {
+            if list_settings::keep(view, index, UserRef { app, user }, *channel, change, effects)? {
                 inbox::bump(view, [(key, *channel)], effects)?;
             }
             Ok(Reply::Done)
@@ -85,7 +85,7 @@ pub(crate) fn apply(
                 effects,
             )?;
             if effects.level().tracks_lists() {
-                kept::touch(view, index, UserRef { app, user }, *channel, effects)?;
+                list_settings::touch(view, index, UserRef { app, user }, *channel, effects)?;
             }
             inbox::bump(view, [(key, *channel)], effects)?;
             Ok(Reply::Done)

@@ -18,7 +18,7 @@ use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, MemberBad
 
 use super::access_history::{Badges, MemberHistory, uninterrupted_since};
 use super::fence::{self, Target, unchanged};
-use super::{direct, end, group, profile, role, user_group};
+use super::{direct, group_deletion, group, profile, role, user_group};
 use crate::effect::Effects;
 use crate::outbox::{self, Delivery, Quota, Slot};
 use crate::outcome::{Outcome, Stop};
@@ -282,7 +282,7 @@ impl Access<'_> {
             AccessChange::SetDefault { channel } => self.set_default(channel.as_ref(), effects),
             AccessChange::SetClosed { closed } => self.set_closed(*closed, effects),
             AccessChange::DeleteGroup { since } => {
-                end::delete(self.view, self.app, self.group, *since, effects)
+                group_deletion::delete(self.view, self.app, self.group, *since, effects)
             }
         }
     }

@@ -4,7 +4,7 @@ use throng_protocol::cluster::{Affected, CAPPED_CHANNELS_MAX, CAPPED_MEMBERS_MAX
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, GroupRef};
 
-use super::{direct, end, group, membership, roster};
+use super::{direct, group_deletion, group, membership, roster};
 use crate::command::{CappedChange, CappedCommand};
 use crate::effect::Effects;
 use crate::erasure::Batch;
@@ -74,7 +74,7 @@ pub(super) fn send_roster(
     version: u64,
     effects: &mut Effects,
 ) -> Outcome<()> {
-    let shards = end::channels_by_shard(view, of.app, of.group)?;
+    let shards = group_deletion::channels_by_shard(view, of.app, of.group)?;
     roster::send_whole(view, of, version, shards, effects)
 }
 

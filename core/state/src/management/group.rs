@@ -4,7 +4,7 @@ use throng_protocol::cluster::{GroupKind, direct_users};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, GroupRef, UserId, UserNumber};
 
-use super::{end, membership};
+use super::{group_deletion, membership};
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{GroupRecord, MemberRecord, one_more, read};
@@ -51,7 +51,7 @@ pub(super) fn create_group(
             created: false,
         });
     }
-    let before = end::take_tombstone(view, app, group, effects)?;
+    let before = group_deletion::take_tombstone(view, app, group, effects)?;
     let (version, fenced, epoch) = match before {
         None => (FIRST_VERSION, 0, FIRST_EPOCH),
         Some(gone) => (one_more(&key, gone.version)?, gone.version, gone.epoch),

@@ -11,7 +11,7 @@ use throng_protocol::model::{EntryKind, GrantClaims, KeptQualities, Level, Permi
 use super::At;
 use super::access;
 use super::dedupe::{self, Hashes, Known};
-use super::lived::KeyTime;
+use super::shard_clock::KeyTime;
 use super::rights::{self, Right};
 use super::unread;
 use crate::effect::Effects;
@@ -148,8 +148,8 @@ impl EntryRequest<'_> {
     }
 }
 
-/// Checks a grant against the group's fences and the channel's access list, and then as [`check_claims`] does. `log` is `None` for an action on
-/// the whole group.
+/// Checks a grant against the group's fences and the channel's access list, and then calls [`check_claims`]. `log` is `None` for an
+/// action on the whole group.
 pub(super) fn authorize(
     view: &dyn View,
     log: Option<&LogRecord>,

@@ -17,7 +17,7 @@ use throng_protocol::model::{
 use super::admit::{Admitted, NextEntry, EntryRequest};
 use super::sums::Sums;
 use super::unread::Removed;
-use super::{At, added, dedupe, mention, mentioning, quote, versions};
+use super::{At, mention_history, dedupe, mention, unread_mentions, quote, versions};
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
 use crate::limits::MENTIONED_BEFORE_MAX;
@@ -48,7 +48,7 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
         let text = "too many records wait for a shard with channels that quote the message";
         return Err(Stop::refused(Code::Unavailable, text));
     };
-    let added_before = added::mentions(target.seq, &changing.entry, &changing.changed);
+    let added_before = mention_history::mentions(target.seq, &changing.entry, &changing.changed);
     let mentioned_before = update_mentions(at, &place, message, &mut changing.entry, effects)?;
     let size = changing.entry.size();
     let touched = changing.make(&message.change.said, &message.claims, effects)?;
@@ -76,7 +76,7 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
     if let Some(before) = mentioned_before {
         changing.changed.mentions = seq;
         changing.changed.has_mentioned(before);
-        added::note_edit(
+        mention_history::note_edit(
             at.level,
             (target.seq, &changing.entry),
             (seq, &added_before),
@@ -148,18 +148,18 @@ fn update_mentions(
             };
             let counts = place.is_indexed(seq);
             let before = entry.qualities.as_deref().map(|kept| kept.said.mentions.clone());
-            let mut marks = mentioning::marks(entry);
+            let mut marks = unread_mentions::marks(entry);
             let mut sums = Sums::of(at.view, message.channel);
             if counts {
-                mentioning::delete(&mut sums, seq, entry, effects)?;
+                unread_mentions::delete(&mut sums, seq, entry, effects)?;
             }
             mention::rewrite(at, place, &message.claims, seq, entry, new, effects)?;
             if counts {
-                mentioning::put(&mut sums, seq, entry, effects)?;
+                unread_mentions::put(&mut sums, seq, entry, effects)?;
             }
             sums.store(effects);
             let after = entry.qualities.as_deref().map(|kept| &kept.said.mentions);
-            if mentioning::marks(entry).contains(&ANYBODY) {
+            if unread_mentions::marks(entry).contains(&ANYBODY) {
                 marks = vec![ANYBODY];
             }
             let is_other = before.unwrap_or_default() != *after.unwrap_or(&Mentions::default());
@@ -331,7 +331,7 @@ impl Changing<'_> {
             }
             Change::Recall | Change::Delete => {
                 if self.changed.hole == Hole::None && effects.level().keeps_removed_mentions() {
-                    self.changed.removed_mentions = mentioning::marked(&self.entry);
+                    self.changed.removed_mentions = unread_mentions::marked(&self.entry);
                 }
                 if self.indexed && self.changed.hole == Hole::None {
                     let mut removed = Removed::of(self.view, self.channel);

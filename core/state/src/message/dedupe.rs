@@ -17,7 +17,7 @@ use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts};
 use throng_protocol::model::Level;
 use throng_protocol::model::{Change, EntryKind, KeptQualities, Qualities};
 
-use super::lived::KeyTime;
+use super::shard_clock::KeyTime;
 use crate::command::AppendMessage;
 use crate::keys::Key;
 use crate::record::{EntryRecord, Record as _, SentRecord, TailRecord, read, read_present};

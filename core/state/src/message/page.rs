@@ -9,8 +9,8 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts, UserNumber};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
 
 use super::changes::{changed_within, seq_of, shown, withheld};
-use super::place::last_where;
-use super::{fence, versions, within};
+use super::search::last_where;
+use super::{fence, versions, fence_order};
 use crate::limits::PAGE_SCAN_ENTRIES;
 use crate::record::{
     ChangedRecord, EntryRecord, EntryStamp, LogRecord, Record, TailRecord, read, read_present,
@@ -74,7 +74,7 @@ pub(crate) fn page(
             Direction::Before => anchor > tail.head,
         };
         let to_the_end = tail.oldest > tail.head && (tail.head == Seq(0) || from_end);
-        page.fences = within::fences(view, &log.info, &ends, &page, to_the_end)?;
+        page.fences = fence_order::fences(view, &log.info, &ends, &page, to_the_end)?;
     }
     Ok(Some(page))
 }

@@ -19,9 +19,9 @@ use throng_protocol::ids::{ChannelNumber, Seq, Ts};
 use throng_protocol::model::{KeptQualities, Retention};
 
 use super::At;
-use super::lived::KeyTime;
+use super::shard_clock::KeyTime;
 use super::unread::{Removed, exceptions};
-use super::{dedupe, mention, mentioning, unquote, versions};
+use super::{dedupe, mention, unread_mentions, unquote, versions};
 use crate::effect::Effects;
 use crate::limits::{SWEPT_CHANNELS_MAX, SWEPT_ENTRIES_MAX, SWEPT_RECORDS_MAX};
 use crate::outcome::{Outcome, Stop};
@@ -205,7 +205,7 @@ impl<'a> Log<'a> {
                 break;
             }
             if effects.level().counts_unread() {
-                beside += exceptions(&entry).len() + mentioning::mentioned(&entry).len();
+                beside += exceptions(&entry).len() + unread_mentions::mentioned(&entry).len();
                 if beside > SWEPT_RECORDS_MAX && !removable.is_empty() {
                     break;
                 }

@@ -9,7 +9,7 @@
 //! - Recalled and deleted messages no longer count. They are removed in any order, so they are kept in a
 //!   [segment tree](super::sums).
 //!
-//! These records exist from cluster version 2 on. Older messages are [backfilled](super::recount) in batches.
+//! These records exist from cluster version 2 on. Older messages are [backfilled](super::unread_backfill) in batches.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use throng_planted::planted;
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{EntryKind, Hole};
 
-use super::mentioning;
+use super::unread_mentions;
 use super::sums::{self, EVERYBODY, Of, Sums};
 use crate::effect::Effects;
 use crate::record::{ChangedRecord, EntryRecord, ExceptionRecord, Record, TailRecord, read, read_present};
@@ -46,7 +46,7 @@ pub(super) fn index_entry(
         );
     }
     let mut sums = Sums::of(view, channel);
-    mentioning::put(&mut sums, seq, entry, effects)?;
+    unread_mentions::put(&mut sums, seq, entry, effects)?;
     sums.store(effects);
     Ok(())
 }
@@ -97,7 +97,7 @@ impl<'a> Removed<'a> {
         entry: &EntryRecord,
         effects: &mut Effects,
     ) -> Result<(), ApplyError> {
-        mentioning::delete(&mut self.0, seq, entry, effects)?;
+        unread_mentions::delete(&mut self.0, seq, entry, effects)?;
         self.add_all(seq, entry, -1)
     }
 
@@ -116,7 +116,7 @@ impl<'a> Removed<'a> {
         match changed.is_some_and(|changed| changed.hole != Hole::None) {
             // Undo the correction of the recall or deletion, which has already removed its mentions.
             true => self.add_all(seq, entry, 1),
-            false => mentioning::delete(&mut self.0, seq, entry, effects),
+            false => unread_mentions::delete(&mut self.0, seq, entry, effects),
         }
     }
 

@@ -9,7 +9,7 @@ use throng_protocol::model::{ChannelInfo, EntryKind, GrantClaims};
 use crate::message::access;
 use crate::message::changes::{self, ChangesWanted};
 use crate::message::dedupe;
-use crate::message::lived;
+use crate::message::shard_clock;
 use crate::message::page::{self as pages, PageWanted};
 use crate::message::retention;
 use crate::message::rights::{self, Right};
@@ -244,7 +244,7 @@ pub fn signal_by_grant(
 
 /// Whether the leader must propose a retention pass to advance the shard clock, because no command has done so for long.
 pub fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
-    lived::needs_time_report(view, now_ms)
+    shard_clock::needs_time_report(view, now_ms)
 }
 
 /// Examines the next `limit` channels with a retention policy after `after`. Returns those that need a retention pass, and the last one

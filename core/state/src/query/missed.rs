@@ -6,7 +6,7 @@ use throng_protocol::ids::{Seq, UserNumber};
 use throng_protocol::model::Hole;
 
 use crate::message::page::{PageWanted, before, page};
-use crate::message::place::last_where;
+use crate::message::search::last_where;
 use crate::record::{EntryStamp, LogRecord, TailRecord, read, read_present};
 use crate::{ApplyError, View, keys};
 

@@ -9,7 +9,7 @@ use throng_protocol::model::{EntryKind, Hole};
 use throng_protocol::push::{PUSH_TEXT_BYTES_MAX, RoundKind};
 
 use crate::limits::PUSH_BODY_BYTES_PER_READ;
-use crate::message::added;
+use crate::message::mention_history;
 use crate::record::{ChangedRecord, EntryRecord, EntryStamp, LogRecord, TailRecord, read, read_present};
 use crate::{ApplyError, View, keys};
 
@@ -76,7 +76,7 @@ impl<'a> Log<'a> {
             Some(kept) if kept.said.uncounted => Some(Exclusion::Uncounted),
             _ => None,
         };
-        let mut mentions = added::mentions(seq, &entry, &changed);
+        let mut mentions = mention_history::mentions(seq, &entry, &changed);
         if self.record.private > 0 && planted!("push_misses_private_mention") {
             mentions.retain(|audience, _| !matches!(audience, Audience::User(_)));
         }

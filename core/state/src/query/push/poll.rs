@@ -9,7 +9,7 @@ use throng_protocol::push::{PollCursor, RoundKind};
 
 use super::entries::Log;
 use crate::limits::{PUSH_POLL_ENTRIES_MAX, PUSH_READS_PER_REQUEST_MAX, PUSH_READS_PER_VIEW_MAX};
-use crate::message::place::last_where;
+use crate::message::search::last_where;
 use crate::record::{EntryStamp, Record as _, TailRecord, corrupt};
 use crate::{ApplyError, View, keys};
 

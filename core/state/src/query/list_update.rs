@@ -8,7 +8,7 @@ use throng_protocol::model::{EntryKind, FenceKind, Hole};
 use super::unread::last_entry;
 use crate::limits::{CHANGES_LOOKED_MAX, FENCES_PER_SCAN};
 use crate::message::fence::ends;
-use crate::message::{mentioning, unread, within};
+use crate::message::{unread_mentions, unread, fence_order};
 use crate::record::{
     ANYBODY, ChangedRecord, EntryRecord, LogRecord, TailRecord, UpgradedRecord, read, read_present,
 };
@@ -129,7 +129,7 @@ impl Builder<'_> {
         };
         Ok(match changed.filter(|changed| changed.hole != Hole::None) {
             Some(changed) => changed.removed_mentions,
-            None => mentioning::marked(message),
+            None => unread_mentions::marked(message),
         })
     }
 
@@ -209,7 +209,7 @@ pub fn losses_since(view: &dyn View, of: GroupRef<'_>, since: u64) -> Result<(Lo
     // Usually the newest fence is older than the index.
     let (mut through, mut limit) = (ends.last, 1);
     loop {
-        let fences = within::newest(view, of, ends.floor, through, limit)?;
+        let fences = fence_order::newest(view, of, ends.floor, through, limit)?;
         let Some((oldest, _)) = fences.last() else {
             return Ok((losses, ends.floor == 0));
         };

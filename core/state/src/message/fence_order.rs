@@ -4,7 +4,7 @@ use throng_protocol::cluster::{FenceAt, Page};
 use throng_protocol::ids::{GroupRef, Seq};
 use throng_protocol::model::ChannelInfo;
 
-use super::place::places;
+use super::search::places;
 use crate::limits::FENCES_PER_GROUP_MAX;
 use crate::record::{EntryStamp, FenceRecord, FencesRecord, Record, corrupt};
 use crate::{ApplyError, View, keys};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{EntryKind, Hole};
 
-use super::mentioning;
+use super::unread_mentions;
 use super::unread::{Removed, counts_for_all, exceptions, next_exception};
 use crate::effect::Effects;
 use crate::limits::{RECOUNTED_LOGS_MAX, RECOUNTED_MAX};
@@ -98,7 +98,7 @@ fn step(
         }
         let changed = read::<ChangedRecord>(view, &keys::changed(channel, seq))?;
         match changed.is_none_or(|changed| changed.hole == Hole::None) {
-            true => mentioning::put(&mut counts.0, seq, &entry, effects)?,
+            true => unread_mentions::put(&mut counts.0, seq, &entry, effects)?,
             false => counts.add_all(seq, &entry, -1)?,
         }
         if tail.spoken == Seq(0) && entry.kind == EntryKind::Message && !entry.is_targeted() {
