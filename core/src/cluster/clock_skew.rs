@@ -57,8 +57,8 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         ticks.tick().await;
         let others: Vec<NodeId> = cluster.others().into_iter().collect();
         // Query concurrently, so that an unresponsive peer delays no other.
-        let asked = others.iter().map(|node| ahead_of(&cluster, *node));
-        let ahead: Vec<(NodeId, i64)> = join_all(asked).await.into_iter().flatten().collect();
+        let queries = others.iter().map(|node| ahead_of(&cluster, *node));
+        let ahead: Vec<(NodeId, i64)> = join_all(queries).await.into_iter().flatten().collect();
         let apart = ahead.iter().filter(|(_, ms)| is_skewed(ms.saturating_neg()));
         record_round_trips(&cluster, &others);
         *cluster.skew.differing.lock() = apart.map(|(node, _)| *node).collect();
@@ -106,8 +106,8 @@ fn is_leaderless(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>)
 
 /// Samples the round-trip times to the peers; the clock queries keep those estimates fresh.
 fn record_round_trips(cluster: &Cluster, others: &[NodeId]) {
-    let heard = |node: &&NodeId| cluster.peers.is_alive(**node, cluster.peer_timeout);
-    let round_trips = others.iter().filter(heard).filter_map(|node| {
+    let is_alive = |node: &&NodeId| cluster.peers.is_alive(**node, cluster.peer_timeout);
+    let round_trips = others.iter().filter(is_alive).filter_map(|node| {
         let path = cluster.peers.path(*node)?;
         Some((*node, path.round_trip?))
     });
@@ -116,7 +116,7 @@ fn record_round_trips(cluster: &Cluster, others: &[NodeId]) {
 
 /// This clock minus a peer's; `None` if the peer does not respond in time.
 async fn ahead_of(cluster: &Cluster, node: NodeId) -> Option<(NodeId, i64)> {
-    let (asked_ms, asked) = (cluster.now_ms(), Instant::now());
+    let (sent_ms, sent_at) = (cluster.now_ms(), Instant::now());
     let answer = cluster
         .peers
         .request(node, &Request::Node(NodeRequest::Clock), CLOCK_ROUND_TRIP_MAX)
@@ -124,14 +124,14 @@ async fn ahead_of(cluster: &Cluster, node: NodeId) -> Option<(NodeId, i64)> {
     let Ok(Ok(Reply::Clock(theirs))) = answer else {
         return None;
     };
-    Some((node, ahead_by(asked_ms, asked.elapsed(), theirs)))
+    Some((node, ahead_by(sent_ms, sent_at.elapsed(), theirs)))
 }
 
 /// This clock minus a peer's, from one query. The peer read its clock at an unknown point of the round trip, which on a long path
 /// could look like skew, so the uncertainty is subtracted.
-fn ahead_by(asked_ms: u64, round_trip: Duration, theirs_ms: u64) -> i64 {
+fn ahead_by(sent_ms: u64, round_trip: Duration, theirs_ms: u64) -> i64 {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let ahead = steady::ahead_by(asked_ms, ms(round_trip), theirs_ms);
+    let ahead = steady::ahead_by(sent_ms, ms(round_trip), theirs_ms);
     let uncertainty =
         i64::try_from(ms((round_trip / 2).saturating_sub(CLOCK_UNCERTAINTY_MAX))).unwrap_or(i64::MAX);
     ahead - ahead.clamp(-uncertainty, uncertainty)
@@ -164,13 +164,13 @@ async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
     let led = cluster
         .replicas()
         .filter(|replica| replica.handle().leadership().leads);
-    let handed = led.map(|replica| async move {
+    let transfers = led.map(|replica| async move {
         let voters: Vec<NodeId> = cluster.voters_of(&replica).into_iter().filter(right).collect();
         if let Err(error) = transfer_to_first(cluster, &replica, &voters).await {
             tracing::warn!(shard = %replica.shard(), error, "leadership transfer failed");
         }
     });
-    join_all(handed).await;
+    join_all(transfers).await;
 }
 
 /// Transfers a shard to the first of `voters` that has caught up.

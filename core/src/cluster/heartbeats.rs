@@ -114,8 +114,8 @@ impl Heartbeats {
 pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster, BTreeSet<ShardId>)) {
     let timing = cluster.shards.context().timing;
     let period = timing.heartbeat;
-    let mut beats = interval(period);
-    beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
     let new_slots = || Arc::new(Semaphore::new(HEARTBEATS_PENDING_MAX));
     let mut slots: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
@@ -123,7 +123,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
     let mut turn = 0_u32;
     loop {
         tokio::select! {
-            _ = beats.tick() => {}
+            _ = ticks.tick() => {}
             Some(()) = in_flight.next() => continue,
         }
         stale::on_tick(&cluster);
@@ -177,8 +177,8 @@ pub(super) async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Durat
         return;
     };
     let version = client.version();
-    let beat = cluster::encode_at(&local_heartbeat(cluster, other), version);
-    if let Ok(answer) = client.call(beat, time_limit).await {
+    let heartbeat = cluster::encode_at(&local_heartbeat(cluster, other), version);
+    if let Ok(answer) = client.call(heartbeat, time_limit).await {
         receive(cluster, other, version, &answer);
     }
 }
@@ -188,8 +188,8 @@ pub(crate) fn respond(cluster: &Cluster, from: NodeId, version: u16, request: &B
     if cluster.peers.members().contains(&from) {
         cluster.heartbeats.record_request(from);
         receive(cluster, from, version, request);
-    } else if let Ok(beat) = cluster::decode_at::<Heartbeat>(request, version) {
-        stale::receive(cluster, from, version, beat.stores);
+    } else if let Ok(heartbeat) = cluster::decode_at::<Heartbeat>(request, version) {
+        stale::receive(cluster, from, version, heartbeat.stores);
     }
     cluster::encode_at(&local_heartbeat(cluster, from), version)
 }
@@ -220,25 +220,25 @@ fn distribute_debits(cluster: &Cluster) {
     });
 }
 
-fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
+fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) {
     cluster.peers.record_heartbeat(from);
-    let Ok(beat) = cluster::decode_at::<Heartbeat>(beat, version) else {
+    let Ok(heartbeat) = cluster::decode_at::<Heartbeat>(heartbeat, version) else {
         tracing::warn!(%from, "malformed node heartbeat");
         return;
     };
     cluster.heartbeats.received.fetch_add(1, Ordering::Relaxed);
-    stale::receive(cluster, from, version, beat.stores);
+    stale::receive(cluster, from, version, heartbeat.stores);
     cluster
         .heartbeats
-        .record_claims(from, &beat.leads, cluster.peer_timeout);
-    let leads: BTreeMap<ShardId, u64> = beat.leads.into_iter().collect();
+        .record_claims(from, &heartbeat.leads, cluster.peer_timeout);
+    let leads: BTreeMap<ShardId, u64> = heartbeat.leads.into_iter().collect();
     for replica in cluster.replicas() {
         match leads.get(&replica.shard()) {
             Some(term) => replica.handle().on_node_heartbeat(from, *term),
             None => replica.handle().on_leadership_unclaimed(from),
         }
     }
-    cluster.rate_limits.receive(beat.debits);
+    cluster.rate_limits.receive(heartbeat.debits);
 }
 
 #[cfg(test)]
@@ -249,26 +249,26 @@ mod tests {
 
     #[test]
     fn a_heartbeat_has_its_released_bytes() {
-        let beat = Heartbeat {
+        let heartbeat = Heartbeat {
             leads: vec![(ShardId(101), 3)],
             stores: StoreCheck::default(),
             debits: Debits::new(),
         };
-        assert_eq!(cluster::encode_at(&beat, 10), [1, 101, 3].as_slice());
+        assert_eq!(cluster::encode_at(&heartbeat, 10), [1, 101, 3].as_slice());
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_lower_id_initiates_and_the_higher_one_only_after_a_silence() {
-        let (beats, low, high) = (Heartbeats::default(), NodeId(1), NodeId(2));
-        assert!(beats.initiates(low, high, PERIOD));
-        assert!(beats.initiates(high, low, PERIOD), "nobody has asked yet");
-        beats.record_request(low);
-        beats.record_request(high);
-        assert!(beats.initiates(low, high, PERIOD));
-        assert!(!beats.initiates(high, low, PERIOD));
+        let (heartbeats, low, high) = (Heartbeats::default(), NodeId(1), NodeId(2));
+        assert!(heartbeats.initiates(low, high, PERIOD));
+        assert!(heartbeats.initiates(high, low, PERIOD), "no request has arrived yet");
+        heartbeats.record_request(low);
+        heartbeats.record_request(high);
+        assert!(heartbeats.initiates(low, high, PERIOD));
+        assert!(!heartbeats.initiates(high, low, PERIOD));
         tokio::time::advance(PERIOD * 3 / 2).await;
-        assert!(!beats.initiates(high, low, PERIOD));
+        assert!(!heartbeats.initiates(high, low, PERIOD));
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert!(beats.initiates(high, low, PERIOD));
+        assert!(heartbeats.initiates(high, low, PERIOD));
     }
 }

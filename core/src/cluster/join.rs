@@ -31,8 +31,8 @@ use crate::text::{NAMED_MAX, list};
 #[derive(Debug, Default, PartialEq, Eq)]
 struct PeerStates {
     new: Vec<NodeId>,
-    found: Vec<NodeId>,
-    hold: Vec<NodeId>,
+    founding: Vec<NodeId>,
+    with_data: Vec<NodeId>,
     /// Nodes of the first release, which cannot report their state. They do not prevent a bootstrap.
     older: Vec<NodeId>,
     unreachable: Vec<NodeId>,
@@ -76,21 +76,21 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
         if planted!("emptied_disk_votes") {
             return Member::first(me);
         }
-        let source = match identity::choose_source(cluster, &mut others.hold).await {
+        let source = match identity::choose_source(cluster, &mut others.with_data).await {
             Ok(source) => source,
             Err(reason) => {
                 wait(replica, reason).await;
                 continue;
             }
         };
-        if !others.hold.is_empty() {
-            match request_join(cluster, replica, &others.hold, None).await {
-                Ok((0, _)) => match added_member(cluster, replica, &others.hold).await {
+        if !others.with_data.is_empty() {
+            match request_join(cluster, replica, &others.with_data, None).await {
+                Ok((0, _)) => match added_member(cluster, replica, &others.with_data).await {
                     Ok(member) if cluster.identity.adopt(source) => return member,
                     Ok(_) => {}
                     Err(reason) => wait(replica, reason).await,
                 },
-                Ok((life, _)) => match may_rejoin(cluster, replica, &others.hold).await {
+                Ok((life, _)) => match may_rejoin(cluster, replica, &others.with_data).await {
                     Ok(()) if cluster.identity.adopt(source) => {
                         tracing::warn!(
                             shard = %replica.shard(),
@@ -141,7 +141,7 @@ fn meta_wait_reason(cluster: &Cluster) -> Option<String> {
 /// The wait reason after the peers with data have refused a join request.
 async fn not_admitted(cluster: &Cluster, replica: &Replica, others: &PeerStates, refusal: &str) -> String {
     // The leader may be a node that was added after this configuration was written.
-    let map = learn_nodes(cluster, &others.hold).await;
+    let map = learn_nodes(cluster, &others.with_data).await;
     let (me, voters) = (cluster.id(), cluster.peers.target(replica.shard()).voters);
     match map
         .as_ref()
@@ -232,7 +232,7 @@ async fn initialize_group(cluster: &Cluster, replica: &Replica) {
     }
     while replica.handle().stand() == Stand::Founds {
         let others = query_peers(cluster, replica).await;
-        if !others.hold.is_empty() {
+        if !others.with_data.is_empty() {
             return;
         }
         if others.unreachable.is_empty() && others.new.is_empty() {
@@ -262,8 +262,8 @@ impl PeerStates {
     fn add(&mut self, node: NodeId, stand: Option<Stand>) {
         match stand {
             Some(Stand::New) => self.new.push(node),
-            Some(Stand::Founds) => self.found.push(node),
-            Some(Stand::Holds) => self.hold.push(node),
+            Some(Stand::Founds) => self.founding.push(node),
+            Some(Stand::Holds) => self.with_data.push(node),
             None => self.unreachable.push(node),
         }
     }
@@ -303,7 +303,7 @@ impl PeerStates {
         };
         format!(
             "this replica is empty, and others have data ({}): {reason}{advice}",
-            list(&self.hold, NAMED_MAX)
+            list(&self.with_data, NAMED_MAX)
         )
     }
 
@@ -317,17 +317,17 @@ impl PeerStates {
         }
         let mut empty: Vec<NodeId> = self.new.iter().copied().filter(is_member).chain([me]).collect();
         empty.sort();
-        let others = self.found.len() + self.hold.len() + self.older.len() + self.unreachable.len();
+        let others = self.founding.len() + self.with_data.len() + self.older.len() + self.unreachable.len();
         let all = map.map_or(empty.len() + others, |map| map.nodes.len());
-        let (empty_list, hold) = (list(&empty, NAMED_MAX), list(&self.hold, NAMED_MAX));
+        let (empty_list, with_data) = (list(&empty, NAMED_MAX), list(&self.with_data, NAMED_MAX));
         if empty.len() > all / 2 {
             return format!(
                 "a majority of the core nodes has lost its data ({empty_list}), and no new cluster is bootstrapped while others \
-                 have theirs ({hold}): put the lost data directories back, or stop all core nodes and run `throng ctl recover` on one \
-                 that has data (docs/operate/backup.md)"
+                 have theirs ({with_data}): put the lost data directories back, or stop all core nodes and run `throng ctl recover` \
+                 on one that has data (docs/operate/backup.md)"
             );
         }
-        let mut text = format!("this node's store is empty, and others have data ({hold}): {reason}");
+        let mut text = format!("this node's store is empty, and others have data ({with_data}): {reason}");
         let silent: Vec<NodeId> = self.unreachable.iter().copied().filter(is_member).collect();
         if !silent.is_empty() && (empty.len() + silent.len()) * 2 >= all {
             let silent = list(&silent, NAMED_MAX);
@@ -373,11 +373,11 @@ pub(super) fn peers_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
 
 async fn query_peers(cluster: &Cluster, replica: &Replica) -> PeerStates {
     let nodes = peers_of(cluster, replica);
-    let asked = nodes
+    let queries = nodes
         .iter()
         .map(|node| call(cluster, replica, *node, RaftBody::Look));
     let mut others = PeerStates::default();
-    for (node, answer) in nodes.iter().zip(join_all(asked).await) {
+    for (node, answer) in nodes.iter().zip(join_all(queries).await) {
         match answer {
             Ok(Some(RaftAnswer::Stands(stand))) => others.add(*node, Some(stand)),
             Ok(None) => others.older.push(*node),
@@ -440,10 +440,10 @@ async fn call(
 }
 
 /// Publishes the wait reason, and pauses before the next attempt.
-async fn wait(replica: &Replica, what: String) {
-    if replica.handle().wait_reason().as_ref() != Some(&what) {
-        tracing::info!(shard = %replica.shard(), "waiting: {what}");
-        replica.handle().set_wait_reason(Some(what));
+async fn wait(replica: &Replica, reason: String) {
+    if replica.handle().wait_reason().as_ref() != Some(&reason) {
+        tracing::info!(shard = %replica.shard(), "waiting: {reason}");
+        replica.handle().set_wait_reason(Some(reason));
     }
     sleep(JOIN_RETRY_PAUSE).await;
 }
@@ -463,10 +463,10 @@ mod tests {
         assert!(one_away.missing().ends_with("start 3"), "{}", one_away.missing());
         let two_lost = PeerStates {
             new: nodes(&[2]),
-            hold: nodes(&[3]),
+            with_data: nodes(&[3]),
             ..PeerStates::default()
         };
-        let text = two_lost.lost(NodeId(1), None, "nobody leads");
+        let text = two_lost.lost(NodeId(1), None, "no leader");
         assert!(text.contains("`throng ctl recover`"), "{text}");
         assert!(
             text.contains("majority") && text.contains("(1, 2)") && text.contains("(3)"),
@@ -478,13 +478,13 @@ mod tests {
             address: String::new(),
         };
         let recovered = ClusterMap::initial(vec![survivor], (1, 1, 0), 1);
-        let text = two_lost.lost(NodeId(1), Some(&recovered), "nobody leads");
+        let text = two_lost.lost(NodeId(1), Some(&recovered), "no leader");
         assert!(text.ends_with("add it with `throng ctl node add`"), "{text}");
         let one_lost = PeerStates {
-            hold: nodes(&[2, 3]),
+            with_data: nodes(&[2, 3]),
             ..PeerStates::default()
         };
-        let text = one_lost.lost(NodeId(1), None, "nobody leads");
-        assert!(text.ends_with("others have data (2, 3): nobody leads"), "{text}");
+        let text = one_lost.lost(NodeId(1), None, "no leader");
+        assert!(text.ends_with("others have data (2, 3): no leader"), "{text}");
     }
 }

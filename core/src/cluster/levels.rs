@@ -74,14 +74,14 @@ impl Levels {
     }
 
     /// Raises the data directory's format to a level, and stops accepting peers that do not support it.
-    async fn hold(&self, level: Level) -> io::Result<()> {
+    async fn raise_format(&self, level: Level) -> io::Result<()> {
         if self.store.level() < level {
             self.store.hold(level).await?;
             tracing::info!(%level, "data directory format raised for the new cluster version; older releases refuse it from now on");
         }
-        let spoken = versions_at(self.store.level());
-        self.endpoint.speak(spoken);
-        self.edges.close_others(spoken);
+        let supported = versions_at(self.store.level());
+        self.endpoint.speak(supported);
+        self.edges.close_others(supported);
         Ok(())
     }
 }
@@ -89,8 +89,8 @@ impl Levels {
 impl Cluster {
     /// Raises the data directory's format to a level, and disconnects from the peers that do not support it. A core node that an upgrade
     /// gave up on may only be paused, with its connections still open.
-    pub async fn hold(&self, level: Level) -> io::Result<()> {
-        self.levels.hold(level).await?;
+    pub async fn raise_format(&self, level: Level) -> io::Result<()> {
+        self.levels.raise_format(level).await?;
         self.peers
             .close_other_versions(versions_at(self.levels.store.level()));
         Ok(())
@@ -121,7 +121,7 @@ pub(crate) async fn follow_format(cluster: Arc<Cluster>) {
     let mut metadata = cluster.metadata.subscribe();
     loop {
         metadata.mark_unchanged();
-        while let Err(error) = cluster.hold(cluster.level()).await {
+        while let Err(error) = cluster.raise_format(cluster.level()).await {
             tracing::error!(%error, "the data directory format could not be raised");
             sleep(RAISE_RETRY_PAUSE).await;
         }
@@ -186,8 +186,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_older_edge_whose_handshake_races_with_an_upgrade_is_disconnected() {
-        let folder = tempfile::tempdir().unwrap();
-        let ca = DevCa::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(dir.path()).unwrap();
         let bind = |peer| {
             let files = ca.node(peer, "dev").unwrap();
             let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "dev").unwrap();
@@ -201,7 +201,7 @@ mod tests {
         let accept = async { node.accept().await.unwrap().finish(Duration::from_secs(20)).await };
         let (there, here) = tokio::join!(edge.connect(node.local_addr().unwrap(), core), accept);
         let (there, here) = (there.unwrap(), here.unwrap());
-        levels.hold(Level::NEWEST).await.unwrap();
+        levels.raise_format(Level::NEWEST).await.unwrap();
         let _connected = levels.connected(&here);
         assert!(here.is_closed());
         there.closed().await;

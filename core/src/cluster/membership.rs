@@ -163,7 +163,7 @@ async fn query_nodes(
     cluster: &Cluster,
     nodes: impl IntoIterator<Item = NodeId>,
 ) -> BTreeMap<NodeId, Option<NodeGroups>> {
-    let asked = nodes.into_iter().map(|node| async move {
+    let queries = nodes.into_iter().map(|node| async move {
         if node == cluster.id() {
             return (node, Some(groups(cluster)));
         }
@@ -171,7 +171,7 @@ async fn query_nodes(
         let answer = cluster.peers.query(node, &groups_request(), time_limit).await;
         (node, answer.ok().and_then(reported))
     });
-    join_all(asked).await.into_iter().collect()
+    join_all(queries).await.into_iter().collect()
 }
 
 fn groups_request() -> Request {
@@ -212,7 +212,7 @@ async fn change_members(
     };
     let new = map.nodes.iter().find(|node| !seen.map.has(node.id));
     let new = match (new, candidate) {
-        (Some(new), Candidate::Answers(groups)) => Some((new.id, groups)),
+        (Some(new), Candidate::Responded(groups)) => Some((new.id, groups)),
         _ => None,
     };
     if let Some(Err(hindrance)) = new
@@ -281,7 +281,7 @@ async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
         )
         .await;
     match answer {
-        Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => Candidate::Answers(groups),
+        Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => Candidate::Responded(groups),
         Ok(other) => Candidate::Unreachable(format!("unexpected reply: {other:?}")),
         Err(error) => Candidate::Unreachable(error.to_string()),
     }

@@ -86,7 +86,7 @@ impl NodeAddress {
 
     /// Handles a failed dial: switches to the source address if the node is alive and that differs. Returns it at the switch.
     fn on_unreachable(&mut self, tried: Option<SocketAddr>, alive: bool) -> Option<SocketAddr> {
-        let elsewhere = self.sources.last().copied().filter(|heard| tried != Some(*heard));
+        let elsewhere = self.sources.last().copied().filter(|source| tried != Some(*source));
         let found = elsewhere.filter(|_| alive && !self.moved)?;
         self.moved = true;
         Some(found)
@@ -102,7 +102,7 @@ impl NodeAddress {
 
     /// Removes an incoming connection. Returns whether it was the last one, which also clears `moved`.
     fn disconnected(&mut self, from: SocketAddr) -> bool {
-        let Some(ended) = self.sources.iter().position(|heard| *heard == from) else {
+        let Some(ended) = self.sources.iter().position(|source| *source == from) else {
             return false;
         };
         self.sources.remove(ended);
@@ -247,8 +247,8 @@ impl Peers {
 
     /// Whether a node heartbeat has arrived within the given time.
     pub fn is_alive(&self, node: NodeId, within: Duration) -> bool {
-        let heard = self.last_heartbeat.lock();
-        heard.get(&node).is_some_and(|at| at.elapsed() <= within)
+        let heartbeats = self.last_heartbeat.lock();
+        heartbeats.get(&node).is_some_and(|at| at.elapsed() <= within)
     }
 
     /// Records that a node is stopping and accepts no leadership.
@@ -345,11 +345,11 @@ impl Peers {
         request: &Request,
         timeout: Duration,
     ) -> Result<Answer, PeerError> {
-        let (began, asked) = (
+        let (began, connecting) = (
             Instant::now(),
             tokio::time::timeout(timeout, self.rpc(node, REQUEST_LANE)),
         );
-        let client = asked.await.map_err(|_| PeerError::Rpc(RpcError::Timeout))??;
+        let client = connecting.await.map_err(|_| PeerError::Rpc(RpcError::Timeout))??;
         send_request(&client, node, request, timeout.saturating_sub(began.elapsed())).await
     }
 }
@@ -451,12 +451,12 @@ mod tests {
         );
         assert_eq!(entry.moved_to(), None);
         assert_eq!(entry.on_unreachable(Some(at(1)), true), Some(at(2)));
-        assert_eq!(entry.on_unreachable(Some(at(1)), true), None, "told once");
+        assert_eq!(entry.on_unreachable(Some(at(1)), true), None, "reported only once");
         entry.sources.push(at(3));
         assert!(!entry.disconnected(at(2)));
         assert_eq!(entry.moved_to(), Some(at(3)));
         assert!(entry.disconnected(at(3)));
         entry.sources.push(at(1));
-        assert_eq!(entry.moved_to(), None, "it is looked for at its address again");
+        assert_eq!(entry.moved_to(), None, "it is dialled at its address again");
     }
 }

@@ -116,17 +116,17 @@ mod tests {
         assert_eq!(
             better(&eu_then_4, 3, &[]),
             Some(2),
-            "the first voter of two alike"
+            "the first voter of equal rank"
         );
         assert_eq!(better(&eu_then_4, 3, &[2]), Some(1));
         assert_eq!(better(&eu_then_4, 3, &[1, 2]), Some(4));
         assert_eq!(better(&eu_then_4, 3, &[1, 2, 4]), None);
         assert_eq!(better(&eu_then_4, 4, &[]), Some(2));
-        assert_eq!(better(&eu_then_4, 4, &[1, 2]), None, "node 3 is named nowhere");
-        assert_eq!(better(&eu_then_4, 1, &[]), None, "node 2 is liked alike");
+        assert_eq!(better(&eu_then_4, 4, &[1, 2]), None, "node 3 is not listed");
+        assert_eq!(better(&eu_then_4, 1, &[]), None, "node 2 has the same rank");
         let node_1_first = leaders(&[Preferred::Node(NodeId(1)), Preferred::Region(region("eu"))]);
         assert_eq!(better(&node_1_first, 2, &[]), Some(1));
-        assert_eq!(better(&leaders(&[]), 3, &[]), None, "nobody has a wish");
+        assert_eq!(better(&leaders(&[]), 3, &[]), None, "no preference");
     }
 
     #[test]

@@ -130,7 +130,7 @@ mod tests {
                     ms
                 })
             };
-            assert_eq!(monitor.too_far(), None, "a moment says nothing");
+            assert_eq!(monitor.too_far(), None, "too few samples");
             monitor.record([(NEAR, late(near)), (FAR, late(far))].into_iter());
         }
         monitor.too_far()

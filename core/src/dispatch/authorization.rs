@@ -16,12 +16,12 @@ use crate::refusal::refused;
 pub(super) fn writer(ctx: &Context, by: By, now_ms: u64) -> Result<GrantClaims, Refusal> {
     match by {
         By::Member(grant) => claims(ctx, &grant, now_ms),
-        By::App { app, group } => of_app(app, group, now_ms),
+        By::App { app, group } => app_claims(app, group, now_ms),
     }
 }
 
 /// The claims of the app itself in a group: all permissions, with the app's name as the user and the reserved user number 0.
-fn of_app(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims, Refusal> {
+fn app_claims(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims, Refusal> {
     let user = UserId::new(app.as_str()).map_err(|error| refused(Code::InvalidField, error.to_string()))?;
     Ok(GrantClaims {
         app,
@@ -72,7 +72,7 @@ pub(super) fn read_refusal(
 }
 
 /// The refusal, if the shard's fences do not allow reading the group with this grant.
-pub(super) fn outdated(view: &dyn View, claims: &GrantClaims) -> Result<Option<Refusal>, ApplyError> {
+pub(super) fn fence_refusal(view: &dyn View, claims: &GrantClaims) -> Result<Option<Refusal>, ApplyError> {
     Ok(refused_by(query::right_to_read(view, claims)?, claims))
 }
 

@@ -114,7 +114,7 @@ async fn changes<T>(
     to: Seq,
     since: Seq,
     grant: &Grant,
-    what: impl Fn(&dyn View, ChannelNumber, &ChangesWanted) -> Result<Option<T>, ApplyError>,
+    run_query: impl Fn(&dyn View, ChannelNumber, &ChangesWanted) -> Result<Option<T>, ApplyError>,
 ) -> Result<T, Refusal> {
     let found = message::read(ctx, of, Some(grant), |view, reader| {
         let wanted = ChangesWanted {
@@ -123,7 +123,7 @@ async fn changes<T>(
             since,
             reader,
         };
-        what(view, of.channel, &wanted)
+        run_query(view, of.channel, &wanted)
     });
     found.await?.ok_or_else(wrong_epoch)
 }

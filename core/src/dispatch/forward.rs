@@ -270,7 +270,7 @@ mod tests {
     use crate::limits::SIGNAL_WAIT_MAX;
 
     /// The window in which an edge deduplicates signals; mirrors the constant in `gateway/fanout/src/signal.rs`.
-    const SIGNAL_KNOWN: Duration = Duration::from_secs(8);
+    const DEDUPLICATION_WINDOW: Duration = Duration::from_secs(8);
 
     #[test]
     fn retries_of_a_signal_end_within_the_deduplication_window() {
@@ -290,9 +290,9 @@ mod tests {
             is_copy: false,
         };
         let shard = ShardId(101);
-        let asked = Caller::BackEnd.timeout(&ShardRequest::Signal(signal).to(shard));
+        let total = Caller::BackEnd.timeout(&ShardRequest::Signal(signal).to(shard));
         // The first shard, and then the others.
-        assert!(2 * asked + SIGNAL_WAIT_MAX < SIGNAL_KNOWN);
+        assert!(2 * total + SIGNAL_WAIT_MAX < DEDUPLICATION_WINDOW);
         assert_eq!(
             Caller::BackEnd.timeout(&MetaRequest::Map.into()),
             BACK_END_TIMEOUT

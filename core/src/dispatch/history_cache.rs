@@ -120,12 +120,12 @@ fn answer(
     let Some(place) = query::page_place(view, question.channel, &wanted, &question.beside)? else {
         return Ok(Err(channel_unknown(question.channel)));
     };
-    let judge = |reader: &Reader| match reader {
+    let authorize = |reader: &Reader| match reader {
         Some(Ok(claims)) if !planted!("kept_page_for_all") => read_refusal(view, question.channel, claims),
         Some(Err(refusal)) => Ok(Some(refusal.clone())),
         _ => Ok(None),
     };
-    let refusals = readers.iter().map(judge).collect::<Result<_, _>>()?;
+    let refusals = readers.iter().map(authorize).collect::<Result<_, _>>()?;
     Ok(Ok(PageAnswer { place, refusals }))
 }
 

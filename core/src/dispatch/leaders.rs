@@ -41,11 +41,11 @@ async fn transfer_all(ctx: &Context, shards: &BTreeSet<ShardId>, to: NodeId) -> 
         .cluster
         .replicas()
         .filter(|replica| shards.contains(&replica.shard()));
-    let handed = replicas.map(|replica| async move {
-        let handed = transfer_leadership(&ctx.cluster, &replica, to).await;
-        handed.err().map(|reason| (replica.shard(), reason))
+    let transferred = replicas.map(|replica| async move {
+        let transferred = transfer_leadership(&ctx.cluster, &replica, to).await;
+        transferred.err().map(|reason| (replica.shard(), reason))
     });
-    join_all(handed).await.into_iter().flatten().collect()
+    join_all(transferred).await.into_iter().flatten().collect()
 }
 
 fn describe(ctx: &Context, node: NodeId) -> LeaderNode {

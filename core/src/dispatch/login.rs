@@ -38,10 +38,10 @@ pub(super) async fn arrive(
         return Ok(Reply::Arrived(arrival));
     };
     let requests = lookups(&app, &user, number, &opens);
-    let asked = requests
+    let queries = requests
         .iter()
         .map(|(group, request)| lookup(ctx, &app, group, request));
-    for reply in join_all(asked).await.into_iter().flatten() {
+    for reply in join_all(queries).await.into_iter().flatten() {
         match reply {
             Reply::Grant(grant) => arrival.grants.push(grant),
             Reply::Channel { info, private } => arrival.channels.push(FoundChannel { info, private }),
@@ -85,12 +85,12 @@ fn lookups<'a>(
 /// Queries a group's management shard; `None` if that takes too long, in which case the edge queries it when needed.
 async fn lookup(ctx: &Context, app: &AppId, group: &GroupId, request: &Request) -> Option<Reply> {
     let shard = ctx.cluster.shard_of(PlacementKey::Group(app, group)).ok()?;
-    let asked = forward::call(ctx, shard, request);
+    let response = forward::call(ctx, shard, request);
     let time_limit = match ctx.cluster.known_leader(shard) {
         Some(leader) => ctx.cluster.peers.timeout_for(leader, PREFETCH_TIMEOUT),
         None => PREFETCH_TIMEOUT,
     };
-    timeout(time_limit, asked).await.ok()?.ok()
+    timeout(time_limit, response).await.ok()?.ok()
 }
 
 #[cfg(test)]
@@ -108,8 +108,8 @@ mod tests {
             (town.clone(), Some(hall)),
             (town, None),
         ];
-        let asked = lookups(&app, &user, UserNumber(7), &opens);
-        let kinds: Vec<bool> = asked
+        let requests = lookups(&app, &user, UserNumber(7), &opens);
+        let kinds: Vec<bool> = requests
             .iter()
             .map(|(_, request)| {
                 let Request::Group { request, .. } = request else {
@@ -122,6 +122,6 @@ mod tests {
         let hall = GroupRequest::Channel {
             channel: ChannelId::new("hall").unwrap(),
         };
-        assert_eq!(asked[1].1, hall.of(&app, asked[1].0));
+        assert_eq!(requests[1].1, hall.of(&app, requests[1].0));
     }
 }

@@ -12,7 +12,7 @@ use throng_state::query::{self, Standing};
 use tokio::task::yield_now;
 
 use super::Context;
-use super::management::{granted, group_unknown};
+use super::management::{issue_grant, group_unknown};
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
 
@@ -172,7 +172,7 @@ fn empty_open_group(
         return Ok(None);
     };
     Ok(Some(OpenGroup {
-        grant: granted(ctx, replica, of, &name, number, standing)?,
+        grant: issue_grant(ctx, replica, of, &name, number, standing)?,
         channels: Vec::new(),
         title: String::new(),
         defaults: replica.read(|view| query::group_defaults(view, of))?,

@@ -7,7 +7,7 @@ use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::query::{self, Extent, MentionsWanted};
 
 use super::Context;
-use super::authorization::{claims, outdated};
+use super::authorization::{claims, fence_refusal};
 use super::management::group_unknown;
 use crate::refusal::refused;
 
@@ -40,7 +40,7 @@ pub(super) async fn of_shard(
     let claims = claims(ctx, grant, ctx.cluster.now_ms())?;
     let found: Result<_, Refusal> = match replica.plane() {
         Plane::Message => replica.read(|view| {
-            Ok(match outdated(view, &claims)? {
+            Ok(match fence_refusal(view, &claims)? {
                 Some(refusal) => Err(refusal),
                 None => query::mentions(view, &claims, wanted)?.ok_or(Refusal::GrantStale),
             })

@@ -177,7 +177,7 @@ pub(super) async fn read<T>(
     ctx: &Context,
     ShardChannel { shard, channel }: ShardChannel,
     grant: Option<&Grant>,
-    what: impl Fn(&dyn View, Option<UserNumber>) -> Result<T, ApplyError>,
+    run_query: impl Fn(&dyn View, Option<UserNumber>) -> Result<T, ApplyError>,
 ) -> Result<T, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     if !planted!("stale_read") {
@@ -200,7 +200,7 @@ pub(super) async fn read<T>(
         };
         Ok(match refusal {
             Some(refusal) => Err(refusal),
-            None => Ok(what(view, claims.as_ref().map(|claims| claims.number))?),
+            None => Ok(run_query(view, claims.as_ref().map(|claims| claims.number))?),
         })
     })?
 }

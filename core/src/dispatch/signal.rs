@@ -74,8 +74,8 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
         admit(ctx, &claims, None, is_copy)?;
         return Ok(Reply::Done);
     }
-    let judged = replica.read(|view| query::signal(view, channel, &claims, now_ms))?;
-    let fenced = judged.map_err(denied)?;
+    let verdict = replica.read(|view| query::signal(view, channel, &claims, now_ms))?;
+    let fenced = verdict.map_err(denied)?;
     admit(ctx, &claims, channel, is_copy)?;
     let signal = to_feed_signal(id, channel, claims, now_ms, fenced, content);
     let dropped = match channel {
@@ -101,8 +101,8 @@ fn admit(
 
 /// Refuses a sender whose grant alone forbids signals.
 fn check_grant(replica: &Replica, claims: &GrantClaims, now_ms: u64) -> Result<(), Refusal> {
-    let judged = replica.read(|view| query::signal_by_grant(view, claims, now_ms))?;
-    judged.map_err(denied)
+    let verdict = replica.read(|view| query::signal_by_grant(view, claims, now_ms))?;
+    verdict.map_err(denied)
 }
 
 fn to_feed_signal(

@@ -16,7 +16,7 @@ use throng_state::{ApplyError, Reply as StateReply, View};
 use tokio::task::yield_now;
 
 use super::Context;
-use super::authorization::{claims, outdated, read_refusal};
+use super::authorization::{claims, fence_refusal, read_refusal};
 use super::notifications::read_settings;
 use crate::refusal::{done, refused, unexpected};
 use crate::shard::replica::Replica;
@@ -61,9 +61,9 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
         .propose(Command::Session(SessionCommand::Read { reads }))
         .await?
     {
-        StateReply::Read(holds) => {
+        StateReply::Read(positions) => {
             let (mut rows, mut unnamed) = (Vec::new(), Vec::new());
-            for ((user, name), read) in names.into_iter().zip(&holds) {
+            for ((user, name), read) in names.into_iter().zip(&positions) {
                 match name {
                     Some(channel) => rows.push(RowChange {
                         user,
@@ -75,11 +75,11 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
             }
             ctx.presence.notify_rows_changed(shard, &rows);
             ctx.presence.notify_list_changed(shard, &unnamed);
-            let mut holds = holds.into_iter();
-            let holds = echoes
+            let mut positions = positions.into_iter();
+            let positions = echoes
                 .into_iter()
-                .filter_map(|echo| echo.or_else(|| holds.next()));
-            Ok(Reply::Read(holds.collect()))
+                .filter_map(|echo| echo.or_else(|| positions.next()));
+            Ok(Reply::Read(positions.collect()))
         }
         other => Err(unexpected(&other)),
     }
@@ -183,9 +183,9 @@ pub(super) async fn reads(
 
 /// Counts the unread entries of channels on a message shard, under one grant per group.
 pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) -> Answer {
-    let asked: usize = groups.iter().map(|group| group.channels.len()).sum();
-    if asked > UNREAD_CHANNELS_MAX {
-        let text = format!("{asked} channels exceed the limit of {UNREAD_CHANNELS_MAX}");
+    let channel_count: usize = groups.iter().map(|group| group.channels.len()).sum();
+    if channel_count > UNREAD_CHANNELS_MAX {
+        let text = format!("{channel_count} channels exceed the limit of {UNREAD_CHANNELS_MAX}");
         return Err(refused(Code::InvalidField, text));
     }
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
@@ -194,11 +194,11 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) 
     }
     require_unread_support(&replica)?;
     let (index, now_ms) = (replica.applied(), ctx.cluster.now_ms());
-    let mut counts = Vec::with_capacity(asked);
+    let mut counts = Vec::with_capacity(channel_count);
     for GroupAsk { grant, channels } in &groups {
         let claims = claims(ctx, grant, now_ms)?;
         // Check the grant even if nothing has changed: the edge is about to send this user the group's list updates.
-        if let Some(refusal) = replica.read(|view| outdated(view, &claims))? {
+        if let Some(refusal) = replica.read(|view| fence_refusal(view, &claims))? {
             return Err(refusal);
         }
         let is_fenced =

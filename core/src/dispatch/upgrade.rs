@@ -16,7 +16,7 @@ pub(super) async fn execute(ctx: &Context, request: UpgradeRequest) -> Answer {
     let reply = match request {
         UpgradeRequest::Level => UpgradeReply::Level(ctx.cluster.level().number()),
         UpgradeRequest::Look => UpgradeReply::Node(ctx.cluster.versions()),
-        UpgradeRequest::Hold { level } => hold(ctx, level).await?,
+        UpgradeRequest::Hold { level } => raise_format(ctx, level).await?,
         UpgradeRequest::Survey { without } => {
             UpgradeReply::Cluster(levels::survey(&ctx.cluster, &without).await?)
         }
@@ -30,13 +30,13 @@ pub(super) async fn execute(ctx: &Context, request: UpgradeRequest) -> Answer {
     Ok(Reply::Upgrade(reply))
 }
 
-async fn hold(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
+async fn raise_format(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
     let Some(level) = Level::new(level) else {
         let text = format!("this node supports levels up to {}, not {level}", Level::NEWEST);
         return Err(refused(Code::InvalidField, text));
     };
-    let held = ctx.cluster.hold(level).await;
-    held.map_err(|error| {
+    let raised = ctx.cluster.raise_format(level).await;
+    raised.map_err(|error| {
         refused(
             Code::StoreFailed,
             format!("the data directory format cannot be raised: {error}"),

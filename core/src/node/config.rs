@@ -361,7 +361,7 @@ mod tests {
         assert!(too_large.contains("too large"), "{too_large}");
         let mut open = config(1, &[]);
         open.observe = Some(([0, 0, 0, 0], 9000).into());
-        assert_eq!(open.check(), Ok(()), "the operator decides who may look");
+        assert_eq!(open.check(), Ok(()), "a public address is allowed");
         let mut crowded = config(1, &[]);
         crowded.shards.message = 101;
         assert!(crowded.check().unwrap_err().contains("shards.message"));

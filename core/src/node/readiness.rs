@@ -229,7 +229,7 @@ impl Readiness {
 mod tests {
     use super::*;
 
-    fn whole() -> Readiness {
+    fn healthy() -> Readiness {
         Readiness {
             has_map: true,
             shards: 15,
@@ -245,12 +245,12 @@ mod tests {
     #[test]
     fn an_unready_node_reports_the_cause_and_the_remedy() {
         let cases: [(Readiness, &[&str]); 7] = [
-            (whole(), &[]),
+            (healthy(), &[]),
             // One unreachable node of three does not affect readiness.
             (
                 Readiness {
                     unreachable: vec![NodeId(2)],
-                    ..whole()
+                    ..healthy()
                 },
                 &[],
             ),
@@ -258,7 +258,7 @@ mod tests {
                 Readiness {
                     leaderless: shards(0..15),
                     unreachable: vec![NodeId(1), NodeId(2)],
-                    ..whole()
+                    ..healthy()
                 },
                 &[
                     "none of the 15 shards has a leader: core nodes that do not answer: 1, 2. 2 of 3 must run and reach \
@@ -268,7 +268,7 @@ mod tests {
             (
                 Readiness {
                     leaderless: shards(3..5),
-                    ..whole()
+                    ..healthy()
                 },
                 &[
                     "2 of 15 shards have no leader (3, 4), though all 3 core nodes answer; if this persists, check the logs of \
@@ -278,7 +278,7 @@ mod tests {
             (
                 Readiness {
                     stopped: vec![(ShardId(7), "has stopped: no space".to_owned())],
-                    ..whole()
+                    ..healthy()
                 },
                 &["shard 7 has stopped: no space"],
             ),
@@ -286,14 +286,14 @@ mod tests {
                 Readiness {
                     has_map: false,
                     draining: true,
-                    ..whole()
+                    ..healthy()
                 },
                 &["the node is draining", "the cluster has no map yet"],
             ),
             (
                 Readiness {
                     clock_skew_ms: -7_000,
-                    ..whole()
+                    ..healthy()
                 },
                 &[],
             ),
@@ -303,7 +303,7 @@ mod tests {
         }
         let behind = Readiness {
             clock_skew_ms: -7_000,
-            ..whole()
+            ..healthy()
         };
         assert_eq!(
             behind.clock_skew().as_deref(),
@@ -317,7 +317,7 @@ mod tests {
             (
                 Readiness {
                     behind: (shards(3..5), 70_000),
-                    ..whole()
+                    ..healthy()
                 },
                 &[
                     "2 of 15 shards (3, 4) are behind the others by up to 70000 entries: stop no other core node until they \
@@ -327,7 +327,7 @@ mod tests {
             (
                 Readiness {
                     waiting: BTreeMap::from([("core node 3".to_owned(), shards(3..5))]),
-                    ..whole()
+                    ..healthy()
                 },
                 &["2 of 15 shards (3, 4): core node 3"],
             ),

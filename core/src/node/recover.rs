@@ -36,20 +36,20 @@ pub struct ShardGaps {
 }
 
 /// Summarizes the store in a directory without modifying it.
-pub fn left_over(folder: &Path) -> Result<LeftOver, CoreError> {
-    preview_recovery(folder, RecoverOptions::default()).map(|(left, ..)| left)
+pub fn left_over(dir: &Path) -> Result<LeftOver, CoreError> {
+    preview_recovery(dir, RecoverOptions::default()).map(|(left, ..)| left)
 }
 
 /// [`left_over`], the store's gaps, and the reason why a recovery would refuse this machine's clock, if there is one.
 pub fn preview_recovery(
-    folder: &Path,
+    dir: &Path,
     options: RecoverOptions,
 ) -> Result<(LeftOver, ShardGaps, Option<ClockError>), CoreError> {
-    must_be_store(folder)?;
-    let store = ReadOnlyStore::open(folder).map_err(|error| CoreError::store(folder, error))?;
+    must_be_store(dir)?;
+    let store = ReadOnlyStore::open(dir).map_err(|error| CoreError::store(dir, error))?;
     let store = NodeStore::in_memory(Arc::new(store));
-    let remains = rebuild::remains(&store).map_err(|error| failed(folder, &error))?;
-    let ends = rebuild::log_ends(&store).map_err(|error| failed(folder, &error))?;
+    let remains = rebuild::remains(&store).map_err(|error| failed(dir, &error))?;
+    let ends = rebuild::log_ends(&store).map_err(|error| failed(dir, &error))?;
     let map = remains.map().cloned().unwrap_or_default();
     let (held, missing): (Vec<_>, Vec<_>) = map.shards.iter().partition(|shard| ends.contains_key(&shard.id));
     let in_transit = map.nodes.iter().map(|node| {
@@ -70,38 +70,38 @@ pub fn preview_recovery(
 
 /// Makes a single-node cluster from a store, as a new incarnation of its cluster, and returns the new map. After an interruption, call it
 /// again before a node starts on the store.
-pub async fn recover(folder: &Path, node: NodeInfo) -> Result<ClusterMap, CoreError> {
-    recover_with(folder, node, RecoverOptions::default()).await
+pub async fn recover(dir: &Path, node: NodeInfo) -> Result<ClusterMap, CoreError> {
+    recover_with(dir, node, RecoverOptions::default()).await
 }
 
 /// [`recover`] with options.
 pub fn recover_with(
-    folder: &Path,
+    dir: &Path,
     node: NodeInfo,
     options: RecoverOptions,
 ) -> BoxFuture<'_, Result<ClusterMap, CoreError>> {
     Box::pin(async move {
-        must_be_store(folder)?;
-        let store = NodeStore::open(folder, &StoreOptions::default());
-        let store = store.map_err(|error| CoreError::store(folder, error))?;
+        must_be_store(dir)?;
+        let store = NodeStore::open(dir, &StoreOptions::default());
+        let store = store.map_err(|error| CoreError::store(dir, error))?;
         let map = rebuild::rebuild_with(&store, node, options).await;
-        map.map_err(|error| failed(folder, &error))
+        map.map_err(|error| failed(dir, &error))
     })
 }
 
 /// Opening any other directory would create a store in it.
-fn must_be_store(folder: &Path) -> Result<(), CoreError> {
-    match is_store(folder) {
+fn must_be_store(dir: &Path) -> Result<(), CoreError> {
+    match is_store(dir) {
         true => Ok(()),
         false => Err(CoreError::Store {
-            path: folder.to_owned(),
+            path: dir.to_owned(),
             reason: "there is none".to_owned(),
         }),
     }
 }
 
-fn failed(folder: &Path, error: &std::io::Error) -> CoreError {
-    let path = folder.to_owned();
+fn failed(dir: &Path, error: &std::io::Error) -> CoreError {
+    let path = dir.to_owned();
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => CoreError::DiskFull { path },
         _ => CoreError::Store {

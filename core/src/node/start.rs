@@ -358,11 +358,11 @@ pub(super) fn load_tls(config: &CoreConfig) -> Result<ClusterTls, CoreError> {
 }
 
 pub(super) async fn open_store(config: &CoreConfig) -> Result<NodeStore, CoreError> {
-    let folder = config.data.join(STORE_FOLDER);
+    let dir = config.data.join(STORE_FOLDER);
     let options = StoreOptions {
         map_bytes: config.store_bytes_max(),
     };
-    let opening = tokio::task::spawn_blocking(move || NodeStore::open(&folder, &options)).await;
+    let opening = tokio::task::spawn_blocking(move || NodeStore::open(&dir, &options)).await;
     match opening {
         Ok(opened) => opened.map_err(|error| CoreError::store(&config.data, error)),
         Err(error) => Err(CoreError::Store {

@@ -183,14 +183,14 @@ mod tests {
     fn simultaneous_leadership_changes_are_logged_as_one_line() {
         let began = Instant::now();
         let mut log = StatusLog::new(began);
-        let whole = readiness(0, &[]);
-        log.lines(began, &whole, shards(0..2));
+        let healthy = readiness(0, &[]);
+        log.lines(began, &healthy, shards(0..2));
         let later = |ms| began + Duration::from_millis(ms);
-        assert_eq!(log.lines(later(900), &whole, shards(0..5)), []);
-        assert_eq!(log.lines(later(1_800), &whole, shards(0..5)), []);
-        let told = log.lines(later(1_900), &whole, shards(0..5));
+        assert_eq!(log.lines(later(900), &healthy, shards(0..5)), []);
+        assert_eq!(log.lines(later(1_800), &healthy, shards(0..5)), []);
+        let logged = log.lines(later(1_900), &healthy, shards(0..5));
         let (more, fewer) = (shards(0..5).into_iter().collect(), Vec::new());
-        assert_eq!(told, [Line::Leadership { more, fewer }]);
-        assert_eq!(log.lines(later(9_000), &whole, shards(0..5)), []);
+        assert_eq!(logged, [Line::Leadership { more, fewer }]);
+        assert_eq!(log.lines(later(9_000), &healthy, shards(0..5)), []);
     }
 }

@@ -99,14 +99,14 @@ pub(crate) async fn serve(
     let edge_presence = Arc::clone(&users.edge_presence);
     let inbox_updates = replica.inbox_updates().subscribe();
     let mut leadership = replica.handle().watch_leadership();
-    let mut beat_at = Instant::now() + PRESENCE_BEAT;
+    let mut keepalive_at = Instant::now() + PRESENCE_BEAT;
     loop {
         tokio::select! {
             request = reader.next() => match request? {
-                Some(request) => users.take(&replica, cluster::decode_at(&request, version)?)?,
+                Some(request) => users.handle(&replica, cluster::decode_at(&request, version)?)?,
                 None => return Ok(()),
             },
-            () = edge_presence.wait_for_events() => users.signal(&mut writer, version).await?,
+            () = edge_presence.wait_for_events() => users.write_events(&mut writer, version).await?,
             update = inbox_updates.next() => match update {
                 Ok(update) => write_inboxes(&mut writer, version, edge_presence.share_of(&update)).await?,
                 Err(Lagged) => users.unhinted.extend(edge_presence.users()),
@@ -120,13 +120,13 @@ pub(crate) async fn serve(
             changed = leadership.changed() => if changed.is_err() || !leads(&replica).await {
                 return Ok(());
             },
-            () = sleep_until(beat_at) => {
+            () = sleep_until(keepalive_at) => {
                 // A leader that was deposed during a partition sees no leadership change, so check the lease.
                 if !leads(&replica).await {
                     return Ok(());
                 }
                 writer.write_one(cluster::encode_at(&PresenceEvent::Leading, version)).await?;
-                beat_at = Instant::now() + PRESENCE_BEAT;
+                keepalive_at = Instant::now() + PRESENCE_BEAT;
             }
         }
     }
@@ -152,7 +152,7 @@ async fn leads(replica: &Replica) -> bool {
 }
 
 impl Users<'_> {
-    fn take(&mut self, replica: &Replica, request: PresenceRequest) -> Result<(), PresenceError> {
+    fn handle(&mut self, replica: &Replica, request: PresenceRequest) -> Result<(), PresenceError> {
         match request {
             PresenceRequest::Open { .. } => return Err(PresenceError::Unopened),
             PresenceRequest::Online { users } => {
@@ -219,7 +219,7 @@ impl Users<'_> {
     }
 
     /// Writes all queued events: sign-outs, read positions, list changes and signals.
-    async fn signal(&self, writer: &mut LaneWriter, version: u16) -> Result<(), LaneWriteError> {
+    async fn write_events(&self, writer: &mut LaneWriter, version: u16) -> Result<(), LaneWriteError> {
         let sign_outs = self.edge_presence.take_sign_outs();
         for some in sign_outs
             .chunks(SIGN_OUTS_BATCH)

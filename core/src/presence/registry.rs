@@ -174,8 +174,8 @@ impl EdgePresence {
         }
         let online = self.online.read();
         let mut waiting = self.reads.lock();
-        for told in reads.iter().filter(|told| online.contains(&told.user)) {
-            waiting.push(told.clone());
+        for read in reads.iter().filter(|read| online.contains(&read.user)) {
+            waiting.push(read.clone());
         }
         if !waiting.is_empty() {
             self.notify.notify_one();
@@ -342,7 +342,7 @@ mod tests {
         assert_eq!(presence.signal(SHARD, &town, users, &signal), 0);
     }
 
-    fn told(edge: &EdgePresence) -> Option<Vec<UserNumber>> {
+    fn recipients(edge: &EdgePresence) -> Option<Vec<UserNumber>> {
         edge.take(Instant::now()).0.map(|waiting| waiting.to.1)
     }
 
@@ -356,9 +356,9 @@ mod tests {
         third.enter(&[EVE]);
         elsewhere.enter(&[BOB]);
         signal(&presence, &[BOB, ANN, BOB, UserNumber(0)]);
-        assert_eq!(told(&first), Some(vec![BOB, ANN]));
-        assert_eq!(told(&second), Some(vec![BOB]));
-        let others = [&first, &second, &third, &elsewhere].map(|edge| told(edge));
+        assert_eq!(recipients(&first), Some(vec![BOB, ANN]));
+        assert_eq!(recipients(&second), Some(vec![BOB]));
+        let others = [&first, &second, &third, &elsewhere].map(|edge| recipients(edge));
         assert_eq!(others, [const { None }; 4]);
     }
 
@@ -370,10 +370,10 @@ mod tests {
         second.enter(&[BOB]);
         first.leave(&[BOB, EVE]);
         signal(&presence, &[BOB]);
-        assert_eq!((told(&first), told(&second)), (None, Some(vec![BOB])));
+        assert_eq!((recipients(&first), recipients(&second)), (None, Some(vec![BOB])));
         presence.close(SHARD, &second);
         signal(&presence, &[BOB]);
-        assert_eq!((told(&first), told(&second)), (None, None));
+        assert_eq!((recipients(&first), recipients(&second)), (None, None));
         presence.close(SHARD, &first);
         assert!(presence.edges.read().is_empty());
     }

@@ -303,7 +303,7 @@ mod tests {
         let proposals = GroupCommit::default();
         assert!(
             proposals.enqueue(command(1), Immediate).is_err(),
-            "nothing is under way"
+            "no append is in flight"
         );
         let waiting: Vec<_> = (2..6)
             .map(|bytes| proposals.enqueue(command(bytes), Immediate).unwrap())
@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(duties, [Duty::StartTimer(0), Duty::None, Duty::None, Duty::None]);
         assert_eq!(lengths(proposals.take(0)), [[2, 3, 4, 5]], "in their order");
         let (duty, answered) = proposals.enqueue(command(1), Immediate).unwrap();
-        assert_eq!(duty, Duty::StartTimer(1), "that append is under way");
+        assert_eq!(duty, Duty::StartTimer(1), "that append is in flight");
         assert_eq!(lengths(proposals.take(1)), [[1]]);
         drop(answered);
         assert!(proposals.take(2).is_empty());

@@ -276,7 +276,7 @@ impl ShardHandle {
     pub fn on_leadership_unclaimed(&self, node: NodeId) {
         let known = self.leadership();
         if known.leader == Some(node) {
-            self.liveness.given_up(known.term);
+            self.liveness.on_unclaimed(known.term);
         }
     }
 
@@ -344,7 +344,7 @@ impl ShardHandle {
                 if alone { Some(Duration::ZERO) } else { acked }
             };
             let at = ago.and_then(|ago| Instant::now().checked_sub(ago));
-            at.into_iter().for_each(|at| self.liveness.confirmed(at));
+            at.into_iter().for_each(|at| self.liveness.on_quorum_ack(at));
         }
         self.liveness.has_leader()
     }

@@ -24,13 +24,13 @@ pub(super) struct Liveness {
 #[derive(Debug, Default)]
 struct Contact {
     /// The leader's last message: a Raft message, or a node heartbeat that claims the shard.
-    heard: Option<Instant>,
+    last_message: Option<Instant>,
     /// The leader's last Raft message.
-    heard_group: Option<Instant>,
+    last_raft_message: Option<Instant>,
     /// The last evidence of a leader with a quorum.
-    led: Option<Instant>,
+    last_quorum: Option<Instant>,
     /// The term whose leader's node heartbeats no longer claim the shard.
-    given_up: Option<u64>,
+    unclaimed_term: Option<u64>,
 }
 
 impl Liveness {
@@ -42,49 +42,49 @@ impl Liveness {
     }
 
     /// Records the time at which a quorum last acknowledged this replica as its leader.
-    pub fn confirmed(&self, at: Instant) {
+    pub fn on_quorum_ack(&self, at: Instant) {
         let mut contact = self.contact.lock();
-        if Some(at) > contact.led {
-            (contact.led, contact.given_up) = (Some(at), None);
+        if Some(at) > contact.last_quorum {
+            (contact.last_quorum, contact.unclaimed_term) = (Some(at), None);
         }
     }
 
     /// The leader's node heartbeat claims the shard.
     pub fn on_node_heartbeat(&self) {
         let (now, mut contact) = (Some(Instant::now()), self.contact.lock());
-        (contact.heard, contact.led, contact.given_up) = (now, now, None);
+        (contact.last_message, contact.last_quorum, contact.unclaimed_term) = (now, now, None);
     }
 
     /// The leader's node no longer claims the shard in `term`. The shard counts as leaderless after at most half the timeout, since
     /// the leader has already waited for its quorum, but not at once: a restarted node claims nothing either, and an election follows.
-    pub fn given_up(&self, term: u64) {
+    pub fn on_unclaimed(&self, term: u64) {
         let mut contact = self.contact.lock();
-        if contact.given_up != Some(term) {
+        if contact.unclaimed_term != Some(term) {
             let half = Instant::now().checked_sub(leaderless_timeout(self.timing) / 2);
-            (contact.led, contact.given_up) = (contact.led.min(half), Some(term));
+            (contact.last_quorum, contact.unclaimed_term) = (contact.last_quorum.min(half), Some(term));
         }
     }
 
     /// The leader of a term has sent a Raft message.
     pub fn on_group_message(&self, term: u64) {
         let (now, mut contact) = (Some(Instant::now()), self.contact.lock());
-        (contact.heard, contact.heard_group) = (now, now);
-        if contact.given_up != Some(term) {
-            (contact.led, contact.given_up) = (now, None);
+        (contact.last_message, contact.last_raft_message) = (now, now);
+        if contact.unclaimed_term != Some(term) {
+            (contact.last_quorum, contact.unclaimed_term) = (now, None);
         }
     }
 
     /// Whether the shard has a leader, or had one within the time that an election takes.
     pub fn has_leader(&self) -> bool {
-        let led = self.contact.lock().led;
-        led.is_some_and(|at| at.elapsed() <= leaderless_timeout(self.timing))
+        let last_quorum = self.contact.lock().last_quorum;
+        last_quorum.is_some_and(|at| at.elapsed() <= leaderless_timeout(self.timing))
     }
 
     /// Whether no message has come from the leader for the silence timeout, or no Raft message for the length of a lease.
     pub fn is_silent(&self) -> bool {
         let contact = self.contact.lock();
         let over = |last: Option<Instant>, limit| last.is_none_or(|last| last.elapsed() > limit);
-        over(contact.heard, self.timing.patience()) || over(contact.heard_group, self.timing.election_max)
+        over(contact.last_message, self.timing.patience()) || over(contact.last_raft_message, self.timing.election_max)
     }
 }
 
@@ -105,13 +105,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_shard_becomes_leaderless_after_a_silence_longer_than_the_timeout() {
         let (liveness, time_limit) = liveness();
-        assert!(!liveness.has_leader(), "nobody has been heard yet");
+        assert!(!liveness.has_leader(), "no message has arrived yet");
         liveness.on_group_message(1);
         tokio::time::advance(time_limit).await;
         assert!(liveness.has_leader(), "an election may be under way");
         tokio::time::advance(Duration::from_millis(1)).await;
         assert!(!liveness.has_leader());
-        liveness.confirmed(Instant::now());
+        liveness.on_quorum_ack(Instant::now());
         assert!(liveness.has_leader(), "this replica was elected");
     }
 
@@ -121,7 +121,7 @@ mod tests {
         let before = Instant::now();
         tokio::time::advance(time_limit * 2).await;
         liveness.on_node_heartbeat();
-        liveness.confirmed(before);
+        liveness.on_quorum_ack(before);
         assert!(liveness.has_leader());
     }
 
@@ -129,15 +129,15 @@ mod tests {
     async fn an_unclaimed_shard_is_leaderless_until_a_new_claim_or_term() {
         let (liveness, time_limit) = liveness();
         liveness.on_node_heartbeat();
-        liveness.given_up(4);
+        liveness.on_unclaimed(4);
         assert!(liveness.has_leader(), "its node may have been started again");
         tokio::time::advance(time_limit / 2 + Duration::from_millis(1)).await;
-        liveness.given_up(4);
+        liveness.on_unclaimed(4);
         liveness.on_group_message(4);
         assert!(!liveness.has_leader(), "it goes on sending heartbeats");
         liveness.on_node_heartbeat();
         assert!(liveness.has_leader(), "it has its quorum again");
-        liveness.given_up(4);
+        liveness.on_unclaimed(4);
         liveness.on_group_message(5);
         tokio::time::advance(time_limit).await;
         assert!(liveness.has_leader(), "another leads");

@@ -190,18 +190,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_commit_index_is_sent_at_once_after_an_isolated_entry() {
-        let told = pass(vec![
+        let output = pass(vec![
             (0, request(1, 0)),
             (1, request(0, 1)),
             (9, request(1, 1)),
             (10, request(0, 2)),
         ]);
-        assert_eq!(told.await, [(0, 1, 0), (1, 0, 1), (9, 1, 1), (10, 0, 2)]);
+        assert_eq!(output.await, [(0, 1, 0), (1, 0, 1), (9, 1, 1), (10, 0, 2)]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_commit_index_is_piggybacked_on_entries_under_steady_load() {
-        let told = pass(vec![
+        let output = pass(vec![
             (0, request(1, 0)),
             (1, request(1, 0)),
             (2, request(0, 1)),
@@ -210,7 +210,7 @@ mod tests {
             (5, request(0, 5)),
         ]);
         // No entries follow the last commit index, so it is sent after the full delay.
-        assert_eq!(told.await, [(0, 1, 0), (1, 1, 0), (4, 3, 2), (9, 0, 5)]);
+        assert_eq!(output.await, [(0, 1, 0), (1, 1, 0), (4, 3, 2), (9, 0, 5)]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -220,8 +220,8 @@ mod tests {
             sender.send(request).await.unwrap();
         }
         drop(sender);
-        let told = paced(from(receiver), Committed::default()).map(|request| request.entries.len());
-        assert_eq!(told.collect::<Vec<_>>().await, [1, 1, 0]);
+        let output = paced(from(receiver), Committed::default()).map(|request| request.entries.len());
+        assert_eq!(output.collect::<Vec<_>>().await, [1, 1, 0]);
     }
 
     /// The delay of a follower's next request after each response. Each request has one command of `bytes`; `committed_by_others` is

@@ -70,7 +70,7 @@ mod tests {
 
     use super::*;
 
-    const MOMENT: Duration = Duration::from_millis(60);
+    const WINDOW: Duration = Duration::from_millis(60);
 
     fn request(term: u64, id: u64, last: u64) -> Request {
         Request::new(Vote::new(term, id), Some(log_id(1, last)))
@@ -78,29 +78,29 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_one_of_two_crossing_pre_votes_is_granted() {
-        let (low, high) = (TieBreaker::new(MOMENT), TieBreaker::new(MOMENT));
+        let (low, high) = (TieBreaker::new(WINDOW), TieBreaker::new(WINDOW));
         for _each_voter in 0..2 {
             assert!(low.may_request(&request(2, 1, 9)) && high.may_request(&request(2, 2, 9)));
         }
         assert!(high.may_grant(&request(2, 1, 9)));
         assert!(!low.may_grant(&request(2, 2, 9)));
-        tokio::time::advance(MOMENT).await;
-        assert!(low.may_grant(&request(2, 2, 9)), "its own has come to nothing");
+        tokio::time::advance(WINDOW).await;
+        assert!(low.may_grant(&request(2, 2, 9)), "its own pre-vote has expired");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_has_just_granted_a_pre_vote_requests_none() {
-        let tie_breaker = TieBreaker::new(MOMENT);
+        let tie_breaker = TieBreaker::new(WINDOW);
         assert!(tie_breaker.may_grant(&request(2, 2, 9)));
         assert!(!tie_breaker.may_request(&request(2, 1, 9)));
-        tokio::time::advance(MOMENT).await;
+        tokio::time::advance(WINDOW).await;
         assert!(tie_breaker.may_request(&request(2, 1, 9)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_longer_log_or_a_later_term_is_granted_regardless_of_the_id() {
         for rival in [request(2, 2, 10), request(3, 2, 9)] {
-            let tie_breaker = TieBreaker::new(MOMENT);
+            let tie_breaker = TieBreaker::new(WINDOW);
             assert!(tie_breaker.may_request(&request(2, 1, 9)));
             assert!(tie_breaker.may_grant(&rival), "{rival}");
         }

@@ -207,8 +207,8 @@ impl Group {
 
     /// Completes a change that was interrupted between its two steps.
     async fn leave_joint(&self, target: &Target) -> Result<(), String> {
-        let nobody = ChangeMembers::AddVoterIds(BTreeSet::new());
-        self.within(self.raft.change_membership(nobody, !target.learners.is_empty()))
+        let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
+        self.within(self.raft.change_membership(no_change, !target.learners.is_empty()))
             .await
     }
 

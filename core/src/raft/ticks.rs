@@ -85,7 +85,7 @@ mod tests {
         assert_eq!(
             ticks.change(false, &liveness),
             None,
-            "its group has said nothing yet"
+            "no Raft message has arrived yet"
         );
         liveness.on_group_message(1);
         assert_eq!(ticks.change(false, &liveness), Some(false));

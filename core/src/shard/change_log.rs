@@ -190,19 +190,19 @@ mod tests {
 
     #[test]
     fn a_poll_returns_the_changes_after_its_index_if_the_log_covers_it() {
-        let news = ChangeLog::default();
-        assert_eq!(channels(news.since(0)), (0, None), "nothing was applied yet");
-        news.applied(7, &[advanced(1), advanced(2)]);
-        news.applied(8, &[advanced(2)]);
-        news.applied(9, &[]);
-        assert_eq!(channels(news.since(5)), (9, None), "that was before it began");
-        assert_eq!(channels(news.since(6)), (9, Some(vec![1, 2])));
-        assert_eq!(channels(news.since(7)), (9, Some(vec![2])));
-        assert_eq!(channels(news.since(9)), (9, Some(Vec::new())));
-        assert_eq!(channels(news.since(10)), (9, None), "that is of another cluster");
-        news.replaced(20);
-        assert_eq!(channels(news.since(9)), (20, None));
-        assert_eq!(channels(news.since(20)), (20, Some(Vec::new())));
+        let log = ChangeLog::default();
+        assert_eq!(channels(log.since(0)), (0, None), "nothing was applied yet");
+        log.applied(7, &[advanced(1), advanced(2)]);
+        log.applied(8, &[advanced(2)]);
+        log.applied(9, &[]);
+        assert_eq!(channels(log.since(5)), (9, None), "that was before it began");
+        assert_eq!(channels(log.since(6)), (9, Some(vec![1, 2])));
+        assert_eq!(channels(log.since(7)), (9, Some(vec![2])));
+        assert_eq!(channels(log.since(9)), (9, Some(Vec::new())));
+        assert_eq!(channels(log.since(10)), (9, None), "that is of another cluster");
+        log.replaced(20);
+        assert_eq!(channels(log.since(9)), (20, None));
+        assert_eq!(channels(log.since(20)), (20, Some(Vec::new())));
     }
 
     #[test]
@@ -212,13 +212,13 @@ mod tests {
 
     #[test]
     fn a_full_change_log_drops_its_oldest_entries() {
-        let news = ChangeLog::default();
+        let log = ChangeLog::default();
         let kept = CHANGE_LOG_MAX as u64;
         for index in 1..=kept + 5 {
-            news.applied(index, &[advanced(index % 2)]);
+            log.applied(index, &[advanced(index % 2)]);
         }
-        assert_eq!(channels(news.since(4)), (kept + 5, None));
-        assert_eq!(channels(news.since(5)), (kept + 5, Some(vec![0, 1])));
-        assert_eq!(news.0.lock().changes.capacity(), CHANGE_LOG_MAX);
+        assert_eq!(channels(log.since(4)), (kept + 5, None));
+        assert_eq!(channels(log.since(5)), (kept + 5, Some(vec![0, 1])));
+        assert_eq!(log.0.lock().changes.capacity(), CHANGE_LOG_MAX);
     }
 }

@@ -68,7 +68,7 @@ async fn a_login_prefetches_grants_and_channels_from_other_shards() {
         ("none", None),
     ];
     // Retry, because a prefetch that times out on a busy machine is omitted from the reply.
-    until_async("ann is told of her group and the hall", async || {
+    until_async("ann's login returns her grant and the hall", async || {
         let arrival = edge.arrive("ann", false, &opens).await;
         assert_eq!(arrival.number, Some(ann));
         assert!(
@@ -80,7 +80,7 @@ async fn a_login_prefetches_grants_and_channels_from_other_shards() {
         (arrival.grants.len(), arrival.channels.len()) == (1, 1)
     })
     .await;
-    until_async("bob is told of his group", async || {
+    until_async("bob's login returns his grant", async || {
         granted(&edge.arrive("bob", false, &opens).await) == [two]
     })
     .await;
@@ -137,8 +137,8 @@ async fn a_login_needs_only_the_leader_of_the_users_directory_shard() {
     let mut names = (0..).map(|number| format!("town-{number}"));
     let name = names.find(|name| management_of(&map, name) != directory).unwrap();
     let ann = edge.create_group(&name, "ann").await;
-    for place in 0..3 {
-        let node = cluster.node(place);
+    for index in 0..3 {
+        let node = cluster.node(index);
         node.stop_replica(management_of(&map, &name)).await.unwrap();
     }
     let arrival = edge.arrive("ann", true, &[(&name, None)]).await;

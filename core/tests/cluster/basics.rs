@@ -72,16 +72,16 @@ async fn followers_in_a_stable_cluster_rarely_enable_their_election_timers() {
     let edge = cluster.edge();
     edge.create_group("town", "ann").await;
     let beats = |cluster: &TestCluster| -> Vec<u64> {
-        (0..3).map(|place| cluster.node(place).beats_heard()).collect()
+        (0..3).map(|index| cluster.node(index).beats_heard()).collect()
     };
     let silences = |cluster: &TestCluster| -> u64 {
-        let all = (0..3).flat_map(|place| cluster.node(place).progress());
+        let all = (0..3).flat_map(|index| cluster.node(index).progress());
         all.map(|progress| progress.silences).sum()
     };
     let followers = 2 * cluster.node(0).progress().len() as u64;
     let (first, before) = (beats(&cluster), silences(&cluster));
     // Four seconds of heartbeats from two peers. A group that received none would re-enable its ticks about ten times.
-    until("the nodes hear each other", || {
+    until("the nodes exchange heartbeats", || {
         let now = beats(&cluster);
         now.iter().zip(&first).all(|(now, first)| now - first >= 60)
     })
@@ -166,28 +166,28 @@ async fn every_node_serves_back_ends_also_after_a_leader_is_lost() {
     let edge = cluster.edge();
     edge.create_group("town", "ann").await;
     let look = GroupRequest::Info.of(&app(), &group("town"));
-    for place in 0..3 {
-        let back_ends = cluster.node(place).back_ends();
-        let create = new_channel(&format!("hall {place}"), None);
+    for index in 0..3 {
+        let back_ends = cluster.node(index).back_ends();
+        let create = new_channel(&format!("hall {index}"), None);
         assert!(matches!(back_ends.ask(&create).await, Ok(Reply::Channel { .. })));
         let Ok(Reply::Group(info)) = back_ends.ask(&look).await else {
             panic!("no group")
         };
-        assert_eq!((info.members, info.channels as usize), (1, place + 1));
+        assert_eq!((info.members, info.channels as usize), (1, index + 1));
         let not_for_apps = back_ends.ask(&Request::Node(NodeRequest::Status)).await;
         assert_eq!(not_for_apps.map_err(code_of), Err(Code::Forbidden));
-        let address = cluster.observed(place);
+        let address = cluster.observed(index);
         let counted = |code: &str| format!("throng_core_back_end_requests_total{{code=\"{code}\"}}");
         assert_eq!(metric(address, &counted("ok")).await, 2);
         assert_eq!(metric(address, &counted("forbidden")).await, 1);
     }
     let gone = cluster.leader_of(management_of(&edge.map().await, "town")).await;
     cluster.nodes[gone].take().unwrap().stop().await;
-    for place in (0..3).filter(|place| *place != gone) {
-        let answer = cluster.node(place).back_ends().ask(&look).await;
+    for index in (0..3).filter(|index| *index != gone) {
+        let answer = cluster.node(index).back_ends().ask(&look).await;
         assert!(matches!(answer, Ok(Reply::Group(_))), "{answer:?}");
     }
-    let other = (0..3).find(|place| *place != gone).unwrap();
+    let other = (0..3).find(|index| *index != gone).unwrap();
     let back_ends = cluster.node(other).back_ends();
     let node = cluster.nodes[other].take().unwrap();
     node.drain(Duration::from_secs(3)).await;
@@ -203,10 +203,10 @@ async fn only_the_leader_accepts_an_append_and_followers_redirect_to_it() {
     edge.append(&hall, &grant, 1, "one").await.unwrap();
     let leader = cluster.leader_of(hall.shard).await;
     let request = append(&hall, &grant, 2, "two");
-    for place in (0..3).filter(|place| *place != leader) {
+    for index in (0..3).filter(|index| *index != leader) {
         let named = NodeId(leader as u64 + 1);
         let refusal = Refusal::NotLeader { leader: Some(named) };
-        assert_eq!(edge.ask_node(place, &request).await, Some(Err(refusal)));
+        assert_eq!(edge.ask_node(index, &request).await, Some(Err(refusal)));
     }
     assert_ne!(ann, UserNumber::default());
 }

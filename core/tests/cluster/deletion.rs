@@ -16,10 +16,10 @@ use crate::support::{
 
 /// Starts the nodes of a prepared cluster with background tasks that poll often.
 pub async fn start(mut cluster: TestCluster, change: impl Fn(&mut CoreSettings)) -> TestCluster {
-    for (place, config) in cluster.configs.clone().into_iter().enumerate() {
+    for (index, config) in cluster.configs.clone().into_iter().enumerate() {
         let parts = CoreParts {
             clock: Arc::new(SystemClock),
-            store: NodeStore::open(&cluster.store(place), &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
+            store: NodeStore::open(&cluster.store(index), &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
             endpoint: rebind(&config).await,
             observe: Some(TcpListener::bind("127.0.0.1:0").await.unwrap()),
             sweep_every: Duration::from_millis(100),
@@ -27,7 +27,7 @@ pub async fn start(mut cluster: TestCluster, change: impl Fn(&mut CoreSettings))
         let mut settings = config.settings();
         change(&mut settings);
         let node = CoreNode::start_on_with_settings(config, settings, parts).await;
-        cluster.nodes[place] = Some(node.unwrap());
+        cluster.nodes[index] = Some(node.unwrap());
     }
     cluster.ready().await;
     cluster

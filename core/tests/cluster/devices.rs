@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::presence::{TestLane, session_shard};
 use crate::support::{
-    PATIENCE, TestCluster, TestPeer, app, code_of, quick_failover, rebind, until_async, user,
+    TIMEOUT, TestCluster, TestPeer, app, code_of, quick_failover, rebind, until_async, user,
 };
 
 fn request(number: u64, operation: DeviceOperation) -> Request {
@@ -58,14 +58,14 @@ async fn online(cluster: &TestCluster, edge: &TestPeer, shard: ShardId, number: 
     })
     .await;
     let (mut lane, users) = (opened.unwrap(), vec![UserNumber(number)]);
-    lane.say(PresenceRequest::Online { users }).await;
+    lane.send(PresenceRequest::Online { users }).await;
     lane
 }
 
 /// The first event for a user. Like an edge, it reopens a lane that a change of leader has ended.
 async fn event(cluster: &TestCluster, shard: ShardId, mut lane: TestLane, number: u64) -> PresenceEvent {
     loop {
-        match timeout(PATIENCE, lane.next()).await.expect("no event arrives") {
+        match timeout(TIMEOUT, lane.next()).await.expect("no event arrives") {
             Some(event) => return event,
             None => lane = online(cluster, &cluster.edge(), shard, number).await,
         }
@@ -157,7 +157,7 @@ async fn devices_need_version_3_and_a_sign_out_outlives_its_leader() {
     until_async("the user is active", async || {
         let (active, idle) = (vec![UserNumber(1)], Vec::new());
         let mut lane = online(&cluster, &edge, shard, 1).await;
-        lane.say(PresenceRequest::Activity { active, idle }).await;
+        lane.send(PresenceRequest::Activity { active, idle }).await;
         lanes.push(lane);
         list(&edge, 1).await == (vec!["browser".to_owned()], true)
     })
@@ -181,14 +181,14 @@ async fn devices_need_version_3_and_a_sign_out_outlives_its_leader() {
 }
 
 /// Replaces a node by an endpoint that negotiates the wire version of the previous release. The future holds its connections open.
-async fn downgrade(cluster: &mut TestCluster, place: usize) -> impl Future<Output = ()> + use<> {
-    cluster.kill(place).await;
-    let endpoint = rebind(&cluster.configs[place]).await;
+async fn downgrade(cluster: &mut TestCluster, index: usize) -> impl Future<Output = ()> + use<> {
+    cluster.kill(index).await;
+    let endpoint = rebind(&cluster.configs[index]).await;
     endpoint.speak(&[SIGN_OUTS_SINCE - 1]);
     async move {
         let mut connections = JoinSet::new();
         while let Some(handshake) = endpoint.accept().await {
-            connections.spawn(handshake.finish(PATIENCE));
+            connections.spawn(handshake.finish(TIMEOUT));
         }
     }
 }
@@ -200,8 +200,8 @@ async fn a_back_end_gets_the_answers_of_version_2_from_nodes_of_an_older_release
     let mut older = JoinSet::new();
     // The leader goes last, so that the first node cannot be elected meanwhile.
     cluster.lead(1, shard).await;
-    for place in [2, 1] {
-        older.spawn(downgrade(&mut cluster, place).await);
+    for index in [2, 1] {
+        older.spawn(downgrade(&mut cluster, index).await);
     }
     let node = cluster.node(0);
     until_async("only an older node can lead", async || {

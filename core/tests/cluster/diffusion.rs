@@ -13,8 +13,8 @@ const DOWN: ShardId = ShardId(202);
 /// The sum of a metric over all nodes.
 async fn total(cluster: &TestCluster, name: &str) -> f64 {
     let (prefix, mut sum) = (format!("throng_core_inbox_{name} "), 0.0);
-    for place in 0..3 {
-        let (_, metrics) = http(cluster.observed(place), "/metrics").await;
+    for index in 0..3 {
+        let (_, metrics) = http(cluster.observed(index), "/metrics").await;
         let value = metrics.lines().find_map(|line| line.strip_prefix(&prefix));
         sum += value.unwrap().parse::<f64>().unwrap();
     }
@@ -67,8 +67,8 @@ async fn a_session_shard_that_is_down_delays_no_other_and_gets_its_references_fr
         .await;
     }
     until_head(&edge, DOWN, &bob, 0).await;
-    for place in 0..3 {
-        cluster.node(place).stop_replica(DOWN).await.unwrap();
+    for index in 0..3 {
+        cluster.node(index).stop_replica(DOWN).await.unwrap();
     }
 
     let grant = edge.grant("team", &ann, number).await.unwrap();
@@ -82,8 +82,8 @@ async fn a_session_shard_that_is_down_delays_no_other_and_gets_its_references_fr
     .await;
     assert!(total(&cluster, "journal_shards").await > 0.0);
 
-    for place in 0..3 {
-        cluster.node(place).start_replica(DOWN).await.unwrap();
+    for index in 0..3 {
+        cluster.node(index).start_replica(DOWN).await.unwrap();
     }
     until_head(&edge, DOWN, &bob, 1).await;
     for gauge in ["journal_shards", "lag_seconds"] {

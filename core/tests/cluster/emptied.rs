@@ -11,39 +11,39 @@ use throng_raft_store::{NodeStore, StoreOptions};
 
 use crate::faults::Ahead;
 use crate::support::{
-    TestCluster, TestPeer, append, finish_upgrade, now_ms, rebind, says, until, until_async,
+    TestCluster, TestPeer, append, finish_upgrade, now_ms, rebind, reports, until, until_async,
 };
 
 impl TestCluster {
-    pub fn store(&self, place: usize) -> PathBuf {
-        self.configs[place].data.join("store")
+    pub fn store(&self, index: usize) -> PathBuf {
+        self.configs[index].data.join("store")
     }
 
     /// The store of a stopped node, once its last task has closed it. Until then LMDB opens no other store at that path.
-    pub async fn closed_store(&self, place: usize) -> PathBuf {
-        let lock = std::fs::File::open(self.store(place).join("LOCK")).unwrap();
+    pub async fn closed_store(&self, index: usize) -> PathBuf {
+        let lock = std::fs::File::open(self.store(index).join("LOCK")).unwrap();
         until("the store is closed", || lock.try_lock().is_ok()).await;
-        self.store(place)
+        self.store(index)
     }
 
     /// Removes the store of a stopped node.
-    pub async fn wipe(&self, place: usize) {
-        std::fs::remove_dir_all(self.closed_store(place).await).unwrap();
+    pub async fn wipe(&self, index: usize) {
+        std::fs::remove_dir_all(self.closed_store(index).await).unwrap();
     }
 
     /// Moves a stopped node's store aside, and starts the node without one.
-    pub async fn empty(&mut self, place: usize) {
-        let aside = self.configs[place].data.join("aside");
+    pub async fn empty(&mut self, index: usize) {
+        let aside = self.configs[index].data.join("aside");
         let _ = std::fs::remove_dir_all(&aside);
-        std::fs::rename(self.closed_store(place).await, aside).unwrap();
-        self.start_node(place).await;
+        std::fs::rename(self.closed_store(index).await, aside).unwrap();
+        self.start_node(index).await;
     }
 
     /// Restores the store that [`Self::empty`] moved aside, and starts the node.
-    pub async fn give_back(&mut self, place: usize) {
-        self.wipe(place).await;
-        std::fs::rename(self.configs[place].data.join("aside"), self.store(place)).unwrap();
-        self.start_node(place).await;
+    pub async fn restore_store(&mut self, index: usize) {
+        self.wipe(index).await;
+        std::fs::rename(self.configs[index].data.join("aside"), self.store(index)).unwrap();
+        self.start_node(index).await;
     }
 
     /// Finishes the upgrade, retrying until no node blocks it.
@@ -83,7 +83,7 @@ impl Writer {
     }
 
     /// Recreates the edge, so that it also knows the nodes that were added since.
-    pub fn know_all(&mut self, cluster: &TestCluster) {
+    pub fn refresh_nodes(&mut self, cluster: &TestCluster) {
         self.edge = cluster.edge();
     }
 
@@ -108,20 +108,20 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
     let mut cluster = TestCluster::start_at(Level::FIRST).await;
     Writer::new(&cluster).await.write(3).await;
     cluster.kill(0).await;
-    let folder = cluster.closed_store(0).await;
-    std::fs::remove_dir_all(&folder).unwrap();
+    let dir = cluster.closed_store(0).await;
+    std::fs::remove_dir_all(&dir).unwrap();
     let config = cluster.configs[0].clone();
     let endpoint = rebind(&config).await;
     endpoint.speak(&[10]);
     let parts = CoreParts {
         clock: Arc::new(SystemClock),
-        store: NodeStore::open(&folder, &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
+        store: NodeStore::open(&dir, &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
         endpoint,
         observe: None,
         sweep_every: Duration::from_secs(10),
     };
     cluster.nodes[0] = Some(CoreNode::start_on(config, parts).await.unwrap());
-    cluster.until_says(0, "others have data").await;
+    cluster.until_reports(0, "others have data").await;
     assert!(
         cluster
             .node(0)
@@ -161,8 +161,8 @@ async fn a_node_on_a_replaced_disk_is_not_ready_and_reports_why() {
     cluster.empty(0).await;
     cluster.ready().await;
     cluster.kill(0).await;
-    cluster.give_back(0).await;
-    cluster.until_says(0, "older than the one that replaced it").await;
+    cluster.restore_store(0).await;
+    cluster.until_reports(0, "older than the one that replaced it").await;
     cluster.kill(0).await;
     cluster.wipe(0).await;
     cluster.start_node(0).await;
@@ -178,15 +178,15 @@ async fn two_emptied_nodes_bootstrap_no_cluster_beside_one_that_has_data() {
     cluster.empty(0).await;
     cluster.empty(1).await;
     until("the emptied nodes wait for the third", || {
-        says(cluster.node(0), "start 3") && says(cluster.node(1), "start 3")
+        reports(cluster.node(0), "start 3") && reports(cluster.node(1), "start 3")
     })
     .await;
     cluster.start_node(2).await;
-    until("they say that a majority has lost its data", || {
-        says(
+    until("they report that a majority has lost its data", || {
+        reports(
             cluster.node(0),
             "a majority of the core nodes has lost its data (1, 2)",
-        ) && says(cluster.node(0), "`throng ctl recover`")
+        ) && reports(cluster.node(0), "`throng ctl recover`")
     })
     .await;
     assert!(
@@ -198,7 +198,7 @@ async fn two_emptied_nodes_bootstrap_no_cluster_beside_one_that_has_data() {
     );
     // Restoring one of the lost stores restores the majority.
     cluster.kill(0).await;
-    cluster.give_back(0).await;
+    cluster.restore_store(0).await;
     cluster.ready().await;
     writer.write(5).await;
 }
@@ -211,7 +211,7 @@ async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
     cluster.kill(2).await;
     cluster.empty(2).await;
     cluster
-        .until_says(2, "the cluster upgrade must be finished first")
+        .until_reports(2, "the cluster upgrade must be finished first")
         .await;
     cluster.finish_upgrade().await;
     cluster.ready().await;

@@ -16,19 +16,19 @@ use crate::arrivals::granted;
 use crate::support::{TestCluster, app, feed_refusal, follow, management_of, until, until_async, user};
 
 /// The one-way delay between two nodes.
-const WAY: Duration = Duration::from_millis(100);
+const DELAY: Duration = Duration::from_millis(100);
 
 /// Datagrams in flight per direction; further ones are dropped.
-const ON_THE_WAY_MAX: usize = 4_096;
+const IN_FLIGHT_MAX: usize = 4_096;
 
 /// Relays datagrams in one direction with a delay. It records the source address in `sender`, and sends to `receiver` if given.
-async fn carry(
+async fn relay(
     from: Arc<UdpSocket>,
     to: Arc<UdpSocket>,
     sender: Option<Arc<OnceLock<SocketAddr>>>,
     receiver: Option<Arc<OnceLock<SocketAddr>>>,
 ) {
-    let (queue, mut queued) = mpsc::channel::<(Instant, Vec<u8>)>(ON_THE_WAY_MAX);
+    let (queue, mut queued) = mpsc::channel::<(Instant, Vec<u8>)>(IN_FLIGHT_MAX);
     let deliver = async move {
         while let Some((at, datagram)) = queued.recv().await {
             sleep_until(at).await;
@@ -49,32 +49,32 @@ async fn carry(
             if let Some(sender) = &sender {
                 sender.get_or_init(|| address);
             }
-            let _ = queue.try_send((Instant::now() + WAY, buffer[..length].to_vec()));
+            let _ = queue.try_send((Instant::now() + DELAY, buffer[..length].to_vec()));
         }
     };
     tokio::join!(deliver, take);
 }
 
 /// Starts a UDP proxy that delays one caller's traffic to and from `to`, and returns its address.
-async fn long_way(to: SocketAddr) -> SocketAddr {
+async fn delaying_proxy(to: SocketAddr) -> SocketAddr {
     let bind = async || Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let (near, far) = (bind().await, bind().await);
     far.connect(to).await.unwrap();
     let caller = Arc::new(OnceLock::new());
     let address = near.local_addr().unwrap();
-    tokio::spawn(carry(near.clone(), far.clone(), Some(caller.clone()), None));
-    tokio::spawn(carry(far, near, None, Some(caller)));
+    tokio::spawn(relay(near.clone(), far.clone(), Some(caller.clone()), None));
+    tokio::spawn(relay(far, near, None, Some(caller)));
     address
 }
 
 /// Three nodes that reach each other only through delaying proxies.
 async fn far_apart() -> TestCluster {
     let mut cluster = TestCluster::prepare();
-    for place in 0..3 {
+    for index in 0..3 {
         for other in 0..3 {
             let address = cluster.configs[other].listen;
-            if other != place {
-                cluster.configs[place].peers[other].address = long_way(address).await.to_string();
+            if other != index {
+                cluster.configs[index].peers[other].address = delaying_proxy(address).await.to_string();
             }
         }
     }
@@ -100,11 +100,11 @@ async fn distant_nodes_exchange_heartbeats_open_feeds_and_transfer_leadership() 
                 .ask_node(leader, &Request::Node(NodeRequest::Leaders { hand_over }))
                 .await
             {
-                Some(Ok(Reply::Leaders(told))) => assert!(
-                    told.nodes
+                Some(Ok(Reply::Leaders(status))) => assert!(
+                    status.nodes
                         .iter()
                         .all(|node| node.round_trip_ms.is_none_or(|ms| ms >= 200)),
-                    "{told:?}"
+                    "{status:?}"
                 ),
                 other => panic!("{other:?}"),
             }
@@ -130,7 +130,7 @@ async fn distant_nodes_exchange_heartbeats_open_feeds_and_transfer_leadership() 
         .await;
     assert!(offers >= led.len(), "{offers} of {}", led.len());
     until("the others lead everything", || {
-        let led = [1, 2].map(|place| cluster.node(place).claims_to_lead().len());
+        let led = [1, 2].map(|index| cluster.node(index).claims_to_lead().len());
         led.iter().sum::<usize>() == 6
     })
     .await;
@@ -154,7 +154,7 @@ async fn a_login_prefetches_a_grant_from_a_distant_leader() {
     edge.create_group("town", &ann).await;
     cluster.lead(0, directory(&ann)).await;
     cluster.lead(1, management).await;
-    until_async("she is told of her group", async || {
+    until_async("the login returns her grant", async || {
         granted(&edge.arrive(&ann, false, &[("town", None)]).await) == ["town"]
     })
     .await;

@@ -55,11 +55,11 @@ async fn appends_and_feeds_continue_after_a_failover() {
     cluster.start_node(leader).await;
     cluster.ready().await;
     let mut feed = edge.feed(leader).await;
-    whole(&mut feed, &hall, 40).await;
+    assert_full_feed(&mut feed, &hall, 40).await;
 }
 
 /// Follows a channel from its start, and asserts that it delivers the first `count` numbered messages.
-async fn whole(feed: &mut TestFeed, channel: &ChannelInfo, count: usize) {
+async fn assert_full_feed(feed: &mut TestFeed, channel: &ChannelInfo, count: usize) {
     feed.follow(channel, 0).await;
     let mut seen = Vec::new();
     collect(feed, channel, &mut seen, count).await;
@@ -81,8 +81,8 @@ async fn a_shutdown_is_not_reported_to_feeds_as_a_replica_failure() {
     }
     cluster.kill(0).await;
     for mut feed in feeds {
-        let told = feed.next().await;
-        assert!(told.is_none(), "{told:?}");
+        let last_event = feed.next().await;
+        assert!(last_event.is_none(), "{last_event:?}");
     }
 }
 
@@ -146,7 +146,7 @@ async fn a_new_leader_opens_a_channel_from_the_outbox_of_its_predecessor() {
     );
     assert!(
         !matches!(asking.await.unwrap(), Some(Ok(_))),
-        "the channel was said to be open"
+        "the channel was reported as open"
     );
 
     cluster.start_node(second).await;
@@ -215,7 +215,7 @@ async fn a_replica_behind_the_purged_log_gets_a_snapshot() {
     cluster.start_node(away).await;
     cluster.ready().await;
     let mut feed = edge.feed(away).await;
-    whole(&mut feed, &hall, usize::try_from(count).unwrap()).await;
+    assert_full_feed(&mut feed, &hall, usize::try_from(count).unwrap()).await;
     let observed = cluster.observed(away);
     // Poll the metric: the entries are readable shortly before the install is counted.
     counted(observed, "throng_core_snapshots_installed_total").await;
@@ -297,13 +297,13 @@ async fn leads_nothing(ahead_ms: i64, side: &str) {
     cluster.ready().await;
     let edge = cluster.edge();
     let map = edge.map().await;
-    let led = |place: usize| cluster.node(place).claims_to_lead().len();
+    let led = |index: usize| cluster.node(index).claims_to_lead().len();
     until("the others lead all shards", || {
         led(2) == 0 && led(0) + led(1) == map.shards.len()
     })
     .await;
     let address = cluster.observed(2);
-    until_async("it is not ready, and says why", async || {
+    until_async("it is not ready, and reports why", async || {
         http(address, "/readyz").await.1.contains(side)
     })
     .await;

@@ -43,8 +43,8 @@ async fn a_feed_from_any_replica_delivers_each_message_once_and_in_order() {
     let expected: Vec<String> = (1..=100).map(|n| format!("message {n}")).collect();
     edge.append_numbered(&hall, &grant, 1..=50).await;
     let mut feeds = Vec::new();
-    for place in 0..3 {
-        let mut feed = edge.feed(place).await;
+    for index in 0..3 {
+        let mut feed = edge.feed(index).await;
         let first = feed.ask(&follow(&hall, 1, 0)).await;
         let Some(FeedEvent::Opened { epoch, from, .. }) = first else {
             panic!("not opened")

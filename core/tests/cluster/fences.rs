@@ -15,12 +15,12 @@ use tokio::time::Instant;
 
 use crate::slow_motion::{self, slowed};
 use crate::support::{
-    PATIENCE, TestCluster, TestFeed, TestPeer, app, append, channel, code_of, counted, first_page, group,
+    TIMEOUT, TestCluster, TestFeed, TestPeer, app, append, channel, code_of, counted, first_page, group,
     kick, management_of, message_of, metric, mute, now_ms, page, quick_failover, until, user,
 };
 
 /// Reads a channel's first 100 entries, with their fences.
-async fn whole(edge: &TestPeer, info: &ChannelInfo) -> Page {
+async fn log_with_fences(edge: &TestPeer, info: &ChannelInfo) -> Page {
     let (start, direction) = (Anchor::Seq(Seq(0)), Direction::After);
     let request = ChannelRequest::Page {
         anchor: start,
@@ -84,7 +84,7 @@ async fn after_a_completed_kick_every_shard_refuses_the_users_writes_and_reads()
         let repeat = edge.append(info, &bobs, 1, "before").await.unwrap();
         assert_eq!((repeat.seq, repeat.repeat), (Seq(1), true));
         assert_eq!(edge.append(info, &anns, 3, "ann").await.unwrap().seq, Seq(2));
-        let found = whole(&edge, info).await;
+        let found = log_with_fences(&edge, info).await;
         let fence = &found.fences[0];
         assert_eq!((found.fences.len(), found.fenced), (1, version));
         assert_eq!(
@@ -204,7 +204,7 @@ async fn a_kick_names_the_channels_of_a_leaderless_shard_and_applies_there_later
     // No new grant is issued meanwhile, and retries report the same version and channel until the shard is back.
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
     cluster.start_node(lost).await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match edge.ask(&kick("bob", bob, Some(ann))).await {
             Ok(Reply::Fenced {
@@ -220,10 +220,10 @@ async fn a_kick_names_the_channels_of_a_leaderless_shard_and_applies_there_later
             }
             other => panic!("{other:?}"),
         }
-        assert!(Instant::now() < deadline, "the fence is never taken");
+        assert!(Instant::now() < deadline, "the fence is never acknowledged");
     }
     assert!(is_stale(&edge, &append(&hall, &bobs, 2, "behind")).await);
-    assert_eq!(whole(&edge, &hall).await.fences[0].after, Seq(1));
+    assert_eq!(log_with_fences(&edge, &hall).await.fences[0].after, Seq(1));
 }
 
 /// Leadership moves while a committed kick waits for its fence. The answer must not be `NotLeader`, which promises that the request
@@ -282,21 +282,21 @@ async fn a_kick_whose_leader_dies_before_the_reply_is_delivered_exactly_once() {
     cluster.kill(leader).await;
     assert!(
         !matches!(asking.await.unwrap(), Some(Ok(Reply::Fenced { pending, .. })) if pending.is_empty()),
-        "the kick was said to be done"
+        "the kick was reported as complete"
     );
     cluster.start_node(lost).await;
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let version = loop {
         match edge.ask(&kick("bob", bob, Some(ann))).await {
             Ok(Reply::Fenced { version, pending, .. }) if pending.is_empty() => break version,
             Ok(Reply::Fenced { .. }) => {}
             other => panic!("{other:?}"),
         }
-        assert!(Instant::now() < deadline, "the fence is never taken");
+        assert!(Instant::now() < deadline, "the fence is never acknowledged");
     };
     assert!(is_stale(&edge, &append(&hall, &bobs, 2, "behind")).await);
-    let found = whole(&edge, &hall).await;
+    let found = log_with_fences(&edge, &hall).await;
     assert_eq!(fence_places(&found), [(version, Seq(1))]);
 }
 
@@ -321,7 +321,7 @@ async fn a_message_after_a_rejoin_is_ordered_behind_the_pending_fence() {
     cluster.start_node(lost).await;
     let appended = edge.append(&hall, &fresh, 2, "back").await.unwrap();
     assert_eq!(appended.seq, Seq(2));
-    let found = whole(&edge, &hall).await;
+    let found = log_with_fences(&edge, &hall).await;
     assert_eq!(fence_places(&found), [(version, Seq(1))]);
     // The grant from before the kick stays stale, although its user has rejoined.
     assert!(is_stale(&edge, &append(&hall, &bobs, 3, "old")).await);
@@ -368,13 +368,13 @@ async fn a_fence_holds_on_a_new_leader_after_a_restart_and_after_a_snapshot() {
     cluster.lead(away, hall.shard).await;
     assert!(is_stale(&edge, &stale).await);
     let places = |page: Page| page.fences.iter().map(|fence| fence.after).collect::<Vec<_>>();
-    assert_eq!(places(whole(&edge, &hall).await), [Seq(1)]);
+    assert_eq!(places(log_with_fences(&edge, &hall).await), [Seq(1)]);
 
     cluster.kill_each().await;
     cluster.start_all().await;
     let edge = cluster.edge();
     assert!(is_stale(&edge, &stale).await);
-    assert_eq!(places(whole(&edge, &hall).await), [Seq(1)]);
+    assert_eq!(places(log_with_fences(&edge, &hall).await), [Seq(1)]);
 }
 
 /// Reads a feed up to its next fence. Returns the last `seq` delivered, the fence's `after`, and the fence.
@@ -401,8 +401,8 @@ async fn feeds_deliver_a_fence_in_log_order_or_in_their_opening_table() {
     let anns = edge.grant("town", "ann", ann).await.unwrap();
     let send = async |n: u64| edge.append(&hall, &anns, n, "x").await.unwrap();
     let mut live = Vec::new();
-    for place in 0..3 {
-        let mut feed = edge.feed(place).await;
+    for index in 0..3 {
+        let mut feed = edge.feed(index).await;
         assert_eq!(feed.follow(&hall, 0).await, FenceTable::default());
         live.push(feed);
     }
@@ -430,7 +430,7 @@ async fn feeds_deliver_a_fence_in_log_order_or_in_their_opening_table() {
         assert_eq!((before, after), (Seq(5), Seq(5)));
         assert_eq!((fence.version, fence.kind), (muted, FenceKind::Mute));
     }
-    for place in 0..3 {
+    for index in 0..3 {
         // A feed that starts at or after the kick gets it in its table. The mute is not listed, since it does not end reading.
         let bobs = Fenced {
             number: bob,
@@ -438,13 +438,13 @@ async fn feeds_deliver_a_fence_in_log_order_or_in_their_opening_table() {
             after: Seq(5),
         };
         for from in [5, 9] {
-            let mut feed = edge.feed(place).await;
+            let mut feed = edge.feed(index).await;
             let table = feed.follow(&hall, from).await;
             assert_eq!((table.floor, table.last), (0, muted));
             assert_eq!(table.fenced, [bobs]);
         }
         // A feed that starts earlier gets both fences in order among the entries.
-        let mut feed = edge.feed(place).await;
+        let mut feed = edge.feed(index).await;
         assert_eq!(feed.follow(&hall, 3).await, FenceTable::default());
         let (before, after, fence) = until_fence(&mut feed, Seq(3)).await;
         assert_eq!((before, after, fence.version), (Seq(5), Seq(5), kicked));
@@ -521,8 +521,8 @@ impl Clock for StoppableClock {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_mute_expires_by_the_message_timestamp_and_survives_a_rejoin() {
     let (mut cluster, clock) = (TestCluster::prepare(), Arc::new(StoppableClock::default()));
-    for place in 0..3 {
-        cluster.start_node_with_clock(place, clock.clone()).await;
+    for index in 0..3 {
+        cluster.start_node_with_clock(index, clock.clone()).await;
     }
     cluster.ready().await;
     let edge = cluster.edge();
@@ -544,7 +544,7 @@ async fn a_mute_expires_by_the_message_timestamp_and_survives_a_rejoin() {
     assert_eq!(edge.append(&hall, &fresh, 1, "muted").await, Err(Code::Muted));
     clock.stop_at(until);
     assert_eq!(edge.append(&hall, &fresh, 1, "muted").await.unwrap().seq, Seq(1));
-    let found = whole(&edge, &hall).await;
+    let found = log_with_fences(&edge, &hall).await;
     assert!(
         found.entries[0].ts.millis() >= until,
         "{:?} is before {until}",
@@ -570,7 +570,7 @@ async fn pages_anchored_by_timestamp_equal_those_anchored_by_seq() {
     for n in 1..=9 {
         edge.append(&hall, &anns, n, "x").await.unwrap();
     }
-    let log = whole(&edge, &hall).await.entries;
+    let log = log_with_fences(&edge, &hall).await.entries;
     for entry in &log {
         for direction in [Direction::After, Direction::Before] {
             let by = async |anchor| {
@@ -595,5 +595,5 @@ async fn a_shard_whose_first_channel_follows_a_kick_refuses_older_grants() {
     assert!(is_stale(&edge, &append(&hall, &bobs, 1, "old")).await);
     let anns = edge.grant("town", "ann", ann).await.unwrap();
     assert_eq!(edge.append(&hall, &anns, 1, "new").await.unwrap().seq, Seq(1));
-    assert_eq!(whole(&edge, &hall).await.fences, []);
+    assert_eq!(log_with_fences(&edge, &hall).await.fences, []);
 }

@@ -8,9 +8,9 @@ use crate::emptied::Writer;
 use crate::support::{TestCluster, info_of, until};
 
 impl TestCluster {
-    async fn halted(&self, place: usize, cause: &str) {
+    async fn halted(&self, index: usize, cause: &str) {
         until(cause, || {
-            let reasons = self.node(place).unready();
+            let reasons = self.node(index).unready();
             reasons
                 .iter()
                 .any(|line| line.contains("stopped serving") && line.contains(cause))
@@ -63,8 +63,8 @@ async fn old_nodes_halt_for_good_once_the_recovered_node_reaches_them() {
     recover(&store, me).await.unwrap();
     cluster.configs[0] = config;
     cluster.start_node(0).await;
-    for place in [1, 2] {
-        cluster.halted(place, "throng ctl node add").await;
+    for index in [1, 2] {
+        cluster.halted(index, "throng ctl node add").await;
     }
     until("the recovered node serves", || {
         cluster.node(0).unready().is_empty()

@@ -22,15 +22,15 @@ fn prefer_second(config: &mut CoreConfig) {
     config.leaders.quiet_ms = 1_000;
 }
 
-async fn all_led_by(cluster: &TestCluster, place: usize) {
+async fn all_led_by(cluster: &TestCluster, index: usize) {
     until("one node leads all shards", || {
-        cluster.node(place).claims_to_lead().len() == SHARDS
+        cluster.node(index).claims_to_lead().len() == SHARDS
     })
     .await;
 }
 
-fn terms(cluster: &TestCluster, place: usize) -> BTreeMap<ShardId, u64> {
-    let status = cluster.node(place).status();
+fn terms(cluster: &TestCluster, index: usize) -> BTreeMap<ShardId, u64> {
+    let status = cluster.node(index).status();
     status
         .shards
         .iter()
@@ -38,9 +38,9 @@ fn terms(cluster: &TestCluster, place: usize) -> BTreeMap<ShardId, u64> {
         .collect()
 }
 
-async fn leaders(admin: &TestPeer, place: usize, hand_over: Option<(Vec<ShardId>, NodeId)>) -> LeadersStatus {
+async fn leaders(admin: &TestPeer, index: usize, hand_over: Option<(Vec<ShardId>, NodeId)>) -> LeadersStatus {
     match admin
-        .ask_node(place, &Request::Node(NodeRequest::Leaders { hand_over }))
+        .ask_node(index, &Request::Node(NodeRequest::Leaders { hand_over }))
         .await
     {
         Some(Ok(Reply::Leaders(status))) => status,
@@ -57,7 +57,7 @@ async fn leadership_moves_to_the_preferred_node_and_returns_after_its_restart() 
     all_led_by(&cluster, 1).await;
 
     let (before, beats) = (terms(&cluster, 1), cluster.node(1).beats_heard());
-    until("many beats later", || cluster.node(1).beats_heard() > beats + 40).await;
+    until("40 heartbeats later", || cluster.node(1).beats_heard() > beats + 40).await;
     assert_eq!(terms(&cluster, 1), before, "no shard has changed hands");
     let grant = edge.grant("town", "ann", ann).await.unwrap();
     edge.append(&hall, &grant, 1, "before").await.unwrap();
@@ -69,7 +69,7 @@ async fn leadership_moves_to_the_preferred_node_and_returns_after_its_restart() 
         .await;
     edge.append(&hall, &grant, 2, "meanwhile").await.unwrap();
     until("the others lead everything", || {
-        let led = [0, 2].map(|place| cluster.node(place).claims_to_lead().len());
+        let led = [0, 2].map(|index| cluster.node(index).claims_to_lead().len());
         led.iter().sum::<usize>() == SHARDS
     })
     .await;
@@ -86,32 +86,32 @@ async fn an_operator_transfers_leadership_and_gets_the_reason_for_each_failure()
     let admin = cluster.peer(PeerId::Admin);
     let shards: Vec<ShardId> = terms(&cluster, 0).into_keys().collect();
     assert_eq!(shards.len(), SHARDS);
-    for place in [0, 1] {
-        let me = Some(NodeId(place as u64 + 1));
+    for index in [0, 1] {
+        let me = Some(NodeId(index as u64 + 1));
         // Retry, because a transfer fails until the target's first heartbeat has arrived.
         until_async("a node hands over what it leads", async || {
-            let told = leaders(&admin, place, Some((shards.clone(), NodeId(3)))).await;
-            told.shards.iter().all(|(_, leader)| *leader != me)
+            let report = leaders(&admin, index, Some((shards.clone(), NodeId(3)))).await;
+            report.shards.iter().all(|(_, leader)| *leader != me)
         })
         .await;
-        let told = leaders(&admin, place, Some((shards.clone(), NodeId(3)))).await;
+        let report = leaders(&admin, index, Some((shards.clone(), NodeId(3)))).await;
         let reason = "this node does not lead it".to_owned();
         let kept: Vec<_> = shards.iter().map(|shard| (*shard, reason.clone())).collect();
-        assert_eq!(told.kept, kept);
+        assert_eq!(report.kept, kept);
     }
     all_led_by(&cluster, 2).await;
-    let told = leaders(&admin, 2, None).await;
-    assert_eq!(told.nodes.len(), 3);
+    let report = leaders(&admin, 2, None).await;
+    assert_eq!(report.nodes.len(), 3);
     assert!(
-        told.nodes.iter().all(|node| node.rank.is_none()),
-        "nobody is preferred"
+        report.nodes.iter().all(|node| node.rank.is_none()),
+        "no node is preferred"
     );
 
     cluster.kill(0).await;
     // Until the dead node counts as unresponsive, the transfer fails because it does not catch up.
     let refused = loop {
-        let told = leaders(&admin, 2, Some((shards[..1].to_vec(), NodeId(1)))).await;
-        let (_, reason) = told.kept.first().expect("nobody takes it").clone();
+        let report = leaders(&admin, 2, Some((shards[..1].to_vec(), NodeId(1)))).await;
+        let (_, reason) = report.kept.first().expect("the transfer fails").clone();
         if !reason.contains("does not have all of its log") {
             break reason;
         }

@@ -48,12 +48,12 @@ impl TestPeer {
         let survey = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Survey {
             without: Vec::new(),
         }));
-        let says_so = async |place| match self.ask_node(place, &survey).await {
+        let agrees = async |index| match self.ask_node(index, &survey).await {
             Some(Ok(Reply::Upgrade(UpgradeReply::Cluster(versions)))) => is(&versions),
             _ => false,
         };
         until_async(what, async || {
-            says_so(0).await && says_so(1).await && says_so(2).await
+            agrees(0).await && agrees(1).await && agrees(2).await
         })
         .await;
     }
@@ -103,13 +103,13 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
     };
     admin.until("all replicas have the level", has_risen).await;
     let older = cluster.peer_speaking(EDGE, versions);
-    for place in 0..3 {
-        let why = older.refused_by(place).await.expect("it is refused");
+    for index in 0..3 {
+        let why = older.refused_by(index).await.expect("it is refused");
         assert!(why.ends_with("start edge 2 with the newer release"), "{why}");
     }
     let tool = cluster.peer_speaking(PeerId::Admin, versions);
-    let told = tool.ask(&Request::Node(NodeRequest::Status)).await;
-    assert!(matches!(told, Ok(Reply::Status(_))), "scripts go on: {told:?}");
+    let answer = tool.ask(&Request::Node(NodeRequest::Status)).await;
+    assert!(matches!(answer, Ok(Reply::Status(_))), "scripts go on: {answer:?}");
     let (_writer, mut backup) = tool.lane(0, BACKUP_LANE).await;
     let event = decode(&backup.next().await.unwrap().unwrap()).unwrap();
     assert!(
@@ -156,10 +156,10 @@ fn all_at(seen: &ClusterVersions, level: Level) -> bool {
 async fn a_new_cluster_is_at_the_newest_level_once_it_is_ready() {
     let cluster = TestCluster::start().await;
     let admin = cluster.peer(PeerId::Admin);
-    for place in 0..3 {
+    for index in 0..3 {
         let request = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Level));
         let newest = Reply::Upgrade(UpgradeReply::Level(Level::NEWEST.number()));
-        assert_eq!(admin.ask_node(place, &request).await, Some(Ok(newest)));
+        assert_eq!(admin.ask_node(index, &request).await, Some(Ok(newest)));
     }
     admin
         .until("all replicas have it", |seen| all_at(seen, Level::NEWEST))
@@ -182,7 +182,7 @@ async fn an_upgrade_gives_up_on_a_dead_node_which_catches_up_if_it_returns() {
         .upgrade(UpgradeRequest::FinishWithout { edges, cores })
         .await;
     assert_eq!(seen.level, Level::NEWEST.number());
-    let closed = tokio::time::timeout(crate::support::PATIENCE, reader.next()).await;
+    let closed = tokio::time::timeout(crate::support::TIMEOUT, reader.next()).await;
     assert!(closed.unwrap().is_err() && older.refused_by(0).await.is_some());
     cluster.start_node(2).await;
     admin

@@ -9,7 +9,7 @@ use throng_protocol::model::KeptQualities;
 use throng_protocol::placement::Plane;
 use tokio::time::Instant;
 
-use crate::support::{PATIENCE, TestCluster, TestPeer, app, append, edit_append, group, moment, user};
+use crate::support::{TIMEOUT, TestCluster, TestPeer, app, append, edit_append, group, moment, user};
 
 impl TestPeer {
     async fn extent(&self, name: Option<&str>) -> (u64, Vec<ShardId>) {
@@ -65,7 +65,7 @@ impl TestPeer {
         count: usize,
     ) -> (BTreeSet<(String, Seq)>, String) {
         let (mut found, mut since) = (BTreeSet::new(), String::new());
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while found.len() < count {
             let digest = self.mentions(name, number, &since).await;
             for mention in digest.mentions {

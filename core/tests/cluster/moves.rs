@@ -11,9 +11,9 @@ use throng_protocol::model::Level;
 use crate::support::{TestCluster, free_addresses, start_again, until_async};
 
 /// Sets a node's new address in all configurations. Running nodes are unaffected until they restart.
-fn move_node(cluster: &mut TestCluster, place: usize, address: SocketAddr) {
-    let id = cluster.configs[place].id;
-    cluster.configs[place].listen = address;
+fn move_node(cluster: &mut TestCluster, index: usize, address: SocketAddr) {
+    let id = cluster.configs[index].id;
+    cluster.configs[index].listen = address;
     for config in &mut cluster.configs {
         let entries = config.peers.iter_mut().filter(|peer| peer.id == id);
         entries.for_each(|peer| peer.address = address.to_string());
@@ -28,8 +28,8 @@ async fn a_cluster_restarts_with_new_addresses_for_all_nodes() {
     edge.append(&hall, &grant, 1, "before").await.unwrap();
     cluster.kill_each().await;
     let moved = free_addresses(3);
-    for (place, address) in moved.iter().enumerate() {
-        move_node(&mut cluster, place, *address);
+    for (index, address) in moved.iter().enumerate() {
+        move_node(&mut cluster, index, *address);
     }
     cluster.start_all().await;
     let edge = cluster.edge();
@@ -37,7 +37,7 @@ async fn a_cluster_restarts_with_new_addresses_for_all_nodes() {
     let appended = edge.append(&hall, &grant, 2, "after").await.unwrap();
     assert_eq!(appended.seq, Seq(2));
     assert_eq!(edge.history(&hall).await, ["before", "after"]);
-    let told: Vec<String> = edge
+    let reported: Vec<String> = edge
         .map()
         .await
         .nodes
@@ -45,7 +45,7 @@ async fn a_cluster_restarts_with_new_addresses_for_all_nodes() {
         .map(|node| node.address)
         .collect();
     let moved: Vec<String> = moved.iter().map(ToString::to_string).collect();
-    assert_eq!(told, moved, "edges are told the new ones");
+    assert_eq!(reported, moved, "edges get the new addresses");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -54,32 +54,32 @@ async fn running_nodes_discover_the_new_address_of_a_peer() {
     let mut cluster = TestCluster::start_for_failover_at(Level::FIRST).await;
     let ann = cluster.edge().create_group("town", "ann").await;
     let hall = cluster.edge().create_channel("town", "hall", ann).await;
-    for (place, address) in free_addresses(3).into_iter().enumerate() {
-        let before = cluster.configs[place].listen.to_string();
-        cluster.kill(place).await;
-        move_node(&mut cluster, place, address);
-        cluster.start_node(place).await;
+    for (index, address) in free_addresses(3).into_iter().enumerate() {
+        let before = cluster.configs[index].listen.to_string();
+        cluster.kill(index).await;
+        move_node(&mut cluster, index, address);
+        cluster.start_node(index).await;
         cluster.ready().await;
         // The other two nodes still run with the old address, and the moved node must be able to lead anyway.
-        cluster.lead(place, hall.shard).await;
+        cluster.lead(index, hall.shard).await;
         let edge = cluster.edge();
         let grant = edge.grant("town", "ann", ann).await.unwrap();
-        let id = place as u64 + 1;
+        let id = index as u64 + 1;
         let appended = edge.append(&hall, &grant, id, &format!("message {id}")).await;
         assert_eq!(appended.unwrap().seq, Seq(id));
         cluster.settled(hall.shard).await;
-        until_async("all nodes tell where it is", async || {
-            let mut told = Vec::new();
+        until_async("all nodes report its new address", async || {
+            let mut reported = Vec::new();
             for asked in 0..3 {
-                told.push(edge.map_of(asked).await.node(NodeId(id)).unwrap().address.clone());
+                reported.push(edge.map_of(asked).await.node(NodeId(id)).unwrap().address.clone());
             }
-            told.iter().all(|told| *told == address.to_string())
+            reported.iter().all(|reported| *reported == address.to_string())
         })
         .await;
         // Edges of the first release never refresh their map, so they get the configured address instead of the discovered one.
         let older = cluster.peer_speaking(PeerId::Edge(EdgeId(1)), &[FIRST_VERSION]);
-        let told = older.map_of((place + 1) % 3).await;
-        assert_eq!(told.node(NodeId(id)).unwrap().address, before);
+        let reported = older.map_of((index + 1) % 3).await;
+        assert_eq!(reported.node(NodeId(id)).unwrap().address, before);
     }
 }
 

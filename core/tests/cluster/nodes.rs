@@ -16,11 +16,11 @@ use throng_state::keys;
 use throng_state::record::{MapRecord, Record as _};
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, http, says, until, until_async};
+use crate::support::{TestCluster, http, reports, until, until_async};
 
 impl TestCluster {
-    pub fn new_node(&self, place: usize) -> NewNode {
-        let config = &self.configs[place];
+    pub fn new_node(&self, index: usize) -> NewNode {
+        let config = &self.configs[index];
         NewNode {
             node: config.id,
             address: config.listen.to_string(),
@@ -52,8 +52,8 @@ impl TestCluster {
     }
 
     /// Waits until a node votes in a number of shards, which `votes` derives from the number of all shards.
-    async fn until_votes(&self, place: usize, votes: fn(u32) -> u32) {
-        let id = self.configs[place].id;
+    async fn until_votes(&self, index: usize, votes: fn(u32) -> u32) {
+        let id = self.configs[index].id;
         until_async("the node has its votes", async || {
             match self.ask_nodes(NodesRequest::Survey).await {
                 NodesReply::Cluster(seen) => {
@@ -98,9 +98,9 @@ async fn writes_continue_while_nodes_are_added_and_removed() {
     writer.write(20).await;
     // Until it is added, the new node only waits.
     cluster.prepare_another();
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     cluster.start_node(3).await;
-    cluster.until_says(3, "`throng ctl node add`").await;
+    cluster.until_reports(3, "`throng ctl node add`").await;
     let new = cluster.new_node(3);
     cluster
         .change_and_wait(NodesChange::Add(new.clone()), false)
@@ -124,13 +124,13 @@ async fn writes_continue_while_nodes_are_added_and_removed() {
     cluster
         .change_and_wait(NodesChange::Remove(cluster.configs[gone].id), false)
         .await;
-    cluster.until_says(gone, "was removed").await;
+    cluster.until_reports(gone, "was removed").await;
     until_async("its metrics are gone", async || !is_exported().await).await;
     writer.write(10).await;
     cluster.kill(gone).await;
     // A removed node must still start, because shards may need its vote, and must report its removal.
     cluster.start_node(gone).await;
-    cluster.until_says(gone, "was removed").await;
+    cluster.until_reports(gone, "was removed").await;
     cluster.kill(gone).await;
     cluster.ready().await;
     writer.write(10).await;
@@ -138,7 +138,7 @@ async fn writes_continue_while_nodes_are_added_and_removed() {
     // With an empty store, it can be added again.
     cluster.wipe(gone).await;
     cluster.start_node(gone).await;
-    cluster.until_says(gone, "`throng ctl node add`").await;
+    cluster.until_reports(gone, "`throng ctl node add`").await;
     let back = cluster.new_node(gone);
     cluster.change_and_wait(NodesChange::Add(back), false).await;
     cluster.ready().await;
@@ -151,7 +151,7 @@ async fn a_member_that_is_missing_from_its_stored_map_rejoins_all_shards() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     cluster.prepare_another();
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     cluster.start_node(3).await;
     let fourth = cluster.new_node(3);
     cluster.change_and_wait(NodesChange::Add(fourth), false).await;
@@ -228,7 +228,7 @@ async fn a_new_node_replaces_a_dead_one() {
     writer.write(20).await;
     cluster.kill(2).await;
     cluster.prepare_another();
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     cluster.start_node(3).await;
     let replace = |cluster: &TestCluster| NodesChange::Replace {
         old: NodeId(3),
@@ -246,7 +246,7 @@ async fn a_new_node_replaces_a_dead_one() {
     cluster.ready().await;
     // The old node was down during its replacement, and detects its removal after a restart.
     cluster.start_node(2).await;
-    cluster.until_says(2, "was removed").await;
+    cluster.until_reports(2, "was removed").await;
     writer.write(10).await;
 }
 
@@ -256,7 +256,7 @@ async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
     let mut writer = Writer::new(&cluster).await;
     writer.write(3).await;
     cluster.prepare_another();
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     cluster.start_node(3).await;
     // The replacement completes in all shards but one.
     let hall = writer.hall.shard;
@@ -268,8 +268,8 @@ async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
         .unwrap();
     cluster.until_votes(3, |shards| shards - 1).await;
     cluster.until_votes(1, |_| 1).await;
-    cluster.until_says(1, "keep it running").await;
-    assert!(!says(cluster.node(1), "stop it"));
+    cluster.until_reports(1, "keep it running").await;
+    assert!(!reports(cluster.node(1), "stop it"));
     let cancel = || NodesChange::Remove(NodeId(4));
     cluster.change_when_possible(cancel(), false).await;
     cluster.change_and_wait(cancel(), false).await;
@@ -285,24 +285,24 @@ async fn a_drained_node_leads_nothing_until_it_is_started_again() {
     let mut cluster = TestCluster::start().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(5).await;
-    let place = cluster.leader_of(writer.hall.shard).await;
+    let index = cluster.leader_of(writer.hall.shard).await;
     let admin = cluster.peer(PeerId::Admin);
     let drain = Request::Node(NodeRequest::Nodes(NodesRequest::Drain));
-    let drained = admin.ask_node(place, &drain).await;
+    let drained = admin.ask_node(index, &drain).await;
     assert_eq!(drained, Some(Ok(Reply::Nodes(NodesReply::Drained(Vec::new())))));
-    assert!(cluster.node(place).claims_to_lead().is_empty());
+    assert!(cluster.node(index).claims_to_lead().is_empty());
     let leader = cluster.leader_of(writer.hall.shard).await;
     // It refuses a leadership transfer, although its log is complete.
     let _ = cluster
         .node(leader)
-        .transfer_leader(writer.hall.shard, cluster.configs[place].id)
+        .transfer_leader(writer.hall.shard, cluster.configs[index].id)
         .await;
     writer.write(5).await;
-    assert!(cluster.node(place).claims_to_lead().is_empty());
-    cluster.kill(place).await;
-    cluster.start_node(place).await;
+    assert!(cluster.node(index).claims_to_lead().is_empty());
+    cluster.kill(index).await;
+    cluster.start_node(index).await;
     cluster.ready().await;
-    cluster.lead(place, writer.hall.shard).await;
+    cluster.lead(index, writer.hall.shard).await;
     writer.write(5).await;
 }
 

@@ -7,7 +7,7 @@ use throng_protocol::ids::{ChannelId, NodeId, ShardId};
 use tokio::time::{Duration, timeout};
 
 use crate::support::{
-    PATIENCE, SESSION, TestCluster, http, join, kick, message_of, metric, new_channel, quick_failover,
+    TIMEOUT, SESSION, TestCluster, http, join, kick, message_of, metric, new_channel, quick_failover,
     until_async,
 };
 
@@ -45,8 +45,8 @@ async fn until_done(cluster: &TestCluster, request: Request) -> Reply {
 }
 
 /// Waits until a node refuses requests for the lost shard without looking for its leader.
-async fn until_down(cluster: &TestCluster, place: usize) {
-    let back_ends = cluster.node(place).back_ends();
+async fn until_down(cluster: &TestCluster, index: usize) {
+    let back_ends = cluster.node(index).back_ends();
     let request = ShardRequest::Unread { groups: Vec::new() }.to(LOST);
     until_async("the node fails fast", async || {
         let answer = timeout(Duration::from_secs(1), back_ends.ask(&request)).await;
@@ -56,7 +56,7 @@ async fn until_down(cluster: &TestCluster, place: usize) {
 }
 
 async fn only_holders_are_unready(cluster: &TestCluster) {
-    let [other, holder] = [0, 2].map(|place| cluster.observed(place));
+    let [other, holder] = [0, 2].map(|index| cluster.observed(index));
     until_async("the node is degraded", async || {
         let (status, text) = http(other, "/readyz").await;
         status.contains("200")
@@ -78,13 +78,13 @@ async fn a_node_restarts_and_manages_groups_while_shards_of_other_nodes_are_down
     let mut names = names.filter(|name| message_of(&map, "town", name) == LOST);
     let old = edge.create_channel("town", &names.next().unwrap(), ann).await;
     let bob = edge.user("bob").await;
-    for place in [3, 4, 0] {
-        cluster.kill(place).await;
+    for index in [3, 4, 0] {
+        cluster.kill(index).await;
     }
     cluster.start_node(0).await;
-    timeout(PATIENCE, cluster.node(0).serving()).await.unwrap();
-    for place in 0..3 {
-        until_down(&cluster, place).await;
+    timeout(TIMEOUT, cluster.node(0).serving()).await.unwrap();
+    for index in 0..3 {
+        until_down(&cluster, index).await;
     }
     only_holders_are_unready(&cluster).await;
 

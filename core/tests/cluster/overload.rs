@@ -48,8 +48,8 @@ async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_fir
 
     // Without a quorum nothing commits, so the commit queue fills up.
     let leader = cluster.leader_of(hall.shard).await;
-    for place in (0..3).filter(|place| *place != leader) {
-        cluster.kill(place).await;
+    for index in (0..3).filter(|index| *index != leader) {
+        cluster.kill(index).await;
     }
     let observed = cluster.observed(leader);
     let proposals = || metric(observed, "throng_core_proposals_total");

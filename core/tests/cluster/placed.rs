@@ -16,7 +16,7 @@ use crate::support::{
     SESSION, TestCluster, app, append, group, join, management_of, message_of, until_async, user,
 };
 
-fn place(node: NodeId) -> usize {
+fn index(node: NodeId) -> usize {
     usize::try_from(node.0 - 1).unwrap()
 }
 
@@ -25,7 +25,7 @@ async fn change(cluster: &TestCluster, change: ShardsChange) -> ClusterMap {
     let (map, edge) = (cluster.change_shards(change).await.map, cluster.edge());
     for node in &map.nodes {
         until_async("the node has the map", async || {
-            edge.map_of(place(node.id)).await.version >= map.version
+            edge.map_of(index(node.id)).await.version >= map.version
         })
         .await;
     }
@@ -50,7 +50,7 @@ async fn a_move_ends_feeds_and_drafts_are_removed_without_a_replica_of_their_cha
     let free = nodes.filter(|node| !voters(SESSION).contains(node) && !voters(shard).contains(node));
     let mut feeds = Vec::new();
     for (&from, to) in shared(shard).zip(free) {
-        let mut feed = edge.feed(place(from)).await;
+        let mut feed = edge.feed(index(from)).await;
         feed.follow(&hall, 0).await;
         feeds.push(feed);
         change(&cluster, ShardsChange::Move { shard, from, to }).await;
@@ -74,8 +74,8 @@ async fn a_move_ends_feeds_and_drafts_are_removed_without_a_replica_of_their_cha
     delete(&admin, &hall).await;
     // A new leader polls at once, which saves the wait for the next pass.
     let leader = cluster.leader_of(SESSION).await;
-    let next = voters(SESSION).iter().find(|node| place(**node) != leader);
-    cluster.lead(place(*next.unwrap()), SESSION).await;
+    let next = voters(SESSION).iter().find(|node| index(**node) != leader);
+    cluster.lead(index(*next.unwrap()), SESSION).await;
     until_async("the draft is gone", async || {
         !has_draft(&edge, &grant, &hall).await
     })

@@ -31,11 +31,11 @@ fn close(shard: ShardId) -> ShardsChange {
     ShardsChange::SetClosed { shard, closed: true }
 }
 
-fn declare(cluster: &TestCluster, place: usize, planes: Option<DataPlane>, name: Option<&str>) {
-    let config = &cluster.configs[place];
+fn declare(cluster: &TestCluster, index: usize, planes: Option<DataPlane>, name: Option<&str>) {
+    let config = &cluster.configs[index];
     let mut settings = config.settings();
     (settings.planes, settings.pool) = (planes.map(|plane| vec![plane]), name.map(pool));
-    cluster.node(place).reload(&settings, &config.peers).unwrap();
+    cluster.node(index).reload(&settings, &config.peers).unwrap();
 }
 
 /// An election may hinder the change first, for another reason.
@@ -56,9 +56,9 @@ fn shards_on_pool_nodes(report: &ShardsReport) -> Vec<ShardId> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_pool_gets_only_its_tenants_channels_and_is_dissolved_without_loss() {
     let mut cluster = TestCluster::prepare_nodes(6);
-    for place in 0..6 {
-        cluster.start_node(place).await;
-        declare(&cluster, place, None, (place >= 3).then_some("gold"));
+    for index in 0..6 {
+        cluster.start_node(index).await;
+        declare(&cluster, index, None, (index >= 3).then_some("gold"));
     }
     cluster.ready().await;
     cluster.peer(PeerId::Admin).ask(&put_app()).await.unwrap();
@@ -75,9 +75,9 @@ async fn a_pool_gets_only_its_tenants_channels_and_is_dissolved_without_loss() {
     assert_eq!(shards_on_pool_nodes(&report), [POOLED]);
 
     let edge = cluster.edge();
-    for place in 0..3 {
+    for index in 0..3 {
         until_async("the node has the assignment", async || {
-            edge.map_of(place).await.version >= report.map.version
+            edge.map_of(index).await.version >= report.map.version
         })
         .await;
     }

@@ -12,12 +12,12 @@ use throng_transport::cluster::{LaneReader, LaneWriter};
 
 use tokio::time::{Duration, Instant, timeout};
 
-use crate::support::{PATIENCE, TestCluster, TestPeer, app, group, join, mute, now_ms, until_async, user};
+use crate::support::{TIMEOUT, TestCluster, TestPeer, app, group, join, mute, now_ms, until_async, user};
 
 /// The id of the signals that probe whether a user is online.
-const TRIES: u64 = 10_000;
+const PROBE_ID: u64 = 10_000;
 /// The timeout of one probe; delivery normally takes less than a millisecond.
-const MOMENT: Duration = Duration::from_millis(20);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// The edge's end of a presence lane.
 pub struct TestLane {
@@ -27,16 +27,16 @@ pub struct TestLane {
 
 impl TestLane {
     /// `None` if the node does not lead the shard.
-    pub async fn open(edge: &TestPeer, place: usize, shard: ShardId) -> Option<Self> {
-        let (writer, reader) = edge.lane(place, PRESENCE_LANE).await;
+    pub async fn open(edge: &TestPeer, index: usize, shard: ShardId) -> Option<Self> {
+        let (writer, reader) = edge.lane(index, PRESENCE_LANE).await;
         let mut lane = Self { writer, reader };
-        lane.say(PresenceRequest::Open { shard }).await;
+        lane.send(PresenceRequest::Open { shard }).await;
         let first = lane.next().await?;
         assert_eq!(first, PresenceEvent::Opened);
         Some(lane)
     }
 
-    pub async fn say(&mut self, request: PresenceRequest) {
+    pub async fn send(&mut self, request: PresenceRequest) {
         self.writer.write_one(cluster::encode(&request)).await.unwrap();
     }
 
@@ -52,18 +52,18 @@ impl TestLane {
     }
 
     /// The id and recipients of the next signal that is not a probe.
-    async fn told(&mut self) -> (u64, Vec<u64>) {
+    async fn next_signal(&mut self) -> (u64, Vec<u64>) {
         loop {
-            let told = self.signal().await;
-            if told.0 < TRIES {
-                return told;
+            let received = self.signal().await;
+            if received.0 < PROBE_ID {
+                return received;
             }
         }
     }
 
     /// The id and recipients of the next signal.
     async fn signal(&mut self) -> (u64, Vec<u64>) {
-        match timeout(PATIENCE, self.next()).await.expect("no signal comes") {
+        match timeout(TIMEOUT, self.next()).await.expect("no signal comes") {
             Some(PresenceEvent::Signal {
                 group: of,
                 users,
@@ -80,18 +80,18 @@ impl TestLane {
     /// Reports users as online, and probes each with signals until one is delivered.
     async fn online(&mut self, edge: &TestPeer, shard: ShardId, users: &[u64], by: &Grant) {
         let numbers = users.iter().copied().map(UserNumber).collect();
-        self.say(PresenceRequest::Online { users: numbers }).await;
-        let deadline = Instant::now() + PATIENCE;
+        self.send(PresenceRequest::Online { users: numbers }).await;
+        let deadline = Instant::now() + TIMEOUT;
         for user in users {
-            let mut heard = false;
-            while !heard {
+            let mut is_delivered = false;
+            while !is_delivered {
                 assert!(Instant::now() < deadline, "{user} is never online");
                 assert_eq!(
-                    edge.ask(&signal(TRIES, shard, &[*user], by)).await,
+                    edge.ask(&signal(PROBE_ID, shard, &[*user], by)).await,
                     Ok(Reply::Done)
                 );
-                let told = timeout(MOMENT, self.signal()).await;
-                heard = told.is_ok_and(|told| told.1 == [*user]);
+                let received = timeout(PROBE_TIMEOUT, self.signal()).await;
+                is_delivered = received.is_ok_and(|received| received.1 == [*user]);
             }
         }
     }
@@ -144,10 +144,10 @@ async fn a_signal_to_users_is_sent_once_to_each_edge_with_a_recipient() {
             Ok(Reply::Done)
         );
     }
-    assert_eq!(first.told().await, (1, vec![502, 501]));
-    assert_eq!(first.told().await, (3, vec![501]));
-    assert_eq!(second.told().await, (2, vec![503]));
-    assert_eq!(second.told().await, (3, vec![503]));
+    assert_eq!(first.next_signal().await, (1, vec![502, 501]));
+    assert_eq!(first.next_signal().await, (3, vec![501]));
+    assert_eq!(second.next_signal().await, (2, vec![503]));
+    assert_eq!(second.next_signal().await, (3, vec![503]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -161,7 +161,7 @@ async fn only_the_leader_accepts_presence_lanes_and_a_leader_change_ends_them() 
     let mut lane = TestLane::open(&edge, leader, shard).await.unwrap();
     lane.online(&edge, shard, &[501], &grant).await;
     cluster.lead(next, shard).await;
-    assert_eq!(timeout(PATIENCE, lane.next()).await, Ok(None));
+    assert_eq!(timeout(TIMEOUT, lane.next()).await, Ok(None));
     let mut lane = TestLane::open(&edge, next, shard).await.unwrap();
     lane.online(&edge, shard, &[501], &grant).await;
 }
@@ -211,9 +211,9 @@ async fn an_operator_can_query_a_users_edges_and_their_locations() {
         region: Some(Region::new("asia").unwrap()),
         address: Some("edge-2.example:7443".to_owned()),
     };
-    lanes[1].say(PresenceRequest::At(place.clone())).await;
+    lanes[1].send(PresenceRequest::At(place.clone())).await;
     for lane in &mut lanes {
-        lane.say(PresenceRequest::Online { users: vec![ann] }).await;
+        lane.send(PresenceRequest::Online { users: vec![ann] }).await;
     }
     let ask = |name: &str, number| {
         Request::User(UserRequest::Online {
@@ -227,7 +227,7 @@ async fn an_operator_can_query_a_users_edges_and_their_locations() {
         place,
     };
     let both = Ok(Reply::Online(Some(vec![at(1, None), at(2, Some(place))])));
-    until_async("both edges are heard", async || {
+    until_async("both edges are listed", async || {
         admin.ask(&ask("ann", ann)).await == both
     })
     .await;

@@ -160,9 +160,9 @@ async fn push_is_controlled_after_the_upgrade_and_reports_missing_engines_and_le
         "{refusal:?}"
     );
 
-    let engines = [0, 1, 2].map(|place| {
-        let engine = Arc::new(Engine(cluster.node(place).back_ends()));
-        cluster.node(place).host_push(engine.clone());
+    let engines = [0, 1, 2].map(|index| {
+        let engine = Arc::new(Engine(cluster.node(index).back_ends()));
+        cluster.node(index).host_push(engine.clone());
         Arc::downgrade(&engine)
     });
     await_workers(&admin, |worker| {
@@ -174,8 +174,8 @@ async fn push_is_controlled_after_the_upgrade_and_reports_missing_engines_and_le
     await_unserved(&cluster, 0).await;
     assert_eq!(ask(&admin, test).await, Ok(PushReply::Test(Vec::new())));
 
-    for place in [0, 1] {
-        cluster.node(place).stop_replica(shard).await.unwrap();
+    for index in [0, 1] {
+        cluster.node(index).stop_replica(shard).await.unwrap();
     }
     await_workers(&admin, |worker| match worker.shard == shard {
         true => matches!(worker.state, WorkerState::Unreachable(_)),

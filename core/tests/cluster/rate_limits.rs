@@ -10,19 +10,19 @@ use throng_protocol::code::Code;
 use throng_protocol::rate_limit::{Kind, Limit, SLOW_MODE_SECONDS_MAX, Scope, Target};
 use tokio::time::{Instant, timeout};
 
-use crate::support::{PATIENCE, TestCluster, app, append, group, until};
+use crate::support::{TIMEOUT, TestCluster, app, append, group, until};
 use town::{Town, burst, new_key};
 
 /// The messages that one node admits before it refuses one. It is made the leader again if it loses the shard.
-async fn admitted_by(cluster: &TestCluster, place: usize, hall: &ChannelInfo, grant: &Grant) -> usize {
+async fn admitted_by(cluster: &TestCluster, index: usize, hall: &ChannelInfo, grant: &Grant) -> usize {
     let edge = cluster.edge();
     for admitted in 0..100 {
         let request = append(hall, grant, new_key(), "hello");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            assert!(Instant::now() < deadline, "node {place} does not answer");
-            cluster.lead(place, hall.shard).await;
-            match edge.ask_node(place, &request).await {
+            assert!(Instant::now() < deadline, "node {index} does not answer");
+            cluster.lead(index, hall.shard).await;
+            match edge.ask_node(index, &request).await {
                 Some(Ok(_)) => break,
                 Some(Err(Refusal::RateLimited(_))) => return admitted,
                 None
@@ -43,9 +43,9 @@ async fn admitted_by(cluster: &TestCluster, place: usize, hall: &ChannelInfo, gr
 /// Debits are best effort, so each round uses a new group, and probes one of an earlier round once on the other node.
 async fn until_debited(cluster: &TestCluster, from: usize, to: usize) {
     const LAG: u32 = 80;
-    let call = |place: usize, round: u32| {
+    let call = |index: usize, round: u32| {
         let group = group(&format!("{from}-{to}-{round}"));
-        cluster.node(place).back_ends().admit_call(&app(), Some(&group))
+        cluster.node(index).back_ends().admit_call(&app(), Some(&group))
     };
     let mut round = 0;
     until("a node debits the charges of its peer", || {

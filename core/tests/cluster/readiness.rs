@@ -14,7 +14,7 @@ async fn a_node_without_a_quorum_is_not_ready_and_names_no_leader() {
     cluster.kill(0).await;
     cluster.kill(1).await;
     let left = cluster.node(2);
-    until("the third says that it cannot serve", || {
+    until("the third reports that it cannot serve", || {
         !left.unready().is_empty()
     })
     .await;
@@ -48,7 +48,7 @@ async fn a_node_without_a_quorum_is_not_ready_and_names_no_leader() {
 async fn nodes_that_stop_together_do_not_wait_for_each_other() {
     let cluster = TestCluster::start().await;
     let shards = cluster.node(0).status().shards.len();
-    let offers = join_all((0..3).map(|place| cluster.node(place).drain(Duration::from_secs(8)))).await;
+    let offers = join_all((0..3).map(|index| cluster.node(index).drain(Duration::from_secs(8)))).await;
     // One offer per peer, plus some sent before its refusal arrived. A node that ignored the refusals would make eight offers per
     // shard.
     let offers: usize = offers.into_iter().sum();

@@ -10,10 +10,10 @@ use crate::support::{TestCluster, app, group, info_of, kick};
 
 /// Starts the first two nodes, whose stores were wiped, and adds them to the cluster.
 async fn add_emptied(cluster: &mut TestCluster) {
-    for place in 0..2 {
-        cluster.start_node(place).await;
-        cluster.until_says(place, "`throng ctl node add`").await;
-        let new = cluster.new_node(place);
+    for index in 0..2 {
+        cluster.start_node(index).await;
+        cluster.until_reports(index, "`throng ctl node add`").await;
+        let new = cluster.new_node(index);
         cluster.change_and_wait(NodesChange::Add(new), false).await;
     }
 }
@@ -35,8 +35,8 @@ async fn the_last_node_recovers_alone_and_admits_new_nodes() {
         cluster.settled(shard.id).await;
     }
     cluster.kill_each().await;
-    for place in 0..2 {
-        cluster.wipe(place).await;
+    for index in 0..2 {
+        cluster.wipe(index).await;
     }
     let (config, store) = (cluster.configs[2].clone(), cluster.closed_store(2).await);
     let left = left_over(&store).unwrap();
@@ -88,12 +88,12 @@ async fn the_last_node_recovers_alone_and_admits_new_nodes() {
 }
 
 /// Creates a group that the backup lacks and recreates a channel in it as fast as possible. Returns the epochs and numbers issued.
-async fn issue_numbers(cluster: &TestCluster, place: usize, name: &str) -> Vec<[u64; 3]> {
+async fn issue_numbers(cluster: &TestCluster, index: usize, name: &str) -> Vec<[u64; 3]> {
     let (edge, admin) = (
         cluster.edge(),
         cluster.peer(throng_protocol::cluster::PeerId::Admin),
     );
-    let (edge, admin) = (edge.beginning_at(place), admin.beginning_at(place));
+    let (edge, admin) = (edge.beginning_at(index), admin.beginning_at(index));
     let creator = edge.create_group("village", name).await;
     let mut issued = Vec::new();
     for round in 0..3 {
@@ -120,14 +120,14 @@ async fn two_recoveries_of_one_state_issue_different_numbers_and_accept_no_older
     cluster.kill_each().await;
     // The stores of two nodes are two copies of one state.
     let (mut issued, mut grant) = (Vec::new(), None);
-    for (place, name) in [(0, "eve"), (1, "bob")] {
-        let config = cluster.configs[place].clone();
+    for (index, name) in [(0, "eve"), (1, "bob")] {
+        let config = cluster.configs[index].clone();
         let me = info_of(&config);
-        recover(&cluster.closed_store(place).await, me).await.unwrap();
-        cluster.start_node(place).await;
+        recover(&cluster.closed_store(index).await, me).await.unwrap();
+        cluster.start_node(index).await;
         cluster.ready().await;
-        issued.extend(issue_numbers(&cluster, place, name).await);
-        let edge = cluster.edge().beginning_at(place);
+        issued.extend(issue_numbers(&cluster, index, name).await);
+        let edge = cluster.edge().beginning_at(index);
         let number = edge.user(name).await;
         let square = edge.create_channel("village", "square", number).await;
         if let Some(older) = grant.replace(edge.grant("village", name, number).await.unwrap()) {
@@ -136,7 +136,7 @@ async fn two_recoveries_of_one_state_issue_different_numbers_and_accept_no_older
                 .await;
             assert_eq!(refused, Err(throng_protocol::cluster::Refusal::GrantStale));
         }
-        cluster.kill(place).await;
+        cluster.kill(index).await;
     }
     assert!(
         issued.is_sorted_by(|a, b| a[0] < b[0] && a[1] < b[1]),

@@ -16,7 +16,7 @@ use tokio::time::{Instant, interval};
 
 use crate::erasure::erase;
 use crate::support::{
-    PATIENCE, TestCluster, TestPeer, app, counted, metric, moment, rebind, until, until_async, user,
+    TIMEOUT, TestCluster, TestPeer, app, counted, metric, moment, rebind, until, until_async, user,
 };
 
 const LEADER: usize = 0;
@@ -34,18 +34,18 @@ struct Town {
 }
 
 /// Starts a node whose background tasks poll often.
-async fn start_node(cluster: &mut TestCluster, place: usize, settings: &CoreSettings) {
-    let config = cluster.configs[place].clone();
+async fn start_node(cluster: &mut TestCluster, index: usize, settings: &CoreSettings) {
+    let config = cluster.configs[index].clone();
     let endpoint = rebind(&config).await;
     let parts = CoreParts {
         clock: Arc::new(SystemClock),
-        store: NodeStore::open(&cluster.store(place), &StoreOptions { map_bytes: 1 << 35 }).unwrap(),
+        store: NodeStore::open(&cluster.store(index), &StoreOptions { map_bytes: 1 << 35 }).unwrap(),
         endpoint,
         observe: Some(TcpListener::bind("127.0.0.1:0").await.unwrap()),
         sweep_every: Duration::from_millis(100),
     };
     let node = CoreNode::start_on_with_settings(config, settings.clone(), parts).await;
-    cluster.nodes[place] = Some(node.unwrap());
+    cluster.nodes[index] = Some(node.unwrap());
 }
 
 impl Town {
@@ -53,8 +53,8 @@ impl Town {
         let mut cluster = TestCluster::prepare();
         let mut settings = cluster.configs[0].settings();
         change(&mut settings);
-        for place in 0..3 {
-            start_node(&mut cluster, place, &settings).await;
+        for index in 0..3 {
+            start_node(&mut cluster, index, &settings).await;
         }
         cluster.ready().await;
         let edge = cluster.edge();
@@ -81,8 +81,8 @@ impl Town {
         }
     }
 
-    fn progress(&self, place: usize) -> Progress {
-        let all = self.cluster.node(place).progress();
+    fn progress(&self, index: usize) -> Progress {
+        let all = self.cluster.node(index).progress();
         *all.iter().find(|of| of.shard == self.hall.shard).unwrap()
     }
 
@@ -90,8 +90,8 @@ impl Town {
         self.cluster.applied(LEADER, self.hall.shard)
     }
 
-    async fn purged(&self, place: usize, index: u64) {
-        until("the log is purged", || self.progress(place).purged >= index).await;
+    async fn purged(&self, index: usize, log_index: u64) {
+        until("the log is purged", || self.progress(index).purged >= log_index).await;
     }
 
     async fn empty(&mut self) {
@@ -173,7 +173,7 @@ async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
                 break;
             }
             assert!(
-                began.elapsed() < PATIENCE + 4 * transfer_time,
+                began.elapsed() < TIMEOUT + 4 * transfer_time,
                 "{:?}",
                 node.unready()
             );

@@ -8,8 +8,8 @@ use throng_protocol::placement::META_SHARD;
 use crate::feeds::collect;
 use crate::support::{TestCluster, append, management_of};
 
-fn hosts(cluster: &TestCluster, place: usize, shard: ShardId) -> bool {
-    let status = cluster.node(place).status();
+fn hosts(cluster: &TestCluster, index: usize, shard: ShardId) -> bool {
+    let status = cluster.node(index).status();
     status.shards.iter().any(|status| status.shard == shard)
 }
 

@@ -32,8 +32,8 @@ async fn retention_removes_an_idle_channels_entries_on_every_replica() {
         .filter(|sent| std::future::ready(sent.is_ok()));
     assert_eq!(stored.count().await as u64, KEPT + MORE);
     let mut feeds = Vec::new();
-    for place in 0..3 {
-        let mut feed = edge.feed(place).await;
+    for index in 0..3 {
+        let mut feed = edge.feed(index).await;
         feed.follow(&hall, 0).await;
         feeds.push(feed);
     }

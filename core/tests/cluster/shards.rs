@@ -150,7 +150,7 @@ async fn a_dead_node_is_replaced_by_one_that_learns_the_added_shards() {
     cluster.prepare_another();
     cluster.configs[4].shards.session = 3;
     cluster.start_node(4).await;
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     cluster.kill(3).await;
     let replace = NodesChange::Replace {
         old: NodeId(4),
@@ -242,22 +242,22 @@ async fn two_emptied_replicas_rejoin_nothing_until_a_data_directory_is_back() {
     }
     writer.write(5).await;
     let emptied = [inside[0], learner].map(place_of);
-    for place in emptied {
-        cluster.kill(place).await;
+    for index in emptied {
+        cluster.kill(index).await;
     }
     // The first finds the second unreachable, and the second finds the first empty.
-    for place in emptied {
-        cluster.empty(place).await;
-        cluster.until_says(place, "rejoins no shard").await;
+    for index in emptied {
+        cluster.empty(index).await;
+        cluster.until_reports(index, "rejoins no shard").await;
     }
-    for place in emptied {
-        let shards = cluster.node(place).status().shards;
+    for index in emptied {
+        let shards = cluster.node(index).status().shards;
         assert!(shards.iter().all(|status| status.last_log == 0), "{shards:?}");
     }
     cluster.kill(emptied[0]).await;
-    cluster.give_back(emptied[0]).await;
+    cluster.restore_store(emptied[0]).await;
     cluster.ready().await;
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     writer.write(5).await;
 }
 
@@ -275,7 +275,7 @@ async fn a_replacement_by_a_node_that_dies_is_cancelled_and_the_old_node_stays()
     let new = cluster.new_node(4);
     let replace = NodesChange::Replace { old, new };
     cluster.change_when_possible(replace, false).await;
-    cluster.until_says(place_of(old), "keep it running").await;
+    cluster.until_reports(place_of(old), "keep it running").await;
     cluster.kill(4).await;
     cluster
         .change_when_possible(NodesChange::Remove(NodeId(5)), false)

@@ -27,7 +27,7 @@ fn signal(id: u64, channel: Option<&ChannelInfo>, shard: ShardId, grant: &Grant)
 }
 
 /// The next signal of a feed, with its channels. Records earlier fences in `fenced`, and panics on any other event.
-async fn heard(feed: &mut TestFeed, fenced: &mut u64) -> (Vec<u64>, FedSignal) {
+async fn next_signal(feed: &mut TestFeed, fenced: &mut u64) -> (Vec<u64>, FedSignal) {
     loop {
         match feed.next().await {
             Some(FeedEvent::Signal { channels, signal }) => {
@@ -56,7 +56,7 @@ async fn a_members_signal_reaches_the_feeds_unless_the_member_is_muted() {
 
     let typing = signal(1, Some(&hall), hall.shard, &bobs);
     assert_eq!(edge.ask(&typing).await, Ok(Reply::Done));
-    let (channels, first) = heard(&mut feed, &mut fenced).await;
+    let (channels, first) = next_signal(&mut feed, &mut fenced).await;
     assert_eq!(
         (channels, first.id, first.to_group),
         (vec![hall.number.0], 1, false)
@@ -76,7 +76,7 @@ async fn a_members_signal_reaches_the_feeds_unless_the_member_is_muted() {
         edge.ask(&signal(3, Some(&hall), hall.shard, &anns)).await,
         Ok(Reply::Done)
     );
-    let (_, next) = heard(&mut feed, &mut fenced).await;
+    let (_, next) = next_signal(&mut feed, &mut fenced).await;
     assert_eq!((next.id, next.fenced), (3, fenced));
     assert!(fenced > 0);
 }
@@ -114,8 +114,8 @@ async fn a_group_signal_is_sent_once_per_lane_with_its_followed_channels() {
     );
     let mut expected: Vec<u64> = channels[..2].iter().map(|info| info.number.0).collect();
     expected.sort_unstable();
-    let (told, signal) = heard(&mut feed, &mut 0).await;
-    assert_eq!((told, signal.id, signal.to_group), (expected, 9, true));
-    let (_, next) = heard(&mut feed, &mut 0).await;
+    let (listed, signal) = next_signal(&mut feed, &mut 0).await;
+    assert_eq!((listed, signal.id, signal.to_group), (expected, 9, true));
+    let (_, next) = next_signal(&mut feed, &mut 0).await;
     assert_eq!(next.id, 11);
 }

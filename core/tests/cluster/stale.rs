@@ -8,7 +8,7 @@ use throng_raft_store::store::submit_and_wait;
 use throng_raft_store::{Batch, HeedStore, Table};
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, says, until};
+use crate::support::{TestCluster, reports, until};
 
 /// The tag of the lineage record in the meta table.
 const LINEAGE_TAG: u8 = 16;
@@ -24,18 +24,18 @@ fn copy_tree(from: &Path, to: &Path) {
 }
 
 impl TestCluster {
-    fn snapshot_path(&self, place: usize) -> PathBuf {
-        self.configs[place].data.join("snapshot")
+    fn snapshot_path(&self, index: usize) -> PathBuf {
+        self.configs[index].data.join("snapshot")
     }
 
     /// Copies the store of a stopped node.
-    async fn take_snapshot(&self, place: usize) {
-        copy_tree(&self.closed_store(place).await, &self.snapshot_path(place));
+    async fn take_snapshot(&self, index: usize) {
+        copy_tree(&self.closed_store(index).await, &self.snapshot_path(index));
     }
 
     /// Exchanges the store of a stopped node with its snapshot.
-    async fn swap_snapshot(&self, place: usize) {
-        let (store, snapshot) = (self.closed_store(place).await, self.snapshot_path(place));
+    async fn swap_snapshot(&self, index: usize) {
+        let (store, snapshot) = (self.closed_store(index).await, self.snapshot_path(index));
         let aside = store.with_extension("aside");
         for (from, to) in [(&store, &aside), (&snapshot, &store), (&aside, &snapshot)] {
             std::fs::rename(from, to).unwrap();
@@ -79,32 +79,32 @@ async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
     let mut cluster = TestCluster::start_for_failover().await;
     let mut writer = Writer::new(&cluster).await;
     cluster.kill_all().await;
-    for place in 0..3 {
-        cluster.take_snapshot(place).await;
-        cluster.start_node(place).await;
+    for index in 0..3 {
+        cluster.take_snapshot(index).await;
+        cluster.start_node(index).await;
     }
     cluster.all_led().await;
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     cluster.write_on(&mut writer).await;
     cluster.kill_all().await;
-    for place in [0, 1] {
-        cluster.swap_snapshot(place).await;
-        cluster.start_node(place).await;
+    for index in [0, 1] {
+        cluster.swap_snapshot(index).await;
+        cluster.start_node(index).await;
     }
     // The second time, all of them have restarted.
     for _ in 0..2 {
         cluster.start_node(2).await;
-        cluster.until_says(2, "`throng ctl recover` on core node 3").await;
-        for place in [0, 1] {
-            let node = cluster.node(place);
-            until("a stale node halts", || says(node, "went back in time")).await;
+        cluster.until_reports(2, "`throng ctl recover` on core node 3").await;
+        for index in [0, 1] {
+            let node = cluster.node(index);
+            until("a stale node halts", || reports(node, "went back in time")).await;
             assert!(!node.can_resync());
         }
         assert!(!cluster.node(2).is_stale());
         cluster.kill_all().await;
-        for place in [0, 1] {
-            cluster.start_node(place).await;
-            assert!(cluster.node(place).is_stale(), "the verdict is durable");
+        for index in [0, 1] {
+            cluster.start_node(index).await;
+            assert!(cluster.node(index).is_stale(), "the verdict is durable");
         }
     }
     // One current store is found again. It forms a majority with the newer node, which allows the third to resync.
@@ -115,7 +115,7 @@ async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
     until("the stale node may resync", || cluster.node(1).can_resync()).await;
     cluster.kill(1).await;
     cluster.all_led().await;
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     writer.write(1).await;
 }
 
@@ -128,7 +128,7 @@ async fn a_lagging_node_that_served_with_a_stale_one_does_not_overwrite_the_newe
     cluster.start_node(0).await;
     cluster.start_node(2).await;
     cluster.all_led().await;
-    writer.know_all(&cluster);
+    writer.refresh_nodes(&cluster);
     cluster.write_on(&mut writer).await;
     cluster.kill_all().await;
     cluster.swap_snapshot(0).await;
@@ -141,7 +141,7 @@ async fn a_lagging_node_that_served_with_a_stale_one_does_not_overwrite_the_newe
     cluster.kill(0).await;
     cluster.start_node(2).await;
     until("both halt", || {
-        cluster.node(1).is_stale() && says(cluster.node(2), "`throng ctl recover` on core node 3")
+        cluster.node(1).is_stale() && reports(cluster.node(2), "`throng ctl recover` on core node 3")
     })
     .await;
 }
@@ -180,14 +180,14 @@ async fn lineages_that_empty_nodes_received_from_another_cluster_make_no_node_st
     let mut cluster = TestCluster::start_for_failover().await;
     cluster.write_on(&mut Writer::new(&cluster).await).await;
     cluster.kill_all().await;
-    for place in [0, 1] {
-        cluster.wipe(place).await;
+    for index in [0, 1] {
+        cluster.wipe(index).await;
     }
-    for place in [2, 0, 1] {
-        cluster.start_node(place).await;
+    for index in [2, 0, 1] {
+        cluster.start_node(index).await;
     }
     until("the empty nodes have reached the old store", || {
-        (0..2).all(|place| says(cluster.node(place), "has lost its data (1, 2)"))
+        (0..2).all(|index| reports(cluster.node(index), "has lost its data (1, 2)"))
     })
     .await;
     cluster.kill(2).await;
@@ -195,5 +195,5 @@ async fn lineages_that_empty_nodes_received_from_another_cluster_make_no_node_st
     cluster.start_node(2).await;
     cluster.ready().await;
     cluster.write_on(&mut Writer::new(&cluster).await).await;
-    assert!((0..3).all(|place| !cluster.node(place).is_stale()));
+    assert!((0..3).all(|index| !cluster.node(index).is_stale()));
 }

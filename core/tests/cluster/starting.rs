@@ -4,8 +4,8 @@ use throng_core::{CoreError, CoreNode};
 
 use crate::support::TestCluster;
 
-async fn error_of(cluster: &TestCluster, place: usize) -> CoreError {
-    match CoreNode::start(cluster.configs[place].clone()).await {
+async fn error_of(cluster: &TestCluster, index: usize) -> CoreError {
+    match CoreNode::start(cluster.configs[index].clone()).await {
         Ok(_) => panic!("the node has started"),
         Err(error) => error,
     }

@@ -35,7 +35,7 @@ pub const CLUSTER: &str = "test";
 /// The one session shard of a default cluster.
 pub const SESSION: ShardId = ShardId(201);
 /// The timeout of every wait, long enough for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a peer that can try other nodes waits for one.
 const ATTEMPT: Duration = Duration::from_secs(4);
@@ -56,7 +56,7 @@ pub fn quick_failover(config: &mut CoreConfig) {
 }
 
 pub struct TestCluster {
-    folder: TempDir,
+    dir: TempDir,
     pub configs: Vec<CoreConfig>,
     pub nodes: Vec<Option<CoreNode>>,
 }
@@ -86,8 +86,8 @@ impl TestCluster {
     }
 
     pub fn prepare_nodes(count: usize) -> Self {
-        let folder = TempDir::new().unwrap();
-        let ca = DevCa::open(&folder.path().join("ca")).unwrap();
+        let dir = TempDir::new().unwrap();
+        let ca = DevCa::open(&dir.path().join("ca")).unwrap();
         let addresses = free_addresses(count);
         let peers: Vec<PeerConfig> = (1..)
             .zip(&addresses)
@@ -107,7 +107,7 @@ impl TestCluster {
                     cluster: CLUSTER.to_owned(),
                     listen: *address,
                     advertise: None,
-                    data: folder.path().join(format!("node-{id}")),
+                    data: dir.path().join(format!("node-{id}")),
                     observe: Some("127.0.0.1:0".parse().unwrap()),
                     tls: TlsFiles {
                         ca: files.ca,
@@ -128,7 +128,7 @@ impl TestCluster {
             })
             .collect();
         Self {
-            folder,
+            dir,
             configs,
             nodes: (0..count).map(|_| None).collect(),
         }
@@ -140,56 +140,56 @@ impl TestCluster {
         CoreConfig {
             id: NodeId(id),
             listen: address,
-            data: self.folder.path().join(format!("node-{id}")),
+            data: self.dir.path().join(format!("node-{id}")),
             tls: self.files(PeerId::Core(NodeId(id))),
             ..self.configs[0].clone()
         }
     }
 
-    pub async fn start_node(&mut self, place: usize) {
-        self.start_node_with_clock(place, Arc::new(SystemClock)).await;
+    pub async fn start_node(&mut self, index: usize) {
+        self.start_node_with_clock(index, Arc::new(SystemClock)).await;
     }
 
-    pub async fn start_node_with_clock(&mut self, place: usize, clock: SharedClock) {
-        let started = start_again(&self.configs[place], clock).await;
-        self.nodes[place] = Some(started.unwrap());
+    pub async fn start_node_with_clock(&mut self, index: usize, clock: SharedClock) {
+        let started = start_again(&self.configs[index], clock).await;
+        self.nodes[index] = Some(started.unwrap());
     }
 
     /// Starts all configured nodes, and waits until they are ready.
     pub async fn start_all(&mut self) {
-        for place in 0..self.configs.len() {
-            self.start_node(place).await;
+        for index in 0..self.configs.len() {
+            self.start_node(index).await;
         }
         self.ready().await;
     }
 
     /// The address of a node's health and metrics endpoints.
-    pub fn observed(&self, place: usize) -> SocketAddr {
-        self.node(place).observe_address().unwrap()
+    pub fn observed(&self, index: usize) -> SocketAddr {
+        self.node(index).observe_address().unwrap()
     }
 
     /// The sum of a metric over all nodes.
     pub async fn metric_sum(&self, name: &str) -> u64 {
         let mut sum = 0;
-        for place in 0..self.nodes.len() {
-            sum += metric(self.observed(place), name).await;
+        for index in 0..self.nodes.len() {
+            sum += metric(self.observed(index), name).await;
         }
         sum
     }
 
     /// Waits until a node's reasons for not being ready contain a text.
-    pub async fn until_says(&self, place: usize, part: &str) {
-        let what = format!("node {place} reports {part:?}");
-        until(&what, || says(self.node(place), part)).await;
+    pub async fn until_reports(&self, index: usize, part: &str) {
+        let what = format!("node {index} reports {part:?}");
+        until(&what, || reports(self.node(index), part)).await;
     }
 
-    pub fn node(&self, place: usize) -> &CoreNode {
-        self.nodes[place].as_ref().unwrap()
+    pub fn node(&self, index: usize) -> &CoreNode {
+        self.nodes[index].as_ref().unwrap()
     }
 
     /// The applied index of a node's replica.
-    pub fn applied(&self, place: usize, shard: ShardId) -> u64 {
-        let status = self.node(place).status();
+    pub fn applied(&self, index: usize, shard: ShardId) -> u64 {
+        let status = self.node(index).status();
         status
             .shards
             .iter()
@@ -214,56 +214,56 @@ impl TestCluster {
     }
 
     /// Transfers a shard's leadership to a node, and waits for that.
-    pub async fn lead(&self, place: usize, shard: ShardId) {
-        let deadline = Instant::now() + PATIENCE;
+    pub async fn lead(&self, index: usize, shard: ShardId) {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let leader = self.leader_of(shard).await;
-            if leader == place {
+            if leader == index {
                 return;
             }
             // The transfer fails while the target lags, so retry.
             let _ = self
                 .node(leader)
-                .transfer_leader(shard, self.configs[place].id)
+                .transfer_leader(shard, self.configs[index].id)
                 .await;
             assert!(
                 Instant::now() < deadline,
-                "node {place} does not take shard {shard}"
+                "node {index} does not take shard {shard}"
             );
         }
     }
 
     pub async fn ready(&self) {
         for node in self.nodes.iter().flatten() {
-            timeout(PATIENCE, node.ready())
+            timeout(TIMEOUT, node.ready())
                 .await
                 .unwrap_or_else(|_| panic!("{:?}", node.unready()));
         }
     }
 
     /// Stops a node without transferring its leadership.
-    pub async fn kill(&mut self, place: usize) {
-        let node = self.nodes[place].take().unwrap();
+    pub async fn kill(&mut self, index: usize) {
+        let node = self.nodes[index].take().unwrap();
         node.stop().await;
     }
 
     /// Kills all nodes, one after the other.
     pub async fn kill_each(&mut self) {
-        for place in 0..self.nodes.len() {
-            self.kill(place).await;
+        for index in 0..self.nodes.len() {
+            self.kill(index).await;
         }
     }
 
     /// Waits until a node claims to lead a shard, and returns its index.
     pub async fn leader_of(&self, shard: ShardId) -> usize {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let leads = |node: &Option<CoreNode>| {
                 node.as_ref()
                     .is_some_and(|node| node.claims_to_lead().contains(&shard))
             };
-            if let Some(place) = self.nodes.iter().position(leads) {
-                return place;
+            if let Some(index) = self.nodes.iter().position(leads) {
+                return index;
             }
             assert!(Instant::now() < deadline, "shard {shard} has no leader");
             sleep(Duration::from_millis(10)).await;
@@ -271,7 +271,7 @@ impl TestCluster {
     }
 
     fn files(&self, peer: PeerId) -> TlsFiles {
-        let ca = DevCa::open(&self.folder.path().join("ca")).unwrap();
+        let ca = DevCa::open(&self.dir.path().join("ca")).unwrap();
         let files = ca.node(peer, CLUSTER).unwrap();
         TlsFiles {
             ca: files.ca,
@@ -308,7 +308,7 @@ impl TestCluster {
 
 /// Starts a node, retrying while the tasks of its previous run still hold the store's lock or the socket.
 pub async fn start_again(config: &CoreConfig, clock: SharedClock) -> Result<CoreNode, CoreError> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match CoreNode::start_with_clock(config.clone(), clock.clone()).await {
             Err(CoreError::Locked { .. } | CoreError::AddressInUse { .. }) if Instant::now() < deadline => {
@@ -338,7 +338,7 @@ pub fn info_of(config: &CoreConfig) -> NodeInfo {
 }
 
 /// Whether a node's reasons for not being ready contain a text.
-pub fn says(node: &CoreNode, part: &str) -> bool {
+pub fn reports(node: &CoreNode, part: &str) -> bool {
     node.unready().iter().any(|line| line.contains(part))
 }
 
@@ -353,19 +353,19 @@ pub struct TestPeer {
 
 impl TestPeer {
     /// Makes the peer try this node first, to avoid the timeouts of dead ones.
-    pub fn beginning_at(mut self, place: usize) -> Self {
-        self.nodes.swap(0, place);
+    pub fn beginning_at(mut self, index: usize) -> Self {
+        self.nodes.swap(0, index);
         self.first = Arc::default();
         self
     }
 
     /// Sends a request to one node, without retries; `None` if no response arrives.
-    pub async fn ask_node(&self, place: usize, request: &Request) -> Option<Answer> {
-        self.attempt(place, request, PATIENCE).await
+    pub async fn ask_node(&self, index: usize, request: &Request) -> Option<Answer> {
+        self.attempt(index, request, TIMEOUT).await
     }
 
-    async fn attempt(&self, place: usize, request: &Request, limit: Duration) -> Option<Answer> {
-        let (id, address) = self.nodes[place];
+    async fn attempt(&self, index: usize, request: &Request, limit: Duration) -> Option<Answer> {
+        let (id, address) = self.nodes[index];
         let client = self
             .pool
             .rpc(PeerId::Core(id), address, REQUEST_LANE)
@@ -388,22 +388,22 @@ impl TestPeer {
 
     /// Sends a request, following redirects and retrying `Unavailable`. Like an edge, it skips a node that has halted.
     pub async fn ask_leader(&self, request: &Request) -> Result<Reply, Refusal> {
-        let deadline = Instant::now() + PATIENCE;
-        let mut place = self.first.load(Ordering::Relaxed);
+        let deadline = Instant::now() + TIMEOUT;
+        let mut index = self.first.load(Ordering::Relaxed);
         loop {
-            let answer = self.attempt(place, request, ATTEMPT).await;
-            if answer.is_none() && self.first.load(Ordering::Relaxed) == place {
+            let answer = self.attempt(index, request, ATTEMPT).await;
+            if answer.is_none() && self.first.load(Ordering::Relaxed) == index {
                 self.first
-                    .store((place + 1) % self.nodes.len(), Ordering::Relaxed);
+                    .store((index + 1) % self.nodes.len(), Ordering::Relaxed);
             }
-            place = match answer {
+            index = match answer {
                 Some(Ok(reply)) => return Ok(reply),
                 Some(Err(Refusal::Code { code, text })) => {
                     if !matches!(code, Code::Unavailable | Code::StoreFailed) {
                         return Err(Refusal::Code { code, text });
                     }
                     assert!(Instant::now() < deadline, "{text}");
-                    (place + 1) % self.nodes.len()
+                    (index + 1) % self.nodes.len()
                 }
                 Some(Err(other @ (Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_)))) => {
                     return Err(other);
@@ -411,16 +411,16 @@ impl TestPeer {
                 Some(Err(Refusal::NotLeader { leader: Some(leader) })) => {
                     self.nodes.iter().position(|(id, _)| *id == leader).unwrap()
                 }
-                Some(Err(Refusal::NotLeader { leader: None })) | None => (place + 1) % self.nodes.len(),
+                Some(Err(Refusal::NotLeader { leader: None })) | None => (index + 1) % self.nodes.len(),
             };
-            assert!(Instant::now() < deadline, "nobody answers {request:?}");
+            assert!(Instant::now() < deadline, "no node answers {request:?}");
             sleep(Duration::from_millis(20)).await;
         }
     }
 
     /// The map that one node returns.
-    pub async fn map_of(&self, place: usize) -> ClusterMap {
-        match self.ask_node(place, &Request::Meta(MetaRequest::Map)).await {
+    pub async fn map_of(&self, index: usize) -> ClusterMap {
+        match self.ask_node(index, &Request::Meta(MetaRequest::Map)).await {
             Some(Ok(Reply::Map(map))) => map,
             other => panic!("{other:?}"),
         }
@@ -516,27 +516,27 @@ impl TestPeer {
 
     /// Tries an append at each node in turn, starting at `first`, until one stores it. Returns false on timeout.
     pub async fn append_anywhere(&self, first: usize, request: &Request) -> bool {
-        let deadline = Instant::now() + PATIENCE;
-        let mut place = first;
+        let deadline = Instant::now() + TIMEOUT;
+        let mut index = first;
         while Instant::now() < deadline {
-            if let Some(Ok(Reply::Appended { .. })) = self.attempt(place, request, ATTEMPT).await {
+            if let Some(Ok(Reply::Appended { .. })) = self.attempt(index, request, ATTEMPT).await {
                 return true;
             }
-            place = (place + 1) % self.nodes.len();
+            index = (index + 1) % self.nodes.len();
             sleep(Duration::from_millis(20)).await;
         }
         false
     }
 
     /// The error of connecting to a node; `None` if it accepts this peer.
-    pub async fn refused_by(&self, place: usize) -> Option<String> {
-        let (id, address) = self.nodes[place];
+    pub async fn refused_by(&self, index: usize) -> Option<String> {
+        let (id, address) = self.nodes[index];
         let connected = self.pool.connection(PeerId::Core(id), address).await;
         connected.err().map(|error| error.to_string())
     }
 
-    pub async fn feed(&self, place: usize) -> TestFeed {
-        let ((writer, reader), version) = self.lane_with_version(place, FEED_LANE).await;
+    pub async fn feed(&self, index: usize) -> TestFeed {
+        let ((writer, reader), version) = self.lane_with_version(index, FEED_LANE).await;
         TestFeed {
             writer,
             reader,
@@ -544,13 +544,13 @@ impl TestPeer {
         }
     }
 
-    pub async fn lane(&self, place: usize, kind: u8) -> (LaneWriter, LaneReader) {
-        self.lane_with_version(place, kind).await.0
+    pub async fn lane(&self, index: usize, kind: u8) -> (LaneWriter, LaneReader) {
+        self.lane_with_version(index, kind).await.0
     }
 
-    async fn lane_with_version(&self, place: usize, kind: u8) -> ((LaneWriter, LaneReader), u16) {
-        let (id, address) = self.nodes[place];
-        let deadline = Instant::now() + PATIENCE;
+    async fn lane_with_version(&self, index: usize, kind: u8) -> ((LaneWriter, LaneReader), u16) {
+        let (id, address) = self.nodes[index];
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             if let Ok(connection) = self.pool.connection(PeerId::Core(id), address).await
                 && let Ok(lane) = connection.open_lane(kind).await
@@ -586,7 +586,7 @@ impl TestFeed {
     /// Sends a follow request and returns its first event. Like an edge, it repeats the request while the node gets no confirmation
     /// from its quorum, for which it waits only 100 ms.
     pub async fn ask(&mut self, request: &FeedRequest) -> Option<FeedEvent> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             self.send(request).await;
             match self.next().await {
@@ -623,7 +623,7 @@ impl TestFeed {
             position,
             fenced,
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             self.send(&follow).await;
             match self.next().await {
@@ -633,7 +633,7 @@ impl TestFeed {
                     assert_eq!((epoch, from), (Epoch(1), Seq(seq)));
                     return fences;
                 }
-                Some(FeedEvent::Refused { .. }) => assert!(Instant::now() < deadline, "nobody feeds"),
+                Some(FeedEvent::Refused { .. }) => assert!(Instant::now() < deadline, "the feed never opens"),
                 other => panic!("{other:?}"),
             }
             sleep(Duration::from_millis(20)).await;
@@ -642,7 +642,7 @@ impl TestFeed {
 
     /// The next event; `None` when the lane is lost.
     pub async fn next(&mut self) -> Option<FeedEvent> {
-        let frame = timeout(PATIENCE, self.reader.next())
+        let frame = timeout(TIMEOUT, self.reader.next())
             .await
             .expect("the feed is silent");
         Some(FeedEvent::decode(&frame.ok()??, self.version).unwrap())
@@ -693,7 +693,7 @@ pub async fn moment() {
 
 /// Polls until a condition holds, and panics on timeout.
 pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "{what}");
         sleep(Duration::from_millis(5)).await;
@@ -702,7 +702,7 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// [`until`] for an async condition.
 pub async fn until_async(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !holds().await {
         assert!(Instant::now() < deadline, "waiting: {what}");
         sleep(Duration::from_millis(5)).await;
@@ -721,7 +721,7 @@ pub async fn metric(address: SocketAddr, name: &str) -> u64 {
 
 /// Waits until a metric is above zero.
 pub async fn counted(address: SocketAddr, name: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while metric(address, name).await == 0 {
         assert!(Instant::now() < deadline, "{name} stays 0");
         sleep(Duration::from_millis(20)).await;

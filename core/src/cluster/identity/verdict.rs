@@ -28,7 +28,7 @@ pub(super) enum Verdict {
 }
 
 /// Compares the identity `own` of one of the `configured` nodes with the claims of its reachable peers.
-pub(super) fn judge(
+pub(super) fn evaluate(
     own: ClusterIdentity,
     configured: &BTreeSet<NodeId>,
     claims: &BTreeMap<NodeId, Claim>,
@@ -133,24 +133,24 @@ mod tests {
     #[test]
     fn only_a_majority_of_the_configured_nodes_makes_a_store_foreign() {
         let (own, other) = (of(1, 5), Member(of(2, 1)));
-        let judged =
-            |nodes: u64, claims: &[Claim]| judge(own, &(1..=nodes).map(NodeId).collect(), &peers(claims));
+        let verdict_of =
+            |nodes: u64, claims: &[Claim]| evaluate(own, &(1..=nodes).map(NodeId).collect(), &peers(claims));
         let halted = Claim::Halted {
             store: of(2, 1),
             successor: None,
         };
-        assert_eq!(judged(3, &[halted, Open]), Verdict::Agreed);
-        assert_eq!(judged(3, &[Member(of(1, 1)); 2]), Verdict::Agreed);
-        assert_eq!(judged(1, &[other, other]), Verdict::Agreed, "not configured");
-        assert!(matches!(judged(3, &[other, Member(own)]), Verdict::Prevails(_)));
-        assert!(matches!(judged(3, &[other]), Verdict::Disputed(_)));
-        assert!(matches!(judged(2, &[other]), Verdict::Disputed(_)));
-        assert!(matches!(judged(5, &[other, other]), Verdict::Disputed(_)));
+        assert_eq!(verdict_of(3, &[halted, Open]), Verdict::Agreed);
+        assert_eq!(verdict_of(3, &[Member(of(1, 1)); 2]), Verdict::Agreed);
+        assert_eq!(verdict_of(1, &[other, other]), Verdict::Agreed, "not configured");
+        assert!(matches!(verdict_of(3, &[other, Member(own)]), Verdict::Prevails(_)));
+        assert!(matches!(verdict_of(3, &[other]), Verdict::Disputed(_)));
+        assert!(matches!(verdict_of(2, &[other]), Verdict::Disputed(_)));
+        assert!(matches!(verdict_of(5, &[other, other]), Verdict::Disputed(_)));
         assert!(matches!(
-            judged(3, &[other, Member(of(3, 1))]),
+            verdict_of(3, &[other, Member(of(3, 1))]),
             Verdict::Disputed(_)
         ));
-        assert!(matches!(judged(3, &[other, other]), Verdict::Foreign(_)));
+        assert!(matches!(verdict_of(3, &[other, other]), Verdict::Foreign(_)));
     }
 
     #[test]

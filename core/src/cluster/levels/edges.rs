@@ -56,7 +56,7 @@ impl Edges {
         }
         if let PeerId::Edge(edge) = connection.peer() {
             let mut known = self.known.lock();
-            if known.len() < EDGES_KNOWN_MAX || known.contains_key(&edge) || forget_one(&mut known) {
+            if known.len() < EDGES_KNOWN_MAX || known.contains_key(&edge) || evict_disconnected(&mut known) {
                 let edge = known.entry(edge).or_insert_with(|| Edge {
                     open: Vec::new(),
                     wire: 0,
@@ -85,24 +85,24 @@ impl Edges {
     }
 
     /// Closes the connections whose wire version is not in the list.
-    pub fn close_others(&self, spoken: &[u16]) {
+    pub fn close_others(&self, supported: &[u16]) {
         let (known, cores) = (self.known.lock(), self.cores.lock());
         for connection in known.values().flat_map(|edge| &edge.open).chain(cores.iter()) {
-            close_other(connection, spoken);
+            close_other(connection, supported);
         }
     }
 }
 
 /// Closes a connection if its wire version is not in the list.
-pub(super) fn close_other(connection: &ClusterConnection, spoken: &[u16]) {
-    if !spoken.contains(&connection.version()) {
+pub(super) fn close_other(connection: &ClusterConnection, supported: &[u16]) {
+    if !supported.contains(&connection.version()) {
         let reason = "the cluster upgrade is finalized: start this node with the newer release";
         connection.close(Code::VersionUnsupported.number().into(), reason);
     }
 }
 
 /// Evicts one disconnected edge. Returns whether there was one.
-fn forget_one(known: &mut BTreeMap<EdgeId, Edge>) -> bool {
+fn evict_disconnected(known: &mut BTreeMap<EdgeId, Edge>) -> bool {
     let away = known.iter().find(|(_, edge)| edge.open.is_empty());
     let away = away.map(|(id, _)| *id);
     away.is_some_and(|away| known.remove(&away).is_some())

@@ -9,7 +9,7 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::ClusterMap;
 
 use super::raise;
-use super::survey::{SurveyAnswer, hold_all, query_all};
+use super::survey::{SurveyAnswer, raise_formats, query_all};
 use crate::cluster::Cluster;
 use crate::shard::replica::Replica;
 
@@ -31,7 +31,7 @@ pub(crate) async fn raise_new_cluster(
             );
             return Ok(());
         }
-        hold_all(cluster, &founders, wanted).await?;
+        raise_formats(cluster, &founders, wanted).await?;
         raise(meta, wanted).await.map_err(text)?;
     }
     let level = meta.level().map_err(text)?;

@@ -183,8 +183,8 @@ pub(crate) async fn finish(
         _ => None,
     });
     let reachable: Vec<NodeId> = reachable.collect();
-    let held = hold_all(cluster, &reachable, Level::NEWEST).await;
-    held.map_err(|failure| refused(Code::Unavailable, failure))?;
+    let raised = raise_formats(cluster, &reachable, Level::NEWEST).await;
+    raised.map_err(|failure| refused(Code::Unavailable, failure))?;
     raise(&meta, Level::NEWEST).await?;
     tracing::info!(level = %Level::NEWEST, "cluster version raised: nodes of older releases can no longer join");
     Ok(ClusterVersions {
@@ -194,16 +194,16 @@ pub(crate) async fn finish(
 }
 
 /// Raises the data directory format of core nodes.
-pub(super) async fn hold_all(cluster: &Cluster, nodes: &[NodeId], level: Level) -> Result<(), String> {
-    let held = join_all(nodes.iter().copied().map(|node| hold(cluster, node, level))).await;
-    held.into_iter().collect()
+pub(super) async fn raise_formats(cluster: &Cluster, nodes: &[NodeId], level: Level) -> Result<(), String> {
+    let raised = join_all(nodes.iter().copied().map(|node| raise_format(cluster, node, level))).await;
+    raised.into_iter().collect()
 }
 
 /// Raises the data directory format of one core node, which may be this one.
-async fn hold(cluster: &Cluster, node: NodeId, level: Level) -> Result<(), String> {
+async fn raise_format(cluster: &Cluster, node: NodeId, level: Level) -> Result<(), String> {
     if node == cluster.id() {
-        let held = cluster.hold(level).await;
-        return held
+        let raised = cluster.raise_format(level).await;
+        return raised
             .map_err(|error| format!("core node {node} cannot raise its data directory format: {error}"));
     }
     let level = level.number();
@@ -335,7 +335,7 @@ mod tests {
         assert_eq!(
             holding_back(gone(), &[1, 2]),
             [both[1]],
-            "one that is there is not given up"
+            "a connected edge cannot be excluded"
         );
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct Survey {
 /// The result of querying a node that is to be added.
 #[derive(Debug)]
 pub(super) enum Candidate {
-    Answers(NodeGroups),
+    Responded(NodeGroups),
     /// The query failed, for this reason.
     Unreachable(String),
 }
@@ -434,11 +434,11 @@ fn check_candidate(new: &NewNode, candidate: &Candidate) -> Result<(), Hindrance
             "start it first, with all core nodes and itself in its `nodes`: it waits until it is added. If it runs on data of \
              another cluster or from before a recovery, stop it and move that data aside",
         )),
-        Candidate::Answers(groups) if groups.holds => Err(hindrance(
+        Candidate::Responded(groups) if groups.holds => Err(hindrance(
             format!("core-{node} has data already"),
             "start it with an empty data directory: it fetches its data from its peers",
         )),
-        Candidate::Answers(_) => Ok(()),
+        Candidate::Responded(_) => Ok(()),
     }
 }
 
@@ -501,7 +501,7 @@ mod tests {
     }
 
     fn new() -> Candidate {
-        Candidate::Answers(groups(&[], false))
+        Candidate::Responded(groups(&[], false))
     }
 
     fn ids(map: &ClusterMap) -> Vec<u64> {
@@ -532,7 +532,7 @@ mod tests {
     #[test]
     fn unobstructed_changes_add_replace_and_remove_nodes() {
         let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
-        let judged = |seen: &Survey, change| {
+        let planned = |seen: &Survey, change| {
             let map = seen.plan(&change, &new(), false).unwrap()?;
             assert!(map.version > seen.map.version);
             assert!(
@@ -542,31 +542,31 @@ mod tests {
             );
             Some(ids(&map))
         };
-        assert_eq!(judged(&three, NodesChange::Add(at(4))), Some(vec![1, 2, 3, 4]));
-        assert_eq!(judged(&three, NodesChange::Add(at(3))), None, "it is there");
+        assert_eq!(planned(&three, NodesChange::Add(at(4))), Some(vec![1, 2, 3, 4]));
+        assert_eq!(planned(&three, NodesChange::Add(at(3))), None, "it is there");
         let one_dead = seen(&[1, 2, 3], &[1, 2, 3], &[3]);
         let replace = |old, new| NodesChange::Replace {
             old: NodeId(old),
             new: at(new),
         };
-        assert_eq!(judged(&one_dead, replace(3, 4)), Some(vec![1, 2, 4]));
+        assert_eq!(planned(&one_dead, replace(3, 4)), Some(vec![1, 2, 4]));
         let five = seen(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5], &[4, 5]);
         assert_eq!(
-            judged(&five, NodesChange::Remove(NodeId(5))),
+            planned(&five, NodesChange::Remove(NodeId(5))),
             Some(vec![1, 2, 3, 4])
         );
         // A retry, while the old node is still a voter.
         let replaced = seen(&[1, 2, 4], &[1, 2, 3], &[3]);
-        assert_eq!(judged(&replaced, replace(3, 4)), None);
+        assert_eq!(planned(&replaced, replace(3, 4)), None);
         // A node that is stuck joining can be removed.
         let never = seen(&[1, 2, 3, 4], &[1, 2, 3], &[4]);
         assert_eq!(
-            judged(&never, NodesChange::Remove(NodeId(4))),
+            planned(&never, NodesChange::Remove(NodeId(4))),
             Some(vec![1, 2, 3])
         );
         // A node that is stuck replacing a dead one can itself be replaced.
         let never = seen(&[1, 2, 4], &[1, 2, 3], &[3, 4]);
-        assert_eq!(judged(&never, replace(4, 5)), Some(vec![1, 2, 5]));
+        assert_eq!(planned(&never, replace(4, 5)), Some(vec![1, 2, 5]));
     }
 
     /// Asserts that a change is refused, with `what` in the cause and `next` in the remedy.
@@ -592,7 +592,7 @@ mod tests {
             "does not answer at core-4:1",
             "start it first",
         );
-        let full = Candidate::Answers(groups(&[1], false));
+        let full = Candidate::Responded(groups(&[1], false));
         refused(&three, &add(4), &full, "has data already", "empty data directory");
         let comes = seen(&[1, 2, 3, 4], &[1, 2, 3], &[]);
         refused(&comes, &add(5), &new(), "core-4 is still joining", "node list");

@@ -133,10 +133,10 @@ async fn check_removal(cluster: &Cluster) {
         return;
     }
     for node in cluster.others() {
-        let asked = cluster
+        let response = cluster
             .peers
             .request(node, &Request::Meta(MetaRequest::Map), CALL_ATTEMPT_TIMEOUT);
-        if let Ok(Ok(Reply::Map(map))) = asked.await
+        if let Ok(Ok(Reply::Map(map))) = response.await
             && map.version > known.map.version
             && (is_removed || !map.has(cluster.id()))
         {

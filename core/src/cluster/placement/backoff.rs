@@ -47,9 +47,9 @@ impl Backoff {
     }
 
     /// Records which peers are alive.
-    pub fn record_nodes(&mut self, now: Instant, heard: &BTreeSet<NodeId>) {
-        self.steady.retain(|node, _| heard.contains(node));
-        for node in heard {
+    pub fn record_nodes(&mut self, now: Instant, alive: &BTreeSet<NodeId>) {
+        self.steady.retain(|node, _| alive.contains(node));
+        for node in alive {
             self.steady.entry(*node).or_insert(now);
         }
     }
@@ -112,13 +112,13 @@ mod tests {
     const SHARD: ShardId = ShardId(101);
 
     /// A backoff on a manual clock, with node 1 preferred to nodes 2 and 3.
-    struct Seen {
+    struct Fixture {
         now: Instant,
         backoff: Backoff,
         leaders: Leaders,
     }
 
-    impl Seen {
+    impl Fixture {
         fn led_by(leader: u64) -> Self {
             let now = Instant::now();
             let leaders = Leaders {
@@ -151,40 +151,40 @@ mod tests {
 
     #[test]
     fn a_shard_backs_off_after_startup_and_after_each_failure() {
-        assert_eq!(Seen::led_by(2).pause(), 1);
-        assert_eq!(Seen::led_by(2).then(9, 2).pause(), 0);
-        assert_eq!(Seen::led_by(2).then(1, 1).pause(), 0, "it went where it belongs");
-        assert_eq!(Seen::led_by(1).then(9, 2).pause(), 1);
+        assert_eq!(Fixture::led_by(2).pause(), 1);
+        assert_eq!(Fixture::led_by(2).then(9, 2).pause(), 0);
+        assert_eq!(Fixture::led_by(2).then(1, 1).pause(), 0, "it went where it belongs");
+        assert_eq!(Fixture::led_by(1).then(9, 2).pause(), 1);
         assert_eq!(
-            Seen::led_by(2).then(9, 3).pause(),
+            Fixture::led_by(2).then(9, 3).pause(),
             1,
-            "2 has failed, though nobody prefers it"
+            "2 has failed, although it is not preferred"
         );
     }
 
     #[test]
     fn the_backoff_doubles_with_each_failure_and_resets_after_hours() {
-        let mut seen = Seen::led_by(1);
+        let mut fixture = Fixture::led_by(1);
         for pause in [1, 2, 4, 8, 16, 32, 32] {
-            seen = seen.then(1, 2);
-            assert_eq!(seen.pause(), pause);
-            seen = seen.then(pause, 1);
+            fixture = fixture.then(1, 2);
+            assert_eq!(fixture.pause(), pause);
+            fixture = fixture.then(pause, 1);
         }
-        assert_eq!(seen.then(130, 2).pause(), 1, "after hours without a failure");
+        assert_eq!(fixture.then(130, 2).pause(), 1, "after hours without a failure");
     }
 
     #[test]
     fn a_node_is_steady_after_an_uninterrupted_quiet_period() {
         let (began, node) = (Instant::now(), NodeId(2));
         let mut backoff = Backoff::new(began, QUIET);
-        let heard = BTreeSet::from([node]);
-        assert!(!backoff.is_steady(began, node), "nobody has heard it");
-        backoff.record_nodes(began, &heard);
-        backoff.record_nodes(began + QUIET / 2, &heard);
+        let alive = BTreeSet::from([node]);
+        assert!(!backoff.is_steady(began, node), "no heartbeat has arrived");
+        backoff.record_nodes(began, &alive);
+        backoff.record_nodes(began + QUIET / 2, &alive);
         assert!(!backoff.is_steady(began + QUIET / 2, node));
         assert!(backoff.is_steady(began + QUIET, node));
         backoff.record_nodes(began + QUIET, &BTreeSet::new());
-        backoff.record_nodes(began + QUIET, &heard);
+        backoff.record_nodes(began + QUIET, &alive);
         assert!(!backoff.is_steady(began + QUIET, node));
     }
 }

@@ -46,8 +46,8 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
 
 fn observe(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &mut Backoff) {
     let now = Instant::now();
-    let heard = |node: &NodeId| cluster.peers.is_alive(*node, cluster.peer_timeout);
-    backoff.record_nodes(now, &others.iter().copied().filter(heard).collect());
+    let is_alive = |node: &NodeId| cluster.peers.is_alive(*node, cluster.peer_timeout);
+    backoff.record_nodes(now, &others.iter().copied().filter(is_alive).collect());
     for replica in cluster.replicas() {
         if let Some(leader) = replica.leader() {
             backoff.record_leader(now, replica.shard(), leader, &cluster.placement);

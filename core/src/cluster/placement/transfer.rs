@@ -60,10 +60,10 @@ pub(super) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
 /// Voters that are draining or unresponsive are skipped, so that stopping a whole cluster, or its last live node, does not wait.
 pub(crate) async fn evacuate(cluster: &Cluster, replica: &Replica) -> usize {
     let mut leaving = cluster.peers.watch_leaving();
-    let heard = |node: &NodeId| cluster.peers.is_alive(*node, cluster.peer_timeout);
+    let is_alive = |node: &NodeId| cluster.peers.is_alive(*node, cluster.peer_timeout);
     let others = cluster.voters_of(replica).into_iter();
     let others: Vec<NodeId> = others
-        .filter(|node| *node != cluster.id() && heard(node))
+        .filter(|node| *node != cluster.id() && is_alive(node))
         .collect();
     let mut leadership = replica.handle().watch_leadership();
     let mut offers = 0;

@@ -17,7 +17,7 @@ use super::*;
 const NODE: NodeId = NodeId(2);
 const LOOK: Request = Request::Node(NodeRequest::Nodes(NodesRequest::Look));
 /// Long enough for a busy machine; a passing test never waits for it to expire.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn member() -> Claim {
     Claim::Member(ClusterIdentity::derive(&[1; 32], 1, &[2; 32]))
@@ -36,7 +36,7 @@ async fn serve(endpoint: ClusterEndpoint, stall_next: Arc<AtomicBool>) {
     while let Some(handshake) = endpoint.accept().await {
         let stall_next = Arc::clone(&stall_next);
         tokio::spawn(async move {
-            let Ok(connection) = handshake.finish(PATIENCE).await else {
+            let Ok(connection) = handshake.finish(TIMEOUT).await else {
                 return;
             };
             if stall_next.swap(false, Ordering::Relaxed) {
@@ -106,7 +106,7 @@ impl Fixture {
         let endpoint = loop {
             match ClusterEndpoint::bind(self.address, &tls) {
                 Ok(endpoint) => break endpoint,
-                Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
+                Err(error) => assert!(began.elapsed() < TIMEOUT, "{error}"),
             }
             std::thread::yield_now();
         };
@@ -117,12 +117,12 @@ impl Fixture {
     }
 
     async fn query(&self) -> Result<Answer, PeerError> {
-        self.peers.query(NODE, &LOOK, PATIENCE).await
+        self.peers.query(NODE, &LOOK, TIMEOUT).await
     }
 
     async fn query_at(&self) -> Result<Answer, PeerError> {
         let address = self.address.to_string();
-        self.peers.query_at(NODE, &address, &LOOK, PATIENCE).await
+        self.peers.query_at(NODE, &address, &LOOK, TIMEOUT).await
     }
 }
 
