@@ -8,11 +8,11 @@ pub(crate) mod clock_skew;
 pub(crate) mod heartbeats;
 pub(crate) mod identity;
 mod join;
+pub(crate) mod leader_placement;
 pub(crate) mod levels;
 pub(crate) mod map;
 pub(crate) mod membership;
 pub(crate) mod peers;
-pub(crate) mod placement;
 mod planner;
 pub(crate) mod rate_limits;
 pub(crate) mod rtt;
@@ -45,7 +45,7 @@ use identity::Identity;
 use levels::Levels;
 use map::{ClusterState, ClusterWatch};
 use peers::Peers;
-use placement::Leaders;
+use leader_placement::Leaders;
 use rate_limits::RateLimits;
 use rtt::RttMonitor;
 use stale::StoreChecks;
@@ -65,7 +65,7 @@ pub(crate) struct Cluster {
     pub rtt: RttMonitor,
     pub store_checks: StoreChecks,
     /// The operator's leader preferences.
-    pub placement: Leaders,
+    pub leaders: Leaders,
     pub levels: Levels,
     pub rate_limits: RateLimits,
     pub local: membership::LocalNode,

@@ -53,7 +53,7 @@ mod shard;
 mod text;
 
 pub use clock::{Clock, SharedClock, SystemClock};
-pub use cluster::placement::Leaders;
+pub use cluster::leader_placement::Leaders;
 pub use dispatch::push::hosted::HostedPush;
 pub use limits::FAR_BEHIND;
 pub use node::config::{CoreConfig, GroupLimitsTable, PeerConfig, Storage, TlsFiles};

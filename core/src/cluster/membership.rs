@@ -32,7 +32,7 @@ use throng_state::{Reply as StateReply, query};
 
 use crate::cluster::Cluster;
 use crate::cluster::map::ClusterState;
-use crate::cluster::placement::evacuate_all;
+use crate::cluster::leader_placement::evacuate_all;
 use crate::limits::CALL_ATTEMPT_TIMEOUT;
 use crate::raft::Transport as _;
 use crate::refusal::{refused, unexpected};
@@ -127,7 +127,7 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
             .iter()
             .filter_map(|replica| replica.handle().members())
             .collect(),
-        zone: zone.or_else(|| cluster.placement.regions.get(&cluster.id()).cloned()),
+        zone: zone.or_else(|| cluster.leaders.regions.get(&cluster.id()).cloned()),
         shards: state
             .iter()
             .flat_map(|state| &state.map.shards)

@@ -7,7 +7,7 @@ use throng_protocol::cluster::{LeaderNode, LeadersStatus};
 use throng_protocol::ids::{NodeId, ShardId};
 
 use super::Context;
-use crate::cluster::placement::transfer_leadership;
+use crate::cluster::leader_placement::transfer_leadership;
 use crate::cluster::rtt::millis;
 
 /// Transfers the `wanted` shards to the given node, if any, and then reports the leaders of all shards.
@@ -49,12 +49,12 @@ async fn transfer_all(ctx: &Context, shards: &BTreeSet<ShardId>, to: NodeId) -> 
 }
 
 fn describe(ctx: &Context, node: NodeId) -> LeaderNode {
-    let rank = || u32::try_from(ctx.cluster.placement.rank(node)).unwrap_or(u32::MAX);
+    let rank = || u32::try_from(ctx.cluster.leaders.rank(node)).unwrap_or(u32::MAX);
     let path = ctx.cluster.peers.path(node).filter(|_| node != ctx.cluster.id());
     LeaderNode {
         node,
-        region: ctx.cluster.placement.regions.get(&node).cloned(),
-        rank: (!ctx.cluster.placement.prefer.is_empty()).then(rank),
+        region: ctx.cluster.leaders.regions.get(&node).cloned(),
+        rank: (!ctx.cluster.leaders.prefer.is_empty()).then(rank),
         round_trip_ms: path.and_then(|path| path.round_trip).map(millis),
     }
 }

@@ -15,7 +15,7 @@ use throng_protocol::sort;
 use throng_raft_store::heed_store::MAP_BYTES;
 use throng_raft_store::{NODE_MAX, ShardTiming};
 
-use crate::cluster::placement::Leaders;
+use crate::cluster::leader_placement::Leaders;
 use crate::settings::{CoreSettings, InitialShards, StorageSettings, Timings};
 use crate::text::{NAMED_MAX, list};
 

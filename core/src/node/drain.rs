@@ -7,7 +7,7 @@ use throng_protocol::code::Code;
 use tokio::time::{Instant, timeout_at};
 
 use super::{CLOSE_TIMEOUT, CoreNode};
-use crate::cluster::placement::evacuate_all;
+use crate::cluster::leader_placement::evacuate_all;
 use crate::limits::EVACUATE_ROUNDS;
 
 impl CoreNode {

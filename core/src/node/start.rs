@@ -31,7 +31,7 @@ use crate::cluster::peers::Peers;
 use crate::cluster::rate_limits::{self, RateLimits};
 use crate::cluster::rtt::RttMonitor;
 use crate::cluster::stale::{self, StoreChecks};
-use crate::cluster::{Cluster, bootstrap, membership, placement};
+use crate::cluster::{Cluster, bootstrap, leader_placement, membership};
 use crate::counters::Counters;
 use crate::dispatch::Context;
 use crate::dispatch::admission::Attempts;
@@ -96,7 +96,7 @@ pub(super) async fn start(
         skew: ClockSkew::default(),
         rtt: RttMonitor::new(config.shard_timing()),
         store_checks: StoreChecks::default(),
-        placement: config.leaders.clone(),
+        leaders: config.leaders.clone(),
         levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
         rate_limits: RateLimits::new(shards.context().counters.rate_limits.clone()),
         local: membership::LocalNode::default(),
@@ -162,7 +162,7 @@ impl CoreNode {
             status_log.note(Instant::now(), &Readiness::of(cluster), leads);
         }));
         self.spawn(identity::run(cluster()));
-        self.spawn(placement::run(cluster()));
+        self.spawn(leader_placement::run(cluster()));
         self.spawn(list_notifier::run(Arc::clone(&self.ctx)));
         self.spawn(audience::run(cluster(), Arc::clone(&self.ctx.feeds)));
         self.spawn(levels::follow_format(cluster()));

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::leader_call::newest_version;
 use crate::cluster::Cluster;
 use crate::cluster::map::ClusterState;
-use crate::cluster::placement::{evacuate, transfer_leadership};
+use crate::cluster::leader_placement::{evacuate, transfer_leadership};
 use crate::limits::{CALL_ATTEMPT_TIMEOUT, RECONCILE_PAUSE, REMOVAL_CHECK_INTERVAL};
 use crate::raft::Transport as _;
 use crate::shard::replica::Replica;
@@ -70,7 +70,7 @@ async fn step(cluster: &Cluster, replica: &Replica) -> bool {
 fn planned_leader(cluster: &Cluster, shard: ShardId) -> Option<NodeId> {
     let state = cluster.metadata.current()?;
     let leader = *state.map.shard(shard)?.voters.first()?;
-    let applies = state.placement.moving.contains_key(&shard) && cluster.placement.prefer.is_empty();
+    let applies = state.placement.moving.contains_key(&shard) && cluster.leaders.prefer.is_empty();
     (applies && leader != cluster.id()).then_some(leader)
 }
 

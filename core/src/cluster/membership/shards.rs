@@ -123,7 +123,7 @@ async fn lead(cluster: &Cluster) {
             continue;
         };
         let seen = survey(cluster, &state).await;
-        let plan = progress(&seen, &mut waiting, cluster.placement.prefer.is_empty());
+        let plan = progress(&seen, &mut waiting, cluster.leaders.prefer.is_empty());
         if plan.placement != seen.placement
             && let Err(refusal) = commit(cluster, command(&plan)).await
         {

@@ -16,7 +16,7 @@ use crate::shard::replica::Replica;
 
 /// Checks for a transfer after each round of heartbeats, until dropped. Returns at once if no preference is configured.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
-    let leaders = &cluster.placement;
+    let leaders = &cluster.leaders;
     if leaders.prefer.is_empty() {
         return;
     }
@@ -50,7 +50,7 @@ fn observe(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &mut Backoff) 
     backoff.record_nodes(now, &others.iter().copied().filter(is_alive).collect());
     for replica in cluster.replicas() {
         if let Some(leader) = replica.leader() {
-            backoff.record_leader(now, replica.shard(), leader, &cluster.placement);
+            backoff.record_leader(now, replica.shard(), leader, &cluster.leaders);
         }
     }
 }
@@ -68,7 +68,7 @@ fn next(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &Backoff) -> Opti
         let leads = replica.leader() == Some(cluster.id()) && backoff.is_settled(now, replica.shard());
         let better = || {
             cluster
-                .placement
+                .leaders
                 .better(cluster.id(), &cluster.voters_of(&replica), |node| {
                     able.contains(&node)
                 })
