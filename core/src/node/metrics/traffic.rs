@@ -13,7 +13,7 @@ use throng_transport::PathStats;
 
 use super::Labels;
 
-/// Figures by peer, of which at most [`TRAFFIC_PEERS_MAX`](crate::limits::TRAFFIC_PEERS_MAX) are told apart.
+/// Series by peer; at most [`TRAFFIC_PEERS_MAX`](crate::limits::TRAFFIC_PEERS_MAX) peers get their own.
 #[derive(Debug, Default)]
 pub(super) struct TrafficMetrics {
     /// Has series only for connected edges and core nodes.
