@@ -48,7 +48,7 @@ find "$root/usr/share/man" -type f -exec gzip --best --no-name {} +
 install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 644 deploy/systemd/throng.sysusers "$root/usr/lib/sysusers.d/throng.conf"
 install -D -m 644 -t "$root/usr/share/throng" deploy/prometheus.yml deploy/grafana.json
-for page in README.md CHANGELOG.md LICENSE-* docs/*.md docs/*/*.md; do
+for page in README.md CHANGELOG.md LICENSE-* docs/*.md docs/*/*.md docs/*/*/*.md; do
     install -D -m 644 "$page" "$root/usr/share/doc/throng/$page"
 done
 
