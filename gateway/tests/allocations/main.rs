@@ -1,9 +1,7 @@
-//! What a delivery allocates at an edge: nothing that bare quinn would not for the same packet, and
-//! nothing that its own carrier would not with nobody to fan out for.
+//! Heap allocations per delivery: an edge must make no more than bare quinn for the same packet, nor than its own carrier alone.
 //!
-//! The edge, or a server that only writes, has a thread of its own, whose allocations are counted while
-//! messages go out one by one. Counted for two audiences, the difference is what a delivery allocates;
-//! what a message allocates, whoever gets it, cancels out.
+//! The edge, or a server that only writes, runs on its own thread, whose allocations are counted while messages are sent one by one.
+//! The difference between two audience sizes gives the cost per delivery; the cost per message cancels out.
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
@@ -47,25 +45,24 @@ use crate::stand_in::Edge;
 /// Audiences, the difference of which is counted. CPU contention adds allocations to each delivery, so a larger first audience would
 /// subtract that noise too.
 const AUDIENCES: [usize; 2] = [1, 40];
-/// Messages before those that count: lanes are opened, buffers have grown.
+/// Messages before the measurement, during which lanes open and buffers grow.
 const WARM_UP: u64 = 50;
-/// Messages that count.
+/// Measured messages.
 const MESSAGES: u64 = 200;
 const CHANNEL: u64 = 7;
 const BODY: [u8; 256] = [b'x'; 256];
-/// Allocations a delivery that are not of deliveries: timers that fire meanwhile, tables that grow.
+/// The tolerance in allocations per delivery, for timers that fire and tables that grow meanwhile.
 const NOISE: f64 = 0.25;
 
 fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
 }
 
-/// What a server did while messages went out.
+/// A server's counts during the measurement.
 #[derive(Clone, Copy)]
 struct Counted {
     allocations: u64,
-    /// Datagrams that its clients sent: how many acknowledgements there are is the clients' affair, and
-    /// more of them come when the machine is busy.
+    /// Datagrams that its clients sent. The number of QUIC acks depends on the clients, and rises when the machine is busy.
     received: u64,
 }
 
@@ -77,11 +74,10 @@ fn sent_by(links: &Links) -> Vec<u64> {
     links.iter().map(|link| link.stats().packets_sent).collect()
 }
 
-/// Waits until each client has sent something since. After so many datagrams a client acknowledges at once:
-/// the next message then finds nothing on its way, as in a quiet channel, and never what the scheduler left
-/// there.
+/// Waits until each client has sent a packet since `since`. Clients ack immediately after `CLIENT_ACK_DATAGRAMS` datagrams, so the
+/// next message finds nothing in flight, as in a quiet channel, regardless of scheduling.
 async fn acknowledged(links: &Links, since: &mut [u64]) {
-    // Without an allocation: how often it looks is chance.
+    // Must not allocate: the number of polls varies.
     let all_have = |since: &[u64]| {
         let links = links.lock();
         links
@@ -98,7 +94,7 @@ async fn acknowledged(links: &Links, since: &mut [u64]) {
     }
 }
 
-/// Counts on this thread while `send` sends each message and everybody gets it.
+/// Counts this thread's allocations while each message is sent with `send` and received by the whole audience.
 fn counted(
     runtime: &Runtime,
     audience: usize,
@@ -129,7 +125,7 @@ fn counted(
     }
 }
 
-/// Runs clients on a thread of their own; they end with it.
+/// Runs the clients on their own thread, so that their allocations are not counted.
 fn beside<F: Future<Output = ()> + 'static>(clients: impl FnOnce() -> F + Send + 'static) {
     std::thread::spawn(move || runtime().block_on(clients()));
 }
@@ -153,7 +149,7 @@ fn of_the_edge(audience: usize) -> Counted {
         let each = clients.into_iter().map(|mut client| {
             let took = took.clone();
             async move {
-                // Ends with the receiver of what is told.
+                // Ends when the receiver of `took` is dropped.
                 loop {
                     client.delivery().await;
                     if took.send(()).await.is_err() {
@@ -214,7 +210,7 @@ fn of_writes(bind: Bind, audience: usize) -> Counted {
     })
 }
 
-/// Tells of every message that a lane brings.
+/// Notifies `took` of every message on the link's first stream.
 async fn read(link: &Arc<dyn Link>, took: mpsc::Sender<()>) {
     let (mut lane, mut buffer) = (link.accept_uni().await.unwrap(), BytesMut::new());
     while let Ok(true) = lane.read(&mut buffer, BODY.len()).await {
@@ -227,7 +223,7 @@ async fn read(link: &Arc<dyn Link>, took: mpsc::Sender<()>) {
     }
 }
 
-/// What one delivery comes to.
+/// The cost of one delivery.
 struct Delivery {
     allocations: f64,
     received: f64,
@@ -244,7 +240,7 @@ impl Delivery {
         }
     }
 
-    /// Allocations beside the one of each datagram that came in.
+    /// Allocations other than the one for each received datagram.
     fn own(&self) -> f64 {
         self.allocations - self.received
     }

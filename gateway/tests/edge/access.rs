@@ -1,4 +1,4 @@
-//! Private and deleted channels, as those see them who get in, who do not, and who did.
+//! Private and deleted channels, as seen by users who have access, lack it or have lost it.
 
 use std::sync::atomic::Ordering;
 
@@ -102,7 +102,7 @@ fn reads(client: &mut Client, number: u64) -> Vec<Message> {
     ]
 }
 
-/// What is asked in a channel beside its log.
+/// The requests on a channel that neither append to its log nor read pages of it.
 fn others(client: &mut Client, number: u64) -> Vec<Message> {
     let mut next = || client.next_request();
     let (group, channel) = (group(), channel(number));
@@ -134,7 +134,7 @@ async fn refusal(client: &mut Client, request: Message) -> Error {
     loop {
         match client.hear().await {
             Message::Error(error) => return error,
-            // A resume says apart that it was taken.
+            // A `Resume` gets a `Done` besides the response for each channel.
             Message::Done(_) => {}
             other => panic!("{request:?} was answered {other:?}"),
         }
@@ -199,7 +199,7 @@ async fn whoever_was_put_out_of_the_group_elsewhere_is_not_told_which_channels_t
     for place in 0..14 {
         let mut bob = Client::open(&edge, "bob").await;
         let request = requests(&mut bob, 2).swap_remove(place);
-        // This edge follows no channel of the group, and holds a grant.
+        // The edge caches a grant, but follows no channel of the group and so misses the fence.
         assert!(matches!(bob.send(1, 1, "x").await, Message::Ack(_)));
         edge.core.kick("bob");
         let refused = refusal(&mut bob, request.clone()).await;
@@ -228,7 +228,7 @@ async fn a_quote_is_judged_by_who_gets_into_its_channel_now_and_not_when_others_
         ..send(&mut bob, 1, Some(2))
     };
     bob.say(quoting).await;
-    // It waits for the answer that is under way.
+    // After the pong, Bob's send is waiting for the channel lookup in flight.
     bob.ping().await;
     held.release();
     bob.expect_refusal(Code::ChannelUnknown.number()).await;
@@ -307,7 +307,7 @@ async fn a_channel_that_becomes_private_ends_at_one_place_for_all_and_goes_on_fo
     ann.take(1, 20, 40).await;
     let again = subscribe(&mut bob, 1);
     assert_eq!(refusal(&mut bob, again).await.code, 301);
-    // One more loss: of a single user, whose edge had judged the right before.
+    // Then a single user loses access, after the edge has already authorized her subscription.
     edge.core.put_out(1, "ann");
     edge.core.fill(1, 41..=50);
     let (ended, seqs) = ann.take_to_end().await;

@@ -1,5 +1,4 @@
-//! What breaks the rules of frames and their order: a numbered error, the end of that connection,
-//! and nothing for anybody else.
+//! Malformed and out-of-order frames: the edge closes that connection with an error code, and other sessions are unaffected.
 
 use bytes::Bytes;
 use throng_protocol::cluster::PeerId;
@@ -13,7 +12,7 @@ use crate::client::{Client, frame_of};
 use crate::frames::{self, expect_frame};
 use crate::stand_in::{CLUSTER, Edge};
 
-/// Sends bytes on a fresh session while another one looks on.
+/// Sends `bytes` on a new session, and expects a close with `code` that does not disturb another session.
 async fn closes_only_its_own(bytes: Bytes, code: u16) {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;

@@ -1,5 +1,4 @@
-//! Clients that keep an edge busy with nothing: each is bounded, and an honest client is served
-//! meanwhile.
+//! Clients that flood an edge with useless work: each is bounded, and a well-behaved client is served meanwhile.
 
 use std::time::Duration;
 
@@ -16,13 +15,13 @@ use crate::frames;
 use crate::metrics::figure;
 use crate::stand_in::Edge;
 
-/// Longer than an honest client waits for a pong while somebody else floods the edge.
+/// The maximum latency of a well-behaved client's ping during a flood.
 const PROMPT: Duration = Duration::from_secs(2);
 
-/// Between two messages to a client that takes none any more.
+/// The interval between messages to a client that has stopped its lane.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A session that pings in turn and is answered promptly.
+/// Asserts that 20 consecutive pings are each answered within [`PROMPT`].
 async fn served(bystander: &mut Client) {
     for _ in 0..20 {
         timeout(PROMPT, bystander.ping()).await.expect("served meanwhile");
@@ -44,7 +43,7 @@ async fn streams_that_are_opened_and_reset_are_not_given_back() {
                     recv.stop(1);
                 }),
                 stream = link.open_uni() => stream.map(|mut send| send.reset(1)),
-                // Whatever was reset is dealt with by then: the edge answers in order.
+                // Twenty round trips give the edge time to handle the resets.
                 () = served(&mut bystander) => return opened,
             };
             taken.unwrap();
@@ -52,7 +51,7 @@ async fn streams_that_are_opened_and_reset_are_not_given_back() {
         }
     };
     let opened = timeout(PATIENCE, churn).await.unwrap();
-    // Four in both directions, of which the client has one, and three in one.
+    // A client may open four bidirectional streams, one of which is its control stream, and three unidirectional ones.
     assert!((1..=6).contains(&opened), "{opened} streams");
     client.ping().await;
 }
@@ -97,7 +96,7 @@ async fn a_client_that_stops_its_lanes_ends_its_own_session_alone() {
             .unwrap()
             .unwrap();
         lane.stop(1);
-        // What was written before the edge heard of the stop has gone well.
+        // Writes succeed until the edge receives the stop, so keep appending.
         let ended = async {
             let closed = client.link.closed();
             tokio::pin!(closed);
@@ -151,7 +150,7 @@ async fn a_flood_of_pings_is_answered_at_a_bounded_rate() {
         () = flood => panic!("the edge has closed"),
         (count, ()) = async { tokio::join!(pongs, honest) } => count,
     };
-    // The burst of 200 at once, and then twenty a second.
+    // A burst of 200, and then 20 per second.
     let at_least = Duration::from_millis((count - 201) * 1_000 / 20);
     assert!(
         begun.elapsed() >= at_least,
@@ -176,7 +175,7 @@ async fn a_client_that_subscribes_without_end_is_held_back() {
             .await;
         while !matches!(client.hear().await, Message::Done(_)) {}
     }
-    // 500 above the burst of 4000, at 200 a second.
+    // 4,500 positions are 500 above the burst of 4,000, which refills at 200 per second.
     let ((), ()) = tokio::join!(client.ping(), served(&mut bystander));
     assert!(
         begun.elapsed() > Duration::from_millis(2_200),
@@ -193,7 +192,7 @@ async fn a_client_that_subscribes_without_end_is_held_back() {
 async fn a_flood_below_the_frames_is_closed_with_108() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
-    // Every millisecond of silence makes a ping of QUIC.
+    // A keep-alive of 1 ms floods the edge with QUIC pings.
     let trust = Trust::ca_file(&edge.ca).unwrap();
     let endpoint = ClientEndpoint::with_keep_alive(&trust, Duration::from_millis(1)).unwrap();
     let client = Client::open_from(endpoint, &edge, "ann").await;

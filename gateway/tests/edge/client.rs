@@ -1,4 +1,4 @@
-//! A client that says what a test wants it to say.
+//! A scripted client that sends and receives raw frames.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::frames::{self, expect_frame};
 use crate::stand_in::{EPOCH, Edge, SECRET, at};
 use crate::virtual_time;
 
-/// Longer than anything here takes, so that a test that hangs fails instead.
+/// The timeout of waits, far above any expected duration, so that a test fails instead of hanging.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
 /// [`PATIENCE`] in virtual time, and more in real time, where the machine's speed counts.
@@ -76,7 +76,7 @@ pub struct Client {
     /// Deliveries of all lanes, with the kind of their stream.
     lanes: Option<mpsc::Receiver<(u8, Lane)>>,
     request: u64,
-    /// What the edge said of its service, which comes at any time.
+    /// `Service` frames that were set aside, because they can arrive between any responses.
     services: VecDeque<Service>,
     pub endpoint: ClientEndpoint,
 }
@@ -101,7 +101,7 @@ impl Client {
         }
     }
 
-    /// Connects and says hello.
+    /// Connects and exchanges `Hello` and `HelloOk`.
     pub async fn greet(edge: &Edge) -> Self {
         let mut client = Self::connect(edge).await;
         client.hello().await;
@@ -117,21 +117,21 @@ impl Client {
         assert!(matches!(self.hear().await, Message::HelloOk(ok) if ok.edge == "the edge"));
     }
 
-    /// A session of a user.
+    /// Logs in as `user`, and reads the delivery streams in the background.
     pub async fn open(edge: &Edge, user: &str) -> Self {
         let mut client = Self::silent(edge, user).await;
         client.listen();
         client
     }
 
-    /// A session of a user that takes no streams of deliveries.
+    /// Logs in as `user`, without accepting delivery streams.
     pub async fn silent(edge: &Edge, user: &str) -> Self {
         let mut client = Self::greet(edge).await;
         client.log_in(user).await;
         client
     }
 
-    /// A session of a user, over an endpoint of the test's own.
+    /// Like [`Self::silent`], over the given endpoint.
     pub async fn open_from(endpoint: ClientEndpoint, edge: &Edge, user: &str) -> Self {
         let mut client = Self::connect_from(endpoint, edge).await;
         client.hello().await;
@@ -153,7 +153,7 @@ impl Client {
         self.authenticate_for(token, Vec::new()).await
     }
 
-    /// The same with what the client is about to ask for.
+    /// Like [`Self::authenticate`], and announces the channels that the client is about to open.
     pub async fn authenticate_for(&mut self, token: String, opens: Vec<Intent>) -> Message {
         let device = DeviceId::new("device").unwrap();
         let authenticate = Authenticate {
@@ -188,7 +188,6 @@ impl Client {
         response
     }
 
-    /// Subscribes with options.
     pub async fn subscribe_with(
         &mut self,
         number: u64,
@@ -206,7 +205,7 @@ impl Client {
         self.writer.write_one(bytes).await.unwrap();
     }
 
-    /// The next frame, but for what is said of service.
+    /// Receives the next frame on the control stream, and sets `Service` frames aside.
     pub async fn hear(&mut self) -> Message {
         loop {
             match self.next().await {
@@ -223,7 +222,7 @@ impl Client {
         decoded(&frame.unwrap().expect("the stream goes on"))
     }
 
-    /// The next word on whether the edge serves.
+    /// Receives the next `Service` frame.
     pub async fn service(&mut self) -> Service {
         if let Some(service) = self.services.pop_front() {
             return service;
@@ -231,7 +230,7 @@ impl Client {
         expect_frame!(Service, self.next().await)
     }
 
-    /// Whether nothing was said of that yet.
+    /// Whether no `Service` frame has been set aside.
     pub fn takes_service_for_granted(&self) -> bool {
         self.services.is_empty()
     }
@@ -241,12 +240,12 @@ impl Client {
         self.request
     }
 
-    /// Sends a message and returns the answer.
+    /// Sends a message to the channel `number` under the idempotency key `key`, and returns the response.
     pub async fn send(&mut self, number: u64, key: u64, body: impl Into<Bytes>) -> Message {
         self.send_again(number, key, body, 1).await
     }
 
-    /// Sends what was tried first at a time.
+    /// Like [`Self::send`], for a retry whose first attempt was at `first_attempt_ms`.
     pub async fn send_again(
         &mut self,
         number: u64,
@@ -279,7 +278,7 @@ impl Client {
         });
     }
 
-    /// Stops reading deliveries for good.
+    /// Stops reading deliveries, but keeps their streams open.
     pub fn deafen(&mut self) {
         self.lanes = None;
     }
@@ -322,8 +321,8 @@ impl Client {
         expect_frame!(Signalled, decoded(&frame.expect("a whole frame")))
     }
 
-    /// Takes deliveries until a subscription ends. Returns its end and all entries, sorted; checks that
-    /// none came twice, and that nothing follows the end on its stream.
+    /// Receives deliveries until a subscription ends, and returns the `Ended` frame and the sorted seqs. Asserts that no entry arrives
+    /// twice, and that the end arrives on a live lane.
     pub async fn take_to_end(&mut self) -> (Ended, Vec<u64>) {
         let (mut seqs, mut waiting) = (Vec::new(), None);
         loop {
@@ -338,7 +337,7 @@ impl Client {
             seqs.sort_unstable();
             let twice = seqs.windows(2).any(|pair| pair[0] == pair[1]);
             assert!(!twice, "an entry came twice: {seqs:?}");
-            // What lies before the end may come on the bulk stream after it.
+            // Entries before the end may still arrive after it, on the bulk stream.
             if let Some(ended) = &waiting
                 && seqs.last().is_none_or(|last| *last >= ended.position.seq.0)
             {
@@ -347,8 +346,7 @@ impl Client {
         }
     }
 
-    /// Expects that nothing has been delivered and nothing is: whatever the edge had to say before its
-    /// answer to a ping and to a message in another channel would have come.
+    /// Asserts that no delivery is pending: a marker message in the channel `other` must be the next one.
     pub async fn expect_silence(&mut self, edge: &Edge, other: u64) {
         self.subscribe(other, None).await;
         edge.core.append(other, 1, Bytes::from_static(b"x"));
@@ -356,8 +354,8 @@ impl Client {
         assert_eq!(deliver.channel.0, other, "something else was delivered");
     }
 
-    /// Takes deliveries of a channel until `last`, in whatever order their streams bring them, and
-    /// checks that every entry after `first` comes exactly once. Returns the kinds of streams.
+    /// Receives the entries in (`first`, `last`] of a channel, in any order across streams, and asserts that each arrives exactly once.
+    /// Returns the stream kind of each frame.
     pub async fn take(&mut self, number: u64, first: u64, last: u64) -> Vec<u8> {
         let mut waiting: VecDeque<Deliver> = VecDeque::new();
         let (mut held, mut kinds) = (first, Vec::new());
@@ -377,7 +375,7 @@ impl Client {
         kinds
     }
 
-    /// Expects an error about the connection and its end with the same code.
+    /// Expects a connection-level `Error` frame, and then a close with the same code.
     pub async fn expect_close(mut self, code: u16) {
         let told = loop {
             match self.hear().await {
@@ -400,7 +398,7 @@ impl Client {
         );
     }
 
-    /// Expects that an answer refuses a request and the session goes on.
+    /// Expects the last request to be refused with `code`, and the session to stay open.
     pub async fn expect_refusal(&mut self, code: u16) {
         match self.hear().await {
             Message::Error(error) => {
@@ -422,7 +420,7 @@ impl Client {
     }
 }
 
-/// What comes on a stream of the edge.
+/// A frame of a delivery stream.
 #[derive(Debug)]
 pub enum Lane {
     Deliver(Deliver),
@@ -443,7 +441,7 @@ async fn read_lane(mut half: Box<dyn RecvHalf>, into: mpsc::Sender<(u8, Lane)>) 
             other => panic!("not a delivery: {other:?}"),
         };
         if into.send((kind, lane)).await.is_err() {
-            // Deaf: holds the stream open and reads no more.
+            // The test has stopped reading: keep the stream open, so that flow control stalls it.
             return std::future::pending().await;
         }
     }
@@ -453,7 +451,7 @@ fn decoded(frame: &Frame) -> Message {
     Message::decode(frame).unwrap().expect("a known frame")
 }
 
-/// A frame cut out of encoded bytes, to be changed.
+/// Encodes a message, and returns its raw frame.
 pub fn frame_of(message: impl Into<Message>) -> Frame {
     frame::decode(&mut BytesMut::from(&message.into().encode()[..]))
         .unwrap()

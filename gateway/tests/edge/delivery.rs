@@ -110,7 +110,7 @@ async fn a_gap_in_a_feed_is_read_from_the_log() {
     edge.core.append(1, 1, body(10));
     client.take(1, 0, 1).await;
     let read = edge.core.pages.load(Ordering::SeqCst);
-    // The feed lane is asked to leave out entries while several come at once.
+    // The feed drops the start of its next batch. That needs a batch of several entries, so append in bursts.
     edge.core.skip.store(2, Ordering::SeqCst);
     let mut last = 1;
     while edge.core.skip.load(Ordering::SeqCst) == 2 {
@@ -138,7 +138,7 @@ async fn a_client_that_does_not_read_holds_up_nobody_and_pins_little() {
     deaf.deafen();
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
-    // Many times what windows and the ring hold.
+    // Many times the capacity of the flow-control windows and the ring.
     for key in 1..=2_000 {
         edge.core.append(1, key, body(4 * 1024));
     }
@@ -150,7 +150,7 @@ async fn a_client_that_does_not_read_holds_up_nobody_and_pins_little() {
 async fn a_channel_whose_follower_lags_is_fed_by_the_leader() {
     let edge = Edge::with_follower().await;
     let mut client = Client::open(&edge, "ann").await;
-    // Which node a channel begins at depends on its number.
+    // The node that feeds a channel first depends on the channel's number.
     for number in [1, 2] {
         client.subscribe(number, None).await;
         for key in 1..=3 {

@@ -1,4 +1,4 @@
-//! An edge on another continent than the core: its link is slow, loses packets, and is away now and then.
+//! An edge on another continent than the core, behind a link with latency, packet loss and outages.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use crate::client::Client;
 use crate::stand_in::Edge;
 use crate::way::{Link, ROUND_TRIP};
 
-/// Within what time after the return of a link everything works as before: two round trips and a second.
+/// The recovery time after an outage: two round trips and a second.
 const BACK: Duration = Duration::from_millis(1_500);
 
-/// Longer than all of a test takes, so that one in which nothing comes back fails.
+/// The timeout of a whole test, so that it fails if the edge never recovers.
 const WHOLE_TEST: Duration = Duration::from_secs(60);
 
-/// What backoffs may add to it, and a packet that is lost on the way back: it is repeated after three round trips.
+/// The allowance for backoffs, and for one lost packet, which is retransmitted after three round trips.
 const SPARE: Duration = Duration::from_millis(500 + 3 * 250);
 
-/// Sends until a message is taken; says where it is in the log. None is refused for good.
+/// Sends until a message is acknowledged, and returns its seq. Any error but `unavailable` fails the test.
 async fn send_until_taken(client: &mut Client) -> u64 {
     for key in 100.. {
         match client.send(1, key, "again").await {
@@ -31,7 +31,7 @@ async fn send_until_taken(client: &mut Client) -> u64 {
     unreachable!("keys do not end")
 }
 
-/// Takes deliveries until one has an entry.
+/// Receives deliveries until one reaches `seq`.
 async fn take_until(client: &mut Client, seq: u64) {
     while client
         .delivery()
@@ -43,7 +43,7 @@ async fn take_until(client: &mut Client, seq: u64) {
     {}
 }
 
-/// Signals until one is heard: what is signalled while an edge has no lane to a session shard is lost.
+/// Repeats a signal until it arrives: signals are lost while the edge has no lane to the session shard.
 async fn signal_until_heard(from: &mut Client, user: &str, to: &Client) {
     let heard = to.datagram();
     tokio::pin!(heard);
@@ -55,7 +55,7 @@ async fn signal_until_heard(from: &mut Client, user: &str, to: &Client) {
     }
 }
 
-/// Expects that sends, deliveries and signals to users go on at once after the link was away for so long.
+/// Asserts that sends, deliveries and signals to users recover promptly after an outage of the length `away`.
 async fn everything_goes_on_after(away: Duration) {
     let link = Arc::new(Link::default());
     let edge = Edge::over(&|core| link.front(core)).await;
@@ -83,7 +83,7 @@ async fn everything_goes_on_after(away: Duration) {
         delivered <= BACK + SPARE,
         "it is delivered {delivered:?} after the return"
     );
-    // Each signal takes two questions to the core and a way back.
+    // Each signal needs two requests to the core, and then travels back to the edge.
     assert!(
         signalled <= BACK + SPARE + ROUND_TRIP * 6,
         "a signal comes {signalled:?} after it"

@@ -1,4 +1,4 @@
-//! Kicks, mutes and leaving, as members and those who were members see them.
+//! Kicks, mutes and leaving, as seen by members and former members.
 
 use std::sync::atomic::Ordering;
 
@@ -34,7 +34,7 @@ async fn join(client: &mut Client) {
     expect_frame!(Done, client.ask(frames::join(request)).await);
 }
 
-/// Asks for a subscription and returns whatever is answered.
+/// Sends a `Subscribe`, and returns the response.
 async fn ask(client: &mut Client, number: u64, position: Position) -> Message {
     let subscribe = frames::subscribe(client.next_request(), number, position);
     client.ask(subscribe).await
@@ -95,7 +95,7 @@ async fn a_kicked_user_gets_everything_before_the_fence_then_the_end_and_nothing
     assert_eq!(ended.request, subscribed.request);
     assert_eq!(seqs, (1..=20).collect::<Vec<_>>());
     ann.take(7, 0, 40).await;
-    // The session goes on, without any right in the group.
+    // The session stays open, without any permission in the group.
     assert_eq!(code(&ask(&mut bob, 7, at(20)).await), 302);
     assert_eq!(code(&bob.send(7, 1, "x").await), 302);
     assert_eq!(code(&kick(&mut bob, "ann").await), 302);
@@ -145,15 +145,15 @@ async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_t
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(1, None).await;
     let mut bob = Client::open(&edge, "bob").await;
-    // The grant is held from now on.
+    // Makes the edge cache Bob's grant.
     assert!(matches!(bob.send(9, 1, "x").await, Message::Ack(_)));
-    // From now on pages bring what the feed has not told the fence of.
+    // With the feed paused, pages contain entries after a fence that the edge has not received.
     edge.core.hush.send_replace(true);
     edge.core.kick("bob");
     edge.core.fill(1, 401..=800);
     let subscribed = expect_frame!(Subscribed, ask(&mut bob, 1, at(0)).await);
     assert_eq!(subscribed.position, at(0));
-    // Pages that are kept are asked about.
+    // Revalidations of cached pages count as reads too.
     let read = || {
         let counts = [&edge.core.pages, &edge.core.place_questions];
         counts
@@ -180,7 +180,7 @@ async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_t
 async fn an_edge_that_first_hears_of_the_channel_after_the_kick_judges_by_the_table() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
-    // The grant is held from now on.
+    // Makes the edge cache Bob's grant.
     assert!(matches!(bob.send(1, 1, "x").await, Message::Ack(_)));
     edge.core.fill(5, 1..=10);
     edge.core.kick("bob");
@@ -233,7 +233,7 @@ async fn whoever_joins_again_waits_for_a_feed_that_has_not_told_the_fence() {
     edge.core.kick("bob");
     edge.core.readmit(&user("bob"));
     let mut again = Client::open(&edge, "bob").await;
-    // The cached grant is of the first membership; joining has it forgotten.
+    // The cached grant is from the first membership; the join evicts it.
     join(&mut again).await;
     assert_eq!(
         code(&ask(&mut again, 1, at(3)).await),
@@ -256,7 +256,7 @@ async fn pages_are_refused_to_whoever_was_kicked_and_open_to_whoever_is_back() {
     bob.expect_page(1, &[1, 2, 3, 4]).await;
     edge.core.kick("bob");
     edge.core.fill(1, 5..=6);
-    // The edge follows no channel of the group: its held grant is judged by the shard.
+    // The edge follows no channel of the group and misses the fence, so the shard refuses its cached grant.
     bob.expect_refused_pages(1, 302).await;
     join(&mut bob).await;
     bob.expect_page(1, &[1, 2, 3, 4, 5, 6]).await;
@@ -273,7 +273,7 @@ async fn a_muted_user_reads_on_and_sends_again_when_the_mute_is_over() {
     assert_eq!(code(&bob.send(1, 2, "x").await), 307);
     assert!(matches!(ann.send(1, 1, "x").await, Message::Ack(_)));
     bob.take(1, 0, 2).await;
-    // Taking it back needs no fence: the refusal is confirmed with a fresh grant.
+    // Unmuting needs no fence: after a refusal, the edge retries with a fresh grant.
     edge.core.mute(&user("bob"), 0);
     assert!(matches!(bob.send(1, 3, "x").await, Message::Ack(_)));
     bob.take(1, 2, 3).await;
@@ -292,7 +292,7 @@ async fn a_fence_of_another_user_leaves_the_grant_that_is_being_asked_for_to_be_
     let fenced = async {
         held.reached().await;
         edge.core.kick("eve");
-        // The edge knows of the fence once the subscription it ends is over.
+        // The end of Eve's subscription shows that the edge has received the fence.
         assert_eq!(eve.take_to_end().await.0.position, at(0));
         held.release();
     };

@@ -1,4 +1,4 @@
-//! Answers of the stand-in that a test holds back: so it sees what an edge asks for without waiting for another answer.
+//! Holds back responses of the stand-in, to force interleavings and to observe which requests an edge sends concurrently.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -47,7 +47,7 @@ impl Held {
     }
 }
 
-/// Answers that are held back.
+/// Holds back requests and releases them in batches, so that a test can count the edge's round trips to the core.
 #[derive(Debug, Default)]
 pub struct Rounds {
     holds: AtomicBool,
@@ -55,7 +55,7 @@ pub struct Rounds {
     came: Notify,
 }
 
-/// What somebody waits for; `None` for what an edge asks for by itself.
+/// The label of a request that can be held back; `None` for all others, such as the edge's background polls.
 fn name(request: &Request) -> Option<&'static str> {
     Some(match request {
         Request::Meta(MetaRequest::App { .. }) => "app",
@@ -83,14 +83,14 @@ fn name(request: &Request) -> Option<&'static str> {
 }
 
 impl Rounds {
-    /// Passes when the answer to a request may go.
+    /// Waits until a request may be answered.
     pub async fn pass(&self, request: &Request) {
         if let Some(name) = name(request) {
             self.pass_as(name).await;
         }
     }
 
-    /// The same with what is no request.
+    /// Like [`Self::pass`], for an event that is no `Request`, such as a feed's `Follow`.
     pub async fn pass_as(&self, name: &'static str) {
         if self.holds.load(Ordering::SeqCst) {
             let (go, goes) = oneshot::channel();
@@ -100,12 +100,12 @@ impl Rounds {
         }
     }
 
-    /// From now on nothing is answered but by [`Self::next`].
+    /// From now on, labelled requests are answered only by [`Self::next`].
     pub fn hold(&self) {
         self.holds.store(true, Ordering::SeqCst);
     }
 
-    /// From now on everything is answered.
+    /// Stops holding requests, and releases the held ones.
     pub fn release(&self) {
         self.holds.store(false, Ordering::SeqCst);
         self.held.lock().drain(..).for_each(|(_, go)| {
@@ -113,7 +113,7 @@ impl Rounds {
         });
     }
 
-    /// Waits until the edge has asked for all of these without any answer, and for nothing else; then answers them.
+    /// Waits until exactly the `expected` requests are held at the same time, and releases them.
     pub async fn next(&self, mut expected: Vec<&str>) {
         expected.sort_unstable();
         let come = async {

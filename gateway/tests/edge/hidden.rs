@@ -1,4 +1,4 @@
-//! What users hide for themselves.
+//! Hiding messages for one user.
 
 use bytes::Bytes;
 use throng_protocol::code::Code;
@@ -65,7 +65,7 @@ async fn who_reads_a_channel_hides_what_it_has_on_every_device_and_from_nobody_e
     assert_eq!(laptop.hidden(0).await, [2, 5]);
     assert_eq!(laptop.hidden(2).await, [5]);
     assert_eq!(bob.hidden(0).await, [0; 0]);
-    // Only what is there: nobody fills a shard with places that no log has.
+    // Only existing entries can be hidden, so that a client cannot fill a shard with arbitrary positions.
     phone.ask_to_hide(EPOCH, &[5, 6]).await;
     phone.expect_refusal(Code::TargetUnknown.number()).await;
     phone.ask_to_hide(Epoch(EPOCH.0 + 1), &[1]).await;
@@ -73,7 +73,7 @@ async fn who_reads_a_channel_hides_what_it_has_on_every_device_and_from_nobody_e
     phone.ask_to_hide(EPOCH, &[]).await;
     phone.expect_refusal(Code::InvalidField.number()).await;
     assert_eq!(phone.hidden(0).await, [2, 5]);
-    // Kicked by way of another edge: the grant held here is from before.
+    // Kicked through another edge, so this one's cached grant is stale.
     edge.core.kick("bob");
     bob.ask_to_hide(EPOCH, &[1]).await;
     bob.expect_refusal(Code::NotMember.number()).await;

@@ -1,4 +1,4 @@
-//! History that an edge keeps: what it costs the core, and that nobody is shown anything old.
+//! The history cache: it saves reads from the core, and never serves stale or forbidden entries.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::frames::{self, expect_frame};
 use crate::stand_in::Edge;
 
-/// Two blocks and a part of a third.
+/// Two full blocks and part of a third.
 const MESSAGES: u64 = 700;
 
 fn filled(edge: Edge) -> Edge {
@@ -43,7 +43,7 @@ fn seqs(page: &Page) -> Vec<u64> {
     page.entries.iter().map(|entry| entry.seq.0).collect()
 }
 
-/// Pages, and stretches to be kept, that the core was asked for.
+/// The numbers of page reads and of cache fills that the core has served.
 fn reads(edge: &Edge) -> (usize, usize) {
     let [pages, stretches] =
         [&edge.core.pages, &edge.core.stretches].map(|count| count.load(Ordering::SeqCst));
@@ -65,7 +65,7 @@ async fn a_crowd_that_opens_a_channel_reads_it_from_the_core_once() {
         assert_eq!(seqs(&page), (MESSAGES - 99..=MESSAGES).collect::<Vec<_>>());
         assert_eq!((page.head, page.prev), (Seq(MESSAGES), Seq(MESSAGES - 100)));
     }
-    // The first one has a page of its own, and two blocks are kept for the others.
+    // The first reader's page bypasses the cache, and two blocks are cached for the others.
     let (pages, stretches) = reads(&edge);
     assert!(
         pages <= 2 && stretches <= 2,
@@ -132,7 +132,7 @@ async fn after_a_restart_history_comes_from_the_disk() {
         let (pages, stretches) = reads(&edge);
         match round {
             0 => assert!(stretches > before.1),
-            // Where the log ends is not known before the first page.
+            // One page is still read, because the restarted edge does not know the log's head.
             _ => assert_eq!((pages - before.0, stretches - before.1), (1, 0)),
         }
         drop(ann);

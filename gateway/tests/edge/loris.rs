@@ -1,5 +1,4 @@
-//! Clients that hold a connection open and never get anywhere: each ends by time, and an honest
-//! client is served meanwhile.
+//! Slowloris clients, which hold a connection open without progress: each times out, and other clients are served meanwhile.
 
 use std::time::Duration;
 
@@ -12,10 +11,10 @@ use tokio::time::{Instant, interval, timeout_at};
 use crate::client::Client;
 use crate::stand_in::Edge;
 
-/// How much later than its time an end may come on a busy machine.
+/// How late a timeout may fire on a busy machine.
 const SLACK: Duration = Duration::from_secs(4);
 
-/// Sends `bytes` one at a time, `pause` apart, until the edge wants no more.
+/// Sends `bytes` one at a time, `pause` apart, until a write fails.
 async fn trickle(writer: &mut FrameWriter, bytes: &Bytes, pause: Duration) {
     let mut ticks = interval(pause);
     for at in 0..bytes.len() {
@@ -26,7 +25,7 @@ async fn trickle(writer: &mut FrameWriter, bytes: &Bytes, pause: Duration) {
     }
 }
 
-/// Expects the edge to end a connection with `timeout`, `after` from `begun`.
+/// Expects the edge to close a connection with the code `timeout`, about `after` from `begun`.
 async fn expect_end(link: &dyn Link, begun: Instant, after: Duration) {
     let closed = timeout_at(begun + after + SLACK, link.closed())
         .await
@@ -61,7 +60,7 @@ async fn a_hello_that_trickles_gets_the_time_of_a_silent_client_from_the_handsha
     let client = edge.client_endpoint();
     let link = client.connect(edge.addr, "localhost").await.unwrap();
     let begun = Instant::now();
-    // The stream comes when almost all of the time has passed: as much again would be more than the slack.
+    // Open the stream at 90 % of the timeout. If that restarted the timer, the close would come later than the slack allows.
     let late = begun + Duration::from_millis(AUTHENTICATE_TIMEOUT_MS * 9 / 10);
     timeout_at(late, link.closed()).await.unwrap_err();
     let (send, _recv) = link.open_bi().await.unwrap();
@@ -97,7 +96,7 @@ async fn a_frame_that_trickles_for_ever_ends_its_session() {
     client.ping().await;
     let begun = Instant::now();
     let link = client.link.clone();
-    // The header of a frame of 16 KiB, and a byte of it every now and then.
+    // The header of a 16 KiB frame, followed by its payload at one byte per 200 ms.
     let mut frame = vec![0; 16 * 1024];
     frame[..4].copy_from_slice(&[0x80, 0x80, 0x01, 10]);
     let frame = Bytes::from(frame);

@@ -1,4 +1,4 @@
-//! Which groups a user is in.
+//! Listing a user's groups across management shards.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, ShardId};

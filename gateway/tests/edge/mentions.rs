@@ -1,4 +1,4 @@
-//! Where users were mentioned: one list, whatever number of shards know of some.
+//! Listing a user's mentions, merged from several shards.
 
 use std::sync::atomic::Ordering;
 
@@ -15,7 +15,7 @@ const LOGS: ShardId = ShardId(101);
 const INBOXES: ShardId = ShardId(201);
 
 impl Edge {
-    /// A shard learns of a mention.
+    /// Records a mention on a shard.
     fn mention(&self, shard: ShardId, seq: u64) {
         let mention = Mention {
             channel: channel(1),
@@ -73,7 +73,7 @@ async fn what_several_shards_know_is_one_list_the_newest_first() {
     assert_eq!((seqs(&rest), rest.more), (vec![3, 2, 1], false));
     edge.mention(INBOXES, 6);
     assert_eq!(seqs(&ann.mentions(&rest.next, false, 0).await), [6]);
-    // Whoever has seen the first page alone may leave the rest out.
+    // With `newer`, the cursor of the first page skips the remaining older mentions.
     assert_eq!(seqs(&ann.mentions(&first.next, true, 0).await), [6]);
 }
 
@@ -102,7 +102,7 @@ async fn mentions_are_told_to_members_who_ask_as_they_should() {
     ann.expect_refusal(Code::InvalidField.number()).await;
     let mut bob = Client::open(&edge, "bob").await;
     assert_eq!(seqs(&bob.mentions("", false, 0).await), [1]);
-    // Kicked by way of another edge: the grant held here is from before.
+    // Kicked through another edge, so this one's cached grant is stale.
     edge.core.kick("bob");
     bob.ask_mentions("", false, 0).await;
     bob.expect_refusal(Code::NotMember.number()).await;
@@ -113,7 +113,7 @@ async fn a_message_that_mentions_says_how_far_its_group_was() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     assert!(matches!(ann.send(1, 1, "hello").await, Message::Ack(_)));
-    // A change that the grant held here knows nothing of.
+    // Raises the group's version beyond that of the cached grant.
     edge.core.fence(&user("bob"), FenceKind::Left);
     let mut as_of = async |key| {
         let send = message::Send {
@@ -132,7 +132,7 @@ async fn a_message_that_mentions_says_how_far_its_group_was() {
         edge.core.said.lock().take().unwrap().found.as_of
     };
     assert_eq!(as_of(2).await, 1);
-    // Without management the message goes out all the same.
+    // If management is unavailable, the message is still sent, with version 0.
     edge.core.no_extent.store(true, Ordering::SeqCst);
     assert_eq!(as_of(3).await, 0);
 }

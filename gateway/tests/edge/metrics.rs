@@ -1,4 +1,4 @@
-//! What operators read off an edge: what it is, how the way to the core is, how long messages take.
+//! An edge's metrics: its identity, its links to the core nodes, and message latencies.
 
 use bytes::Bytes;
 use throng_protocol::message::Message;
@@ -44,7 +44,7 @@ async fn each_message_is_timed_once_however_many_clients_and_workers_write_it() 
         );
         let timed = figure(&metrics, "throng_gateway_delivery_seconds_count");
         assert!(timed <= MESSAGES as f64, "{timed} of {MESSAGES}");
-        // A client may have it before the worker that wrote it has looked at the time.
+        // A client may receive a message before the worker has recorded its latency.
         if timed == MESSAGES as f64 {
             break;
         }
@@ -58,7 +58,7 @@ async fn messages_that_nobody_is_there_for_are_not_timed_when_somebody_comes() {
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(CHANNEL, None).await;
     ann.link.close(0, "");
-    // The edge follows the channel for a while still.
+    // The edge keeps following the channel for a while.
     let mut bob = Client::open(&edge, "bob").await;
     let deadline = Instant::now() + patience();
     while figure(&edge.metrics().await, "throng_gateway_subscriptions") > 0.0 {

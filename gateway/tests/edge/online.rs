@@ -1,4 +1,4 @@
-//! The stand-in's session shard, as far as it knows who is online.
+//! The presence lane of the stand-in's session shard.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,36 +12,36 @@ use tokio::time::interval;
 
 use crate::stand_in::{LEADER, SESSIONS, group};
 
-/// Who is online, as the edge says it, and signals to users.
+/// The online users that the edge has reported, and the signals to users.
 #[derive(Debug, Default)]
 pub struct Presence {
     pub online: watch::Sender<BTreeSet<UserNumber>>,
-    /// The active ones among them.
+    /// The online users who are active.
     pub active: watch::Sender<BTreeSet<UserNumber>>,
-    /// Signed-out users, with the times.
+    /// Signed-out users, with the time of the sign-out in Unix milliseconds.
     pub signed_out: watch::Sender<Vec<(UserNumber, u64)>>,
     /// While set, no lane opens.
     pub leaderless: AtomicBool,
     signals: Mutex<Vec<FedSignal>>,
     sent: watch::Sender<usize>,
-    /// How often a lane was opened.
+    /// The number of lanes opened so far.
     pub opened: watch::Sender<usize>,
-    /// Where the edge says it is.
+    /// The region and address that the edge has reported.
     pub place: watch::Sender<Option<EdgePlace>>,
     /// Bumped to end the lane.
     pub cut: watch::Sender<usize>,
-    /// Bumped to have the lane say nothing from now on, as that of a node that was killed.
+    /// Bumped to make the lane fall silent, as if its node had been killed.
     pub killed: watch::Sender<usize>,
 }
 
 impl Presence {
-    /// Passes a signal on to the users it names.
+    /// Forwards a signal to the users that it names.
     pub fn signal(&self, signal: FedSignal) {
         self.signals.lock().push(signal);
         self.sent.send_modify(|sent| *sent += 1);
     }
 
-    /// Serves the lane of the edge.
+    /// Serves one presence lane of the edge.
     pub async fn serve(&self, node: NodeId, mut writer: LaneWriter, mut reader: LaneReader) {
         if node != LEADER || self.leaderless.load(Ordering::SeqCst) {
             return;
@@ -78,7 +78,7 @@ impl Presence {
                 _ = cut.changed() => break,
                 _ = killed.changed() => {
                     self.online.send_modify(BTreeSet::clear);
-                    // Held until the edge has given it up.
+                    // Keep the lane open until the edge closes it.
                     while let Ok(Some(_)) = reader.next().await {}
                     return;
                 }
@@ -112,7 +112,7 @@ impl Presence {
                 all.extend(active);
                 all.retain(|user| !idle.contains(user));
             }),
-            // What users read is for edges that others are at.
+            // Read positions are meant for a user's other edges, and there are none here.
             PresenceRequest::Read(_) => {}
         });
         reply

@@ -51,14 +51,14 @@ async fn a_client_that_reads_no_answers_is_closed_at_the_drain_deadline_all_the_
         edge.core.append(1, key, vec![0; 30 * 1024].into());
     }
     let mut client = Client::open(&edge, "ann").await;
-    // Many times what the window of a stream holds.
+    // The responses are many times the stream's flow-control window.
     for _ in 0..40 {
         let history = frames::history(client.next_request(), 1, 0, Direction::Before, 4);
         client.say(history).await;
     }
     let gateway = edge.gateway.take().unwrap();
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(3)));
-    // By its session, not with the endpoint as a whole.
+    // The reason shows that its session closed it, and not the shutdown of the whole endpoint.
     let closed = tokio::time::timeout(PATIENCE, client.link.closed()).await;
     assert!(
         matches!(&closed, Ok(LinkClosed::Peer { code: 502, reason }) if reason == "the edge is draining"),

@@ -1,4 +1,4 @@
-//! What an edge says of who is online, and signals that come to users because of it.
+//! An edge's presence reports, and the signals to users that are routed by them.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ pub fn numbers(edge: &Edge, names: &[&str]) -> BTreeSet<UserNumber> {
     names.iter().map(number).collect()
 }
 
-/// Waits until the edge says that these users are online and nobody else.
+/// Waits until the edge has reported exactly these users as online.
 pub async fn expect_online(edge: &Edge, names: &[&str]) {
     let expected = numbers(edge, names);
     let mut online = edge.core.presence.online.subscribe();
@@ -38,7 +38,7 @@ async fn a_signal_to_users_reaches_their_sessions_whatever_these_are_subscribed_
         let heard = session.datagram().await;
         assert_eq!((heard.channel, &heard.content_type[..]), (None, "calling"));
     }
-    // Eve hears what is for her first, and ann's other sessions would hear what ann sends to herself.
+    // Eve did not get the first signal, and a signal to oneself reaches one's other sessions.
     let other = Client::open(&edge, "ann").await;
     ann.signal(None, &["ann", "eve"], "ringing").await;
     other.expect_signal("ann", "ringing").await;
@@ -68,7 +68,7 @@ async fn who_is_online_is_said_anew_after_a_node_has_died() {
     said_anew(|presence| presence.killed.send_modify(|killed| *killed += 1)).await;
 }
 
-/// Expects the edge to open another lane when something has become of the first.
+/// Expects the edge to open a new lane and report its users again, after `lose` has broken the first.
 async fn said_anew(lose: impl FnOnce(&Presence)) {
     let edge = Edge::with_follower().await;
     let mut ann = Client::open(&edge, "ann").await;
@@ -98,7 +98,7 @@ async fn a_user_is_online_as_long_as_any_session_is() {
     }
     expect_online(&edge, &["ann", "bob"]).await;
     sessions.truncate(1);
-    // Told later than all who have left.
+    // Eve's login is a barrier: it is reported after the sessions above were dropped.
     let eve = Client::open(&edge, "eve").await;
     expect_online(&edge, &["ann", "bob", "eve"]).await;
     drop((sessions, eve));

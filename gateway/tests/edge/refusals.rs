@@ -1,4 +1,4 @@
-//! What the cluster refuses, and what an edge does before it says so.
+//! Refusals by the core, and the edge's retries and checks before it passes them on.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::client::{Client, in_time};
 use crate::frames::{self, expect_frame};
 use crate::stand_in::{Edge, channel, group, ts_of, user};
 
-/// What the bodies of a session's waiting sends may take.
+/// The limit on the total body size of a session's queued sends.
 const SENDS_WAITING_BYTES: usize = 1024 * 1024;
 
 fn refusal(code: Code) -> Refusal {
@@ -81,7 +81,7 @@ async fn a_refusal_of_a_held_grant_is_confirmed_with_a_fresh_one() {
     edge.core.grants_void_below.store(made, Ordering::SeqCst);
     assert!(matches!(client.send(1, 2, "b").await, Message::Ack(_)));
     assert_eq!(edge.core.grants.load(Ordering::SeqCst), made + 1);
-    // A fresh one that is refused as well is the answer.
+    // If the fresh grant is refused too, the refusal is final.
     edge.core.grants_void_below.store(usize::MAX, Ordering::SeqCst);
     assert!(matches!(client.send(1, 3, "c").await, Message::Error(error) if error.code == 302));
 }
@@ -142,17 +142,17 @@ async fn a_refusal_of_the_core_comes_through_with_its_code() {
 
 #[tokio::test]
 async fn a_refusal_behind_an_attempt_that_may_have_been_carried_out_is_not_told_as_final() {
-    // Of two replicas one may go on with what the other had accepted before it stopped.
+    // With two replicas, one may still commit a proposal that the other accepted before it failed.
     let edge = Edge::with_follower().await;
     let mut client = Client::open(&edge, "ann").await;
     for open in [Code::Unavailable, Code::StoreFailed] {
-        // Taken from the end.
+        // Popped from the end, so `open` comes first.
         let answers = vec![refusal(Code::RetryTooOld), refusal(open)];
         edge.core.refuse_appends.lock().extend(answers);
         let answer = client.send(1, 1, "a").await;
         assert!(matches!(answer, Message::Error(error) if error.code == Code::Unavailable.number()));
     }
-    // Nothing is open about the next attempt.
+    // The next send has no earlier attempt with an unknown outcome.
     edge.core.refuse_appends.lock().push(refusal(Code::RetryTooOld));
     let answer = client.send(1, 1, "a").await;
     assert!(matches!(answer, Message::Error(error) if error.code == Code::RetryTooOld.number()));
@@ -162,7 +162,7 @@ async fn a_refusal_behind_an_attempt_that_may_have_been_carried_out_is_not_told_
 async fn a_final_refusal_is_told_as_final_although_another_node_is_not_reached() {
     let edge = Edge::with_dead_follower().await;
     let mut client = Client::open(&edge, "ann").await;
-    // Each call begins with another node.
+    // Each call starts at a different node.
     for _ in 0..4 {
         edge.core.refuse_appends.lock().push(refusal(Code::RetryTooOld));
         let answer = client.send(1, 1, "a").await;
@@ -177,7 +177,7 @@ async fn a_final_refusal_is_told_as_final_although_another_node_is_not_reached()
 async fn sends_into_one_channel_that_are_in_flight_together_keep_their_order() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
-    // The first one has to wait; none may overtake it.
+    // The first send has to be retried, and no other may overtake it.
     let no_leader = Refusal::NotLeader { leader: None };
     edge.core.refuse_appends.lock().extend(vec![no_leader; 2]);
     for key in 1..=20 {
@@ -233,11 +233,11 @@ async fn a_send_after_a_join_elsewhere_is_not_judged_by_what_others_were_told_be
     let request = early.next_request();
     early.say(frames::send(request, 1, 1)).await;
     held.reached().await;
-    // The user joins by another edge, of which this one hears nothing.
+    // The user joins through another edge, without this one being notified.
     edge.core.strangers.lock().clear();
     let request = late.next_request();
     late.say(frames::send(request, 1, 2)).await;
-    // It waits for the answer that is under way.
+    // After the pong, the second send is waiting for the grant request in flight.
     late.ping().await;
     held.release();
     assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
@@ -257,7 +257,7 @@ async fn a_send_to_a_channel_that_was_just_made_is_not_judged_by_what_others_wer
     edge.core.restore(1);
     let request = late.next_request();
     late.say(frames::send(request, 1, 2)).await;
-    // It waits for the answer that is under way.
+    // After the pong, the second send is waiting for the channel lookup in flight.
     late.ping().await;
     held.release();
     assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
@@ -276,7 +276,7 @@ async fn a_refusal_is_not_confirmed_by_a_grant_that_others_had_asked_for_before_
     let request = early.next_request();
     early.say(frames::send(request, 1, 2)).await;
     held.reached().await;
-    // From now on the user may send; this edge judges by what it holds, and asks again.
+    // The user gains the permission, modelled as a new group version. The cached grant is refused once more, so the edge refetches it.
     edge.core.fence(&user("eve"), FenceKind::Mute);
     forbid();
     let request = late.next_request();
@@ -284,7 +284,7 @@ async fn a_refusal_is_not_confirmed_by_a_grant_that_others_had_asked_for_before_
     while edge.core.appends.load(Ordering::SeqCst) < 3 {
         tokio::task::yield_now().await;
     }
-    // It waits for the answer that is under way.
+    // After the pongs, the second send is waiting for the grant request in flight.
     for _ in 0..5 {
         late.ping().await;
     }
@@ -297,13 +297,13 @@ async fn a_refusal_is_not_confirmed_by_a_grant_that_others_had_asked_for_before_
 async fn a_subscription_outlives_another_request_for_it_that_fails() {
     let edge = Edge::start().await;
     edge.core.append(1, 1, "x".into());
-    // The edge follows the channel, and holds its entry.
+    // Makes the edge follow the channel.
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
     let mut client = Client::open(&edge, "ann").await;
     edge.core.hold_pages.send_replace(true);
     let by_time = Subscribe {
-        // Before that one, which a page alone tells.
+        // Before the first entry, so that the edge must read a page to resolve it.
         ts: Ts(ts_of(Seq(1)).0 - 1),
         ..frames::subscribe(client.next_request(), 1, Position::default())
     };
@@ -336,7 +336,7 @@ async fn a_send_after_a_join_is_not_judged_by_an_answer_from_before_it() {
     edge.core.strangers.lock().clear();
     let request = late.next_request();
     late.say(frames::send(request, 1, 1)).await;
-    // Only an answer of its own comes before the older one may go.
+    // The older request is still held, so this ack proves that the send has fetched its own grant.
     assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
     held.release();
     early.expect_refusal(302).await;
@@ -346,7 +346,7 @@ async fn a_send_after_a_join_is_not_judged_by_an_answer_from_before_it() {
 async fn sends_that_wait_for_others_are_bounded_in_bytes() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
-    // The first one waits for what the core knows of its sender, and the others for the first.
+    // The first send waits for the sender's grant, and the others queue behind it.
     edge.core.rounds.hold();
     let count = 2 + SENDS_WAITING_BYTES / BODY_BYTES_MAX;
     for _ in 0..count {

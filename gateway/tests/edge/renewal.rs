@@ -1,4 +1,4 @@
-//! An edge that takes other certificates and settings while clients are connected.
+//! Reloading certificates and settings while clients are connected.
 
 use std::time::{Duration, SystemTime};
 
@@ -23,7 +23,7 @@ fn certificate(files: &LeafFiles) -> ClientTlsFiles {
     }
 }
 
-/// Connects as somebody who trusts one CA alone.
+/// Whether a client that trusts only `ca` can connect.
 async fn sees(edge: &Edge, ca: &std::path::Path) -> bool {
     let client = ClientEndpoint::new(&Trust::ca_file(ca).unwrap()).unwrap();
     match client.connect(edge.addr, "localhost").await {
@@ -42,7 +42,7 @@ async fn clients_notice_nothing_of_a_new_certificate_and_the_next_ones_see_it() 
     let folder = tempfile::tempdir().unwrap();
     let new = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
 
-    // Half a pair, and what is no certificate, change nothing.
+    // A mismatched key and a file that is no certificate are both refused, and change nothing.
     let mut mixed = certificate(&new);
     mixed.key.clone_from(&edge.config.tls.key);
     assert!(gateway.renew_certificate(&mixed).is_err());
@@ -56,7 +56,7 @@ async fn clients_notice_nothing_of_a_new_certificate_and_the_next_ones_see_it() 
 
     assert!(gateway.renew_certificate(&certificate(&new)).unwrap());
     assert!(!gateway.renew_certificate(&certificate(&new)).unwrap());
-    // Each worker shows it: clients come to any of them.
+    // Repeated, because connections land on any worker, and each must serve the new certificate.
     for _ in 0..8 {
         assert!(!sees(&edge, &edge.ca).await && sees(&edge, &new.ca).await);
     }

@@ -1,4 +1,4 @@
-//! What an edge says of entries that retention has removed.
+//! How an edge reports entries that retention has removed.
 
 use throng_protocol::ids::Seq;
 use throng_protocol::message::{Direction, Message, Page, Start};
@@ -15,7 +15,7 @@ async fn edge() -> Edge {
     edge
 }
 
-/// Takes deliveries up to an entry: what each frame names before its entries, says to be gone, and brings.
+/// Receives deliveries up to the entry `last`, and returns each frame's `prev`, `oldest` and seqs.
 async fn taken(client: &mut Client, last: u64) -> Vec<(u64, u64, Vec<u64>)> {
     let mut frames: Vec<(u64, u64, Vec<u64>)> = Vec::new();
     while frames.last().is_none_or(|(_, _, seqs)| !seqs.contains(&last)) {
@@ -51,7 +51,7 @@ async fn what_goes_under_an_open_feed_is_told_and_held_no_longer() {
     edge.core.keep_from(1, 12);
     edge.core.fill(1, 13..=13);
     client.take(1, 12, 13).await;
-    // The feed has told both, so whoever comes now is told too, though the ring had the entries.
+    // The feed has announced the removal, so a new subscriber starts after it although the ring held those entries.
     let mut late = Client::open(&edge, "bob").await;
     let subscribed = late.subscribe(1, Some(9)).await;
     assert_eq!(
@@ -67,7 +67,7 @@ async fn a_reader_whose_next_entries_go_is_told_with_what_follows() {
     edge.core.fill(1, 1..=9);
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
-    // The feed says nothing of it.
+    // The paused feed does not announce the removal.
     edge.core.hush.send_replace(true);
     edge.core.keep_from(1, 6);
     let subscribed = client.subscribe(1, Some(2)).await;

@@ -1,11 +1,11 @@
-//! The stand-in's management of one group: its version, its fences, and the grants it makes.
+//! The stand-in's management state of one group: its version, its fences and the claims of its grants.
 
 use std::collections::{HashMap, HashSet};
 
 use throng_protocol::cluster::{Fence, FenceKind, FenceTable, Fenced, GrantClaims, Permissions};
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, UserId, UserNumber};
 
-/// A fence and its places.
+/// A fence, and its position in each channel.
 #[derive(Debug)]
 pub struct Placed {
     pub fence: Fence,
@@ -13,20 +13,19 @@ pub struct Placed {
 }
 
 impl Placed {
-    /// After which entry of a channel it lies; one without entries begins after it.
+    /// The entry after which the fence lies in a channel; 0 if the channel was empty then.
     pub fn place(&self, channel: ChannelNumber) -> Seq {
         self.places.get(&channel).copied().unwrap_or_default()
     }
 }
 
-/// The group.
 #[derive(Debug, Default)]
 pub struct Group {
     version: u64,
     /// Ascending by version.
     pub fences: Vec<Placed>,
     pub muted: HashMap<UserNumber, u64>,
-    /// Private channels, and who gets in.
+    /// The access lists of private channels.
     pub private: HashMap<ChannelNumber, HashSet<UserNumber>>,
     pub moderator: Option<UserNumber>,
     pub deleted: HashSet<ChannelNumber>,
@@ -81,7 +80,7 @@ impl Group {
         }
     }
 
-    /// The fences before a position, and how many they are.
+    /// The fence table of a channel as of the entry `from`, and the number of fences that it covers.
     pub fn table(&self, channel: ChannelNumber, from: Seq) -> (FenceTable, usize) {
         let before = self
             .fences

@@ -1,5 +1,4 @@
-//! How often somebody waits for the core. An edge may be on another continent: what does not depend on an answer has to be asked
-//! for before it comes.
+//! Round trips to the core until a channel is open. An edge may be on another continent, so independent requests must be concurrent.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +13,7 @@ use crate::frames;
 use crate::stand_in::{Edge, channel, group, user};
 
 impl Client {
-    /// A session of a user who says what comes next; `rounds` are what the edge asks for until it is open.
+    /// Logs in with the intent to open channel 1. `rounds` lists the requests expected in each round trip before the `Welcome`.
     async fn arrive(edge: &Edge, user: &str, rounds: &[&[&str]]) -> Self {
         let mut client = Self::greet(edge).await;
         let opens = vec![Intent {
@@ -37,7 +36,7 @@ impl Client {
             .await;
     }
 
-    /// What somebody asks for who opens a channel.
+    /// Sends the three requests with which a client opens a channel.
     async fn ask_for_channel(&mut self) {
         let request = self.next_request();
         self.say(frames::subscribe(request, 1, Position::default())).await;
@@ -52,7 +51,7 @@ impl Client {
         .await;
     }
 
-    /// The answers to that, whichever comes first.
+    /// Expects the responses to those requests, in any order.
     async fn expect_channel(&mut self) {
         let mut kinds = BTreeSet::new();
         for _ in 0..3 {
@@ -70,7 +69,7 @@ impl Client {
     }
 }
 
-/// What the edge asks for when a user opens a channel whose feed is not open: nothing of it depends on the rest.
+/// The edge's concurrent requests when a user opens a channel that it does not follow yet.
 const OPENED: [&str; 4] = ["follow", "page", "page", "hidden"];
 
 async fn start() -> Edge {
@@ -173,13 +172,13 @@ async fn a_core_of_an_older_version_is_asked_as_before() {
     let _other = Client::open(&edge, "ann").await;
     edge.core.rounds.hold();
     let mut client = Client::arrive(&edge, "bob", &[&["user"]]).await;
-    // Asked for though nothing but the hint says so.
+    // Prefetched because of the intent alone.
     edge.core.rounds.next(vec!["grant", "channel"]).await;
     edge.core.rounds.release();
     client.ask_for_channel().await;
     client.expect_channel().await;
     edge.core.rounds.hold();
-    // The question is not tried again with everybody.
+    // The unsupported `Arrive` is not tried again at later logins.
     let _eve = Client::arrive(&edge, "eve", &[&["user"]]).await;
 }
 
@@ -189,7 +188,7 @@ async fn what_a_client_says_that_it_opens_lets_nobody_in() {
     let (bob, eve) = (user("bob"), user("eve"));
     edge.core.fence(&bob, FenceKind::Kick);
     let mut kicked = Client::arrive(&edge, "bob", &[]).await;
-    // A member when the session opened, and not any more when the channel is asked for.
+    // Eve is a member at login, but no longer when she opens the channel.
     let mut late = Client::arrive(&edge, "eve", &[]).await;
     edge.core.fence(&eve, FenceKind::Kick);
     for client in [&mut kicked, &mut late] {

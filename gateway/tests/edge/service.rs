@@ -1,4 +1,4 @@
-//! An edge that loses the core: what its clients are told, and who still gets in.
+//! An edge that loses the core: its `Service` notices, its readiness, and which clients it still admits.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,10 +15,10 @@ use crate::client::{Client, PATIENCE, token};
 use crate::stand_in::{Edge, silent_address, start_gateway};
 use crate::way::Link;
 
-/// The edge that others are told of.
+/// The alternative edge that notices name.
 const OTHER: &str = "other:7443";
 
-/// Within what time clients should be somewhere else.
+/// The time within which clients must be notified, so that they can move.
 const MOVED: Duration = Duration::from_secs(5);
 
 async fn far_edge() -> (Edge, Arc<Link>) {
@@ -34,7 +34,7 @@ fn lost(edges: &[&str]) -> Service {
     }
 }
 
-/// Whether somebody new gets a connection.
+/// Whether the edge accepts a new connection.
 async fn takes_somebody(edge: &Edge) -> bool {
     let endpoint = edge.client_endpoint();
     match endpoint.connect(edge.addr, "localhost").await {
@@ -60,7 +60,7 @@ async fn clients_are_told_that_their_edge_has_lost_the_core_and_that_it_has_it_a
     }
     assert!(begun.elapsed() < MOVED, "{:?}", begun.elapsed());
     assert!(!takes_somebody(&edge).await);
-    // Sessions go on, and requests are answered.
+    // Sessions stay open, and requests get a response.
     ann.ping().await;
     let refused = ann.send(1, 2, "not now").await;
     assert!(
@@ -87,7 +87,7 @@ async fn an_edge_that_knows_no_other_takes_clients_without_the_core_and_tells_th
     let mut ann = Client::open(&edge, "ann").await;
     link.cut(true);
     assert_eq!(ann.service().await, lost(&[]));
-    // What the edge knows of her is enough to let her in.
+    // The edge's caches suffice for her login.
     let mut again = Client::greet(&edge).await;
     assert!(matches!(
         again.authenticate(token("ann")).await,
@@ -123,7 +123,7 @@ async fn an_edge_becomes_ready_with_core_nodes_that_have_no_list_of_erased_users
     Edge::of_an_older_core_with_dead_follower().await.ready().await;
 }
 
-/// As after a recovery, when other nodes have joined the one that was left and it ends before the edge hears of them.
+/// As after a recovery, when new nodes have joined the survivor and it stops before the edge has learned of them.
 #[tokio::test]
 async fn an_edge_whose_known_core_nodes_are_gone_asks_the_configured_ones() {
     let edge = Edge::start().await;
@@ -161,7 +161,7 @@ async fn a_cut_of_a_second_and_a_half_is_no_loss() {
     let mut ann = Client::open(&edge, "ann").await;
     link.cut(true);
     let back = link.return_after(Duration::from_millis(1_500)).await;
-    // A loss would be told by then.
+    // Long enough for a `Service` notice to have arrived.
     for key in 1.. {
         ann.send(1, key, "x").await;
         if back.elapsed() > Duration::from_secs(3) {

@@ -1,4 +1,4 @@
-//! Signals through an edge: who hears them, how they come, and what is dropped.
+//! Signals through an edge: their recipients, their transport, and when they are dropped.
 
 use bytes::Bytes;
 use throng_protocol::cluster::{FedSignal, SignalContent};
@@ -36,7 +36,7 @@ impl Client {
         assert!(matches!(answer, Message::Done(Done { .. })), "{answer:?}");
     }
 
-    /// Expects that the next signal is this one, and that none came before it.
+    /// Expects the next datagram to be this signal.
     pub async fn expect_signal(&self, sender: &str, content_type: &str) {
         let heard = self.datagram().await;
         assert_eq!(
@@ -55,7 +55,7 @@ async fn member(edge: &Edge, name: &str, channels: &[u64]) -> Client {
     client
 }
 
-/// A signal of the core's own making.
+/// A signal for the stand-in to feed directly; its content type is its id.
 fn fed(id: u64, to_group: bool) -> FedSignal {
     FedSignal {
         id,
@@ -81,7 +81,7 @@ async fn a_signal_reaches_who_is_subscribed_and_neither_its_sender_nor_other_cha
     let eve = member(&edge, "eve", &[ANNEX]).await;
     ann.signal(Some(HALL), &[], "typing").await;
     bob.expect_signal("ann", "typing").await;
-    // Whatever is heard first was sent later than what is not to be heard.
+    // These later signals must be the first that Ann and Eve receive, which proves that neither got the one above.
     bob.signal(Some(HALL), &[], "waving").await;
     ann.expect_signal("bob", "waving").await;
     bob.signal(Some(ANNEX), &[], "knocking").await;
@@ -110,7 +110,7 @@ async fn a_signal_to_the_group_is_heard_once_however_often_it_comes() {
     ann.signal(None, &[], "calling").await;
     let heard = bob.datagram().await;
     assert_eq!((heard.channel, &heard.content_type[..]), (None, "calling"));
-    // As it comes from two shards, and again after an attempt whose answer was lost.
+    // Duplicates, as from two shards and from a retry after a lost response.
     for _ in 0..3 {
         edge.core.signal(None, fed(5, true));
     }
@@ -174,7 +174,7 @@ async fn signals_are_refused_as_messages_are_and_above_their_rate() {
 #[tokio::test]
 async fn what_a_session_is_not_told_is_counted() {
     const SIGNALS: u64 = 400;
-    // One worker goes through signals in the order they came.
+    // A single worker handles signals in order, so Eve's signal is a barrier.
     let edge = Edge::start().await;
     let _bob = member(&edge, "bob", &[HALL]).await;
     let eve = member(&edge, "eve", &[ANNEX]).await;
@@ -185,7 +185,7 @@ async fn what_a_session_is_not_told_is_counted() {
     let metrics = edge.metrics().await;
     let count = |outcome| figure(&metrics, &format!("throng_gateway_signals_{outcome}_total")) as u64;
     let (told, dropped) = (count("told"), count("dropped"));
-    // Eve may have got hers before it was counted.
+    // Eve may have received her signal before it was counted.
     let all = told + dropped >= SIGNALS;
     assert!(
         all && told >= 100 && dropped > 0,

@@ -1,4 +1,4 @@
-//! Asking by time stamp: the same as asking by the position it stands for.
+//! Requests by timestamp are equivalent to requests by the corresponding position.
 
 use bytes::Bytes;
 use throng_protocol::ids::{Position, Seq, Ts};
@@ -12,7 +12,7 @@ use crate::stand_in::{Edge, at, ring_of, ts_of};
 
 const LAST: u64 = 12;
 
-/// An edge whose ring holds only the last of twelve entries, stamped 10, 20 and so on.
+/// An edge with twelve entries, timestamped 10, 20 and so on, of which its ring holds at most four.
 async fn edge() -> (Edge, Client) {
     let edge = Edge::with(ring_of(4)).await;
     let mut client = Client::open(&edge, "ann").await;
@@ -22,7 +22,7 @@ async fn edge() -> (Edge, Client) {
     (edge, client)
 }
 
-/// Every entry's stamp, and those between, before and behind them.
+/// Every entry's timestamp, and some before, between and after them.
 fn stamps() -> impl Iterator<Item = u64> {
     (1..=LAST * 10 + 5)
         .step_by(3)
@@ -30,7 +30,7 @@ fn stamps() -> impl Iterator<Item = u64> {
         .chain([u64::MAX])
 }
 
-/// The last entry with this stamp or an earlier one.
+/// The seq of the last entry at or before a timestamp.
 fn place(ts: u64) -> u64 {
     (1..=LAST).filter(|seq| ts_of(Seq(*seq)).0 <= ts).count() as u64
 }

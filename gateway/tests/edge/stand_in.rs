@@ -1,4 +1,4 @@
-//! An edge under test and the core node it talks to.
+//! The fixture: an edge under test, and the stand-in, a fake core with in-memory state and fault injection.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{SocketAddr, UdpSocket};
@@ -64,13 +64,13 @@ pub const CLUSTER: &str = "test";
 pub const SECRET: &[u8] = b"a secret of at least thirty-two bytes";
 pub const EPOCH: Epoch = Epoch(1);
 
-/// Whoever may kick and mute.
+/// The only user who may kick and mute.
 pub const CREATOR: &str = "ann";
 
-/// What the stand-in's logs take for the time, Unix milliseconds.
+/// The fixed time of mute checks and signals, in Unix milliseconds.
 const NOW_MS: u64 = 1_000;
 
-/// The stamp of an entry: strictly ascending, with gaps, as clocks give them.
+/// An entry's timestamp: strictly ascending, with gaps like those of a real clock.
 pub fn ts_of(seq: Seq) -> Ts {
     Ts(seq.0 * 10)
 }
@@ -78,57 +78,57 @@ pub fn ts_of(seq: Seq) -> Ts {
 /// The node that leads all shards.
 pub const LEADER: NodeId = NodeId(1);
 
-/// A node that lags behind without saying so, if there is one.
+/// The optional second node. If it runs, it opens feeds but never sends entries, like a replica that lags unnoticed.
 const FOLLOWER: NodeId = NodeId(2);
 
-/// How far a feed of a channel has got.
+/// The progress of one channel's feed.
 #[derive(Debug)]
 struct Fed {
     sent: Seq,
-    /// Fences of the group told.
+    /// The number of the group's fences that were sent.
     told: usize,
-    /// The oldest entry that is kept, as told.
+    /// The oldest retained entry, as last announced.
     oldest: Seq,
 }
 
-/// What the stand-in holds and how it misbehaves when told to.
+/// The stand-in's data, request counters and fault switches.
 #[derive(Debug, Default)]
 pub struct State {
     logs: Mutex<BTreeMap<ChannelNumber, Vec<Entry>>>,
     users: Mutex<HashMap<UserId, UserNumber>>,
-    /// Grows with every append; feeds look when it does.
+    /// Bumped on every change that feeds must send, to wake them.
     grown: watch::Sender<usize>,
-    /// Users that management takes for members.
+    /// Users who are not members. All others are.
     pub strangers: Mutex<Vec<UserId>>,
-    /// Answers to the next appends instead of appending.
+    /// Refusals for the next appends, popped from the end.
     pub refuse_appends: Mutex<Vec<Refusal>>,
-    /// Grants made before this many are taken for outdated by appends.
+    /// Appends refuse the first this many grants as `not_member`.
     pub grants_void_below: AtomicUsize,
     pub grants: AtomicUsize,
     pub appends: AtomicUsize,
-    /// When the last message was tried first.
+    /// The `first_attempt_ms` of the last append.
     pub first_attempt_ms: AtomicU64,
     /// How far the core's clock is ahead.
     pub ahead_ms: AtomicU64,
     pub pages: AtomicUsize,
-    /// Entries that an edge reads to keep them.
+    /// The number of reads that fill the edge's history cache.
     pub stretches: AtomicUsize,
-    /// Questions about pages that an edge keeps.
+    /// The number of requests that revalidate cached pages.
     pub place_questions: AtomicUsize,
-    /// Readings of an app's keys.
+    /// The number of `MetaRequest::App` lookups.
     pub apps: AtomicUsize,
-    /// The ids of its keys.
+    /// The ids of every known app's token keys.
     pub kids: Mutex<Vec<String>>,
     pub known_apps: Mutex<Vec<AppId>>,
-    /// Holds the answer to the next grant.
+    /// Holds the response to the next grant request.
     pub hold_grant: Hold,
-    /// The same with the next channel.
+    /// Holds the response to the next channel lookup.
     pub hold_channel: Hold,
-    /// The same with the next page of a catch-up.
+    /// Holds the next page of a catch-up.
     pub hold_catch_up: Hold,
-    /// While set, pages are not answered, and refused afterwards.
+    /// While set, page reads are held. They are refused once it is cleared.
     pub hold_pages: watch::Sender<bool>,
-    /// Told when a page is held.
+    /// Notified when a page read is held.
     pub page_held: Notify,
     pub no_leader: AtomicBool,
     /// While set, management shards have no leader.
@@ -140,34 +140,33 @@ pub struct State {
     pub cut_feeds: watch::Sender<usize>,
     /// The fence version in the last `Follow`.
     pub fences_held: watch::Sender<u64>,
-    /// Entries that the next batch leaves out at its beginning.
+    /// The number of entries that the next feed batch omits at its start, except its last one.
     pub skip: AtomicUsize,
-    /// Channels that fences are said not to hold in yet.
+    /// The channels that responses to kicks and mutes list as pending.
     pub pending: Mutex<Vec<ChannelId>>,
-    /// Fences of the group and their places.
     group: Mutex<Group>,
     pub audiences: audience::Audiences,
-    /// Signals let through, each to a channel or to the whole group; feeds bring them once.
+    /// Accepted signals, each for a channel or for the whole group. Each open feed lane sends them once.
     signals: Mutex<Vec<(Option<ChannelNumber>, FedSignal)>>,
-    /// The oldest entry that channels keep; the first for those that are not named.
+    /// The oldest retained entry, by channel; 1 for channels that are not listed.
     oldest: Mutex<BTreeMap<ChannelNumber, Seq>>,
     /// Events for the leader's feed to send next.
     injected: Mutex<Vec<FeedEvent>>,
-    /// While set, feeds bring nothing new.
+    /// While set, open feeds send no further events.
     pub hush: watch::Sender<bool>,
     pub map: Mutex<ClusterMap>,
-    /// What the last message was beside its body.
+    /// The options of the last appended message.
     pub said: Mutex<Option<Box<KeptQualities>>>,
-    /// Mentions that shards know of, ascending by their places.
+    /// Each shard's mentions, with their ascending cursor positions.
     pub mentions: Mutex<BTreeMap<ShardId, Vec<(u64, Mention)>>>,
-    /// A shard that has no leader when it is asked for mentions.
+    /// A shard that refuses reads of mentions as if it had no leader.
     pub mentions_away: Mutex<Option<ShardId>>,
-    /// Up to where users have read, and how many commands said so.
+    /// Read positions by user and channel; `read_commands` counts the requests that reported them.
     pub reads: Mutex<BTreeMap<(String, ChannelNumber), Position>>,
     pub read_commands: AtomicUsize,
-    /// The management shard that does not know the groups of users yet.
+    /// A management shard that cannot list a user's groups yet.
     pub upgrading: Mutex<Option<ShardId>>,
-    /// While set, management does not say how far the group is.
+    /// While set, `GroupRequest::Extent` is refused as unavailable.
     pub no_extent: AtomicBool,
     /// The reads of delivery policies: the channel and the time of each.
     pub policy_reads: watch::Sender<Vec<(Option<ChannelId>, tokio::time::Instant)>>,
@@ -175,11 +174,9 @@ pub struct State {
     pub delivery: Mutex<Option<DeliveryPolicy>>,
     /// While set, the list of erased users is unavailable.
     pub no_erasures: AtomicBool,
-    /// Signals to users, wherever they are online.
     pub presence: Presence,
-    /// What users have hidden, by their names and the channels.
+    /// Hidden messages, by user name and channel.
     pub hidden: Mutex<BTreeMap<(String, ChannelNumber), BTreeSet<Seq>>>,
-    /// Answers that are held back.
     pub rounds: Rounds,
     pub limits: policy::Limits,
     pub lists: Mutex<lists::Lists>,
@@ -191,7 +188,7 @@ pub struct State {
 /// The session shard.
 pub const SESSIONS: ShardId = ShardId(201);
 
-/// Channels are named by their number.
+/// Parses a channel's name, which in these tests is its number.
 pub fn number(channel: &ChannelId) -> Option<ChannelNumber> {
     channel.as_str().parse().ok().map(ChannelNumber)
 }
@@ -251,7 +248,7 @@ impl State {
         seq
     }
 
-    /// Removes the entries before one, as retention does.
+    /// Removes the entries before `oldest`, as retention does.
     pub fn keep_from(&self, channel: u64, oldest: u64) {
         self.oldest.lock().insert(ChannelNumber(channel), Seq(oldest));
         self.grown.send_modify(|grown| *grown += 1);
@@ -267,7 +264,7 @@ impl State {
         let log = logs.get(&channel).map(Vec::as_slice).unwrap_or_default();
         let anchor = match (anchor, direction) {
             (Anchor::Seq(seq), _) => seq,
-            // The place between two entries, as a position after or before it.
+            // Convert the timestamp to the equivalent exclusive seq anchor.
             (Anchor::Ts(ts), Direction::After) => Seq(log.partition_point(|entry| entry.ts <= ts) as u64),
             (Anchor::Ts(ts), Direction::Before) => Seq(log.partition_point(|entry| entry.ts < ts) as u64 + 1),
         };
@@ -300,12 +297,12 @@ impl State {
         }
     }
 
-    /// What the core's clock says.
+    /// The core's clock, in Unix milliseconds.
     pub fn now_ms(&self) -> u64 {
         virtual_time::unix_ms() + self.ahead_ms.load(Ordering::SeqCst)
     }
 
-    /// What management says of a user and the places that the user opens.
+    /// The response to `Arrive`: the user's number, and the grants and channels for the user's intents.
     fn arrival(
         &self,
         (app, user): (&AppId, &UserId),
@@ -376,7 +373,7 @@ impl State {
         })
     }
 
-    /// As a shard answers what it takes from a retry alone.
+    /// Handles a send with an unresolved quote as a shard does: only the retry of a stored message succeeds.
     fn repeat(&self, channel: ChannelNumber, key: ClientMessageId) -> Answer {
         let logs = self.logs.lock();
         let mut log = logs.get(&channel).into_iter().flatten();
@@ -391,7 +388,7 @@ impl State {
         }
     }
 
-    /// A member's number, and nobody's for others.
+    /// Returns `number` if it is a member's, and 0 otherwise.
     fn member(&self, number: UserNumber) -> UserNumber {
         let users = self.users.lock();
         let named = users.iter().find(|(_, known)| **known == number);
@@ -421,13 +418,13 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Passes a signal on, as one shard does.
+    /// Forwards a signal on the feeds, as a message shard does.
     pub fn signal(&self, channel: Option<ChannelNumber>, signal: FedSignal) {
         self.signals.lock().push((channel, signal));
         self.grown.send_modify(|grown| *grown += 1);
     }
 
-    /// The signals after the first `told`, for whoever follows these channels.
+    /// The feed events for the `followed` channels from the signals after the cursor, which it advances.
     fn signals_to(&self, followed: &BTreeMap<ChannelNumber, Fed>, told: &mut usize) -> Vec<FeedEvent> {
         let signals = self.signals.lock();
         let new = signals.iter().skip(std::mem::replace(told, signals.len()));
@@ -476,10 +473,10 @@ impl State {
         Grant::write(&claims, Level::FIRST)
     }
 
-    /// What comes next on a channel's feed: entries up to the next fence, then the fence.
+    /// The next events of a channel's feed: retention, a batch of entries up to the next fence, and that fence once it is reached.
     fn go_on(&self, channel: ChannelNumber, fed: &mut Fed) -> Vec<FeedEvent> {
         let mut page = self.page(channel, Anchor::Seq(fed.sent), Direction::After, 300);
-        // Read after the page: a fence that was not there yet lies after it.
+        // Read the fences after the page: one that is added later then lies after the page's entries.
         let group = self.group.lock();
         let next = group.fences.get(fed.told);
         let next = next.map(|fence| (fence.fence, fence.place(channel)));
@@ -520,7 +517,7 @@ impl State {
         events
     }
 
-    /// A user's number, if there is one.
+    /// Looks up a user's number without assigning one.
     pub fn known(&self, user: &UserId) -> Option<UserNumber> {
         self.users.lock().get(user).copied()
     }
@@ -531,7 +528,7 @@ impl State {
         *users.entry(user.clone()).or_insert(next)
     }
 
-    /// As the shard judges a grant: stale ones are never answered with anything else.
+    /// Checks a grant as a shard does: staleness first, and then the mute if the request `sends`.
     fn judge(&self, grant: &Grant, sends: bool) -> Result<(), Refusal> {
         let claims = grant.read().unwrap();
         let group = self.group.lock();
@@ -546,12 +543,12 @@ impl State {
         Ok(())
     }
 
-    /// A channel by its name; none for one that was deleted.
+    /// Looks up a channel by name; `None` if it was deleted.
     fn number(&self, channel: &ChannelId) -> Option<ChannelNumber> {
         number(channel).filter(|number| !self.group.lock().deleted.contains(number))
     }
 
-    /// As management judges who gets into channels.
+    /// Those of `channels` that exist and that the user can access.
     fn accessible(
         &self,
         of: (&AppId, &GroupId),
@@ -575,7 +572,7 @@ impl State {
         self.group.lock().private.contains_key(&channel)
     }
 
-    /// Makes a channel private, with these users on its list; a fence for everybody lies after what was appended.
+    /// Makes a channel private with this access list, and places a channel-wide fence at the head.
     pub fn close(&self, channel: u64, users: &[&str]) -> u64 {
         let users = users
             .iter()
@@ -586,7 +583,7 @@ impl State {
         self.place(UserNumber(0), FenceKind::Channel(channel))
     }
 
-    /// Puts a user on the list of a private channel, which no shard need be told by a fence.
+    /// Adds a user to a private channel's access list, which needs no fence.
     pub fn let_in(&self, channel: u64, user: &str) {
         let number = self.number_of(&UserId::new(user).unwrap());
         let mut group = self.group.lock();
@@ -595,7 +592,7 @@ impl State {
         group.next_version();
     }
 
-    /// Takes a user off the list of a private channel.
+    /// Removes a user from a private channel's access list, with a fence.
     pub fn put_out(&self, channel: u64, user: &str) -> u64 {
         let number = self.number_of(&UserId::new(user).unwrap());
         let mut group = self.group.lock();
@@ -610,7 +607,7 @@ impl State {
         self.grown.send_modify(|grown| *grown += 1);
     }
 
-    /// Makes a deleted channel anew.
+    /// Recreates a deleted channel.
     pub fn restore(&self, channel: u64) {
         self.group.lock().deleted.remove(&ChannelNumber(channel));
     }
@@ -648,7 +645,7 @@ impl State {
         })
     }
 
-    /// Ends a membership, as the core does for another edge; the fence lies after what was appended.
+    /// Fences a user at the heads, as if through another edge. A kind that ends reading also ends the membership.
     pub fn fence(&self, user: &UserId, kind: FenceKind) -> u64 {
         if kind.ends_reading() {
             self.strangers.lock().push(user.clone());
@@ -667,9 +664,9 @@ impl State {
         lists.read_all.iter().map(|(shard, _)| *shard).collect()
     }
 
-    /// Puts a fence after what was appended.
+    /// Places a fence at the head of every channel, and returns its version.
     fn place(&self, number: UserNumber, kind: FenceKind) -> u64 {
-        // Also held while entries are appended: a fence lies between two of them.
+        // Appends take this lock too, so the fence lies exactly between two entries.
         let logs = self.logs.lock();
         let heads = logs
             .iter()
@@ -680,7 +677,7 @@ impl State {
         version
     }
 
-    /// Takes the right to send away, or gives it back, which needs no fence.
+    /// Mutes a user with a fence, or for 0 unmutes without one.
     pub fn mute(&self, user: &UserId, until_ms: u64) -> u64 {
         let number = self.number_of(user);
         self.group.lock().muted.insert(number, until_ms);
@@ -761,7 +758,7 @@ impl State {
         answer
     }
 
-    /// Feeds channels; a node that does not lead opens feeds and brings nothing.
+    /// Serves a feed lane. A follower opens feeds but sends no entries.
     async fn feed(&self, node: NodeId, version: u16, mut writer: LaneWriter, mut reader: LaneReader) {
         let mut grown = self.grown.subscribe();
         let mut cut = self.cut_feeds.subscribe();
@@ -811,7 +808,7 @@ impl State {
                     .iter()
                     .any(|event| matches!(event, FeedEvent::Batch { .. } | FeedEvent::Fence { .. }))
                 {
-                    // What did not fit comes with the next look.
+                    // More may be pending, so run the loop again.
                     grown.mark_changed();
                 }
                 events.append(&mut self.audiences.unsent.lock());
@@ -827,7 +824,7 @@ impl State {
     }
 }
 
-/// An edge and the core node it talks to, on this machine.
+/// An edge under test and its stand-in core, on loopback.
 pub struct Edge {
     pub gateway: Option<Gateway>,
     pub core: Arc<State>,
@@ -838,7 +835,7 @@ pub struct Edge {
     _watchdog: watchdog::Watchdog,
 }
 
-/// How an edge under test and its core differ from the usual ones.
+/// The options of the fixture.
 struct Setup<'a> {
     limits: GatewayLimits,
     /// The number of workers, which run in real time. `None` is one worker on the test's runtime, in virtual time.
@@ -877,22 +874,22 @@ impl Edge {
         Self::set_up(|setup| setup.limits = limits).await
     }
 
-    /// In a cluster from before there were session shards.
+    /// In a cluster without session shards, as an older release created it.
     pub async fn without_session_shards() -> Self {
         Self::set_up(|setup| setup.session_shards = 0).await
     }
 
-    /// With two worker threads, in real time: for tests of what passes between threads.
+    /// With two worker threads, in real time: for tests of cross-thread delivery.
     pub async fn threaded() -> Self {
         Self::with_workers(2).await
     }
 
-    /// The same with other limits.
+    /// Like [`Self::threaded`], with other limits.
     pub async fn threaded_with(limits: GatewayLimits) -> Self {
         Self::set_up(|setup| (setup.workers, setup.limits) = (Some(2), limits)).await
     }
 
-    /// With so many workers, in real time.
+    /// With the given number of worker threads, in real time.
     pub async fn with_workers(workers: usize) -> Self {
         Self::set_up(|setup| setup.workers = Some(workers)).await
     }
@@ -907,7 +904,7 @@ impl Edge {
         Self::set_up(|setup| setup.versions = versions).await
     }
 
-    /// With a core node of the first release, and a follower that nobody reaches.
+    /// With a core node of the first release, and an unreachable follower.
     pub async fn of_an_older_core_with_dead_follower() -> Self {
         Self::set_up(|setup| (setup.versions, setup.dead) = (&[FIRST_VERSION], Some(FOLLOWER))).await
     }
@@ -917,16 +914,16 @@ impl Edge {
         Self::set_up(|setup| setup.nodes = &[LEADER, FOLLOWER]).await
     }
 
-    /// With a follower that nobody reaches.
+    /// With an unreachable follower.
     pub async fn with_dead_follower() -> Self {
         Self::set_up(|setup| setup.dead = Some(FOLLOWER)).await
     }
 
-    /// With a follower, and nodes that are reached at other addresses than those they listen on.
+    /// With a follower, and with each node behind the proxy address that `front` returns for it.
     pub async fn over(front: &dyn Fn(&str) -> String) -> Self {
         let edge = Self::set_up(|setup| (setup.nodes, setup.front) = (&[LEADER, FOLLOWER], front)).await;
         edge.core.reports_leads.store(true, Ordering::SeqCst);
-        // The first clients of an edge that is far away and has only started are told to try again.
+        // A distant edge that has just started would refuse its first logins as unavailable.
         edge.ready().await;
         edge
     }
@@ -951,7 +948,7 @@ impl Edge {
         in_time("the edge's readiness", self.gateway().ready()).await;
     }
 
-    /// What the edge counts, as Prometheus reads it.
+    /// The response of `/metrics`, in the Prometheus text format.
     pub async fn metrics(&self) -> String {
         self.get("/metrics").await
     }
@@ -1060,7 +1057,7 @@ fn start_core(ca: &DevCa, state: &Arc<State>, node: NodeId, versions: &[u16]) ->
     tokio::spawn(async move {
         while let Some(handshake) = endpoint.accept().await {
             let state = Arc::clone(&state);
-            // Side by side, as a real node does: one that was given up on the way would hold up all after it.
+            // Concurrently, as in a real node: an abandoned handshake would otherwise block all later ones.
             tokio::spawn(async move {
                 if let Ok(connection) = handshake.finish(Duration::from_secs(5)).await {
                     serve(state, node, connection).await;
@@ -1131,7 +1128,7 @@ pub fn channel(number: u64) -> ChannelId {
     ChannelId::new(&number.to_string()).unwrap()
 }
 
-/// Whether a message quotes one of a channel that its edge found no number for.
+/// Whether a message quotes another channel that the edge could not resolve to a number.
 fn quotes_nothing(qualities: Option<&Qualities>) -> bool {
     let quote = qualities.and_then(|qualities| qualities.quote.as_ref());
     quote.is_some_and(|quote| quote.channel.is_some() && quote.number == ChannelNumber(0))

@@ -1,4 +1,4 @@
-//! Tokens: who gets in, and how the others are told.
+//! Authentication: valid and refused tokens, key rotation, and clock differences.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -39,7 +39,7 @@ async fn a_clock_that_is_set_holds_for_new_sessions_and_ends_none() {
         edge.core.first_attempt_ms.load(Ordering::SeqCst)
     };
     assert_eq!(first_attempt(&mut before, 1).await, 1);
-    // Longer than a token of an hour lives, and than a session may be silent.
+    // A step beyond both the token's lifetime of an hour and the session's idle timeout.
     AHEAD_S.store(7_200, Ordering::SeqCst);
     let mut client = Client::greet(&edge).await;
     let mut claims = claims("app", "ann", 7_200 + 60);
@@ -57,7 +57,7 @@ async fn a_clock_that_is_set_holds_for_new_sessions_and_ends_none() {
         other => panic!("not welcome: {other:?}"),
     }
     before.ping().await;
-    // Its sender reckons by the clock of before; the core is told the same moment by the right one.
+    // The old session still uses the time before the step, so the edge translates its timestamps for the core.
     assert!(first_attempt(&mut before, 2).await.abs_diff(7_200_001) < 60_000);
     assert_eq!(first_attempt(&mut client, 3).await, 1);
 }
@@ -69,7 +69,7 @@ async fn attempts_are_told_by_the_core_s_clock_where_it_is_another() {
     edge.core.ahead_ms.store(3 * day_ms, Ordering::SeqCst);
     edge.set_gateway(start_gateway(edge.config.clone()).await);
     let mut client = Client::open(&edge, "ann").await;
-    // Until the edge has compared them.
+    // Repeat until the edge has measured the offset of the core's clock.
     for key in 1.. {
         let ack = client.send(1, key, "tried at 1").await;
         assert!(matches!(ack, Message::Ack(_)), "{ack:?}");
@@ -79,7 +79,7 @@ async fn attempts_are_told_by_the_core_s_clock_where_it_is_another() {
             break;
         }
     }
-    // An edge with a right clock was tried a minute ago.
+    // A first attempt a minute ago, through an edge with a correct clock, is not translated.
     let tried_ms = edge.core.now_ms() - 60_000;
     let ack = client.send_again(1, 0, "tried elsewhere", tried_ms).await;
     assert!(matches!(ack, Message::Ack(_)), "{ack:?}");

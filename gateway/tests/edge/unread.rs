@@ -1,4 +1,4 @@
-//! What users have read, and what is unread.
+//! Read positions and unread counts.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -37,12 +37,12 @@ impl Client {
         .await;
     }
 
-    /// How many messages of the first channel are unread.
+    /// The unread count of channel 1.
     async fn unread(&mut self) -> u64 {
         self.told(1).await.expect("the channel is told")
     }
 
-    /// The same of any channel; `None` if it is not told of.
+    /// The unread count of a channel; `None` if the response does not list it.
     async fn told(&mut self, number: u64) -> Option<u64> {
         let request = self.next_request();
         self.say(ReadUnread {
@@ -75,7 +75,7 @@ async fn what_is_read_on_one_device_is_read_on_all() {
     assert!(matches!(phone.mark_read(EPOCH, 3).await, Message::ReadUpTo(_)));
     assert_eq!(laptop.unread().await, 2);
     assert_eq!(bob.unread().await, 5);
-    // Nobody has read what was not written, nor another log.
+    // Positions beyond the head or of another epoch are refused.
     for (epoch, seq) in [(EPOCH, 6), (EPOCH, u64::MAX), (Epoch(9), 3)] {
         let error = expect_frame!(Error, phone.mark_read(epoch, seq).await);
         assert_eq!(error.code, Code::TargetUnknown.number());
@@ -109,7 +109,7 @@ async fn what_was_read_last_counts_though_the_client_closes_at_once() {
     for seq in 1..=5 {
         let mut phone = Client::open(&edge, "ann").await;
         phone.say_read(EPOCH, seq).await;
-        // The last frame and the end of the stream come together.
+        // The last frame and the end of the stream arrive together.
         phone.writer.finish();
         phone.link.closed().await;
     }
@@ -151,7 +151,7 @@ async fn a_channel_that_opens_to_a_member_is_told_of_at_once() {
     assert_eq!((bob.told(1).await, bob.told(2).await), (Some(1), None));
     edge.core.let_in(2, "bob");
     assert_eq!(bob.told(2).await, Some(1));
-    // What is closed was looked for by a grant of now.
+    // A channel that is no longer accessible is omitted, and each request fetches a fresh grant.
     edge.core.put_out(2, "bob");
     assert_eq!(bob.told(2).await, None);
     let grants = edge.core.grants.load(Ordering::SeqCst);

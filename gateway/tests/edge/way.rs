@@ -1,4 +1,4 @@
-//! The way between an edge and its core nodes: slow, lossy if a test wants that, and away now and then.
+//! A UDP proxy that simulates a long-distance link between an edge and the core: latency, jitter, optional loss and outages.
 
 use std::net::{SocketAddr, UdpSocket as StdSocket};
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
-/// That of another continent.
+/// The round-trip time to another continent.
 pub const ROUND_TRIP: Duration = Duration::from_millis(250);
 
-/// One packet in so many is lost: 2 %.
+/// On a lossy link, one in this many packets is dropped: 2 %.
 const LOST_ONE_IN: usize = 50;
 
-/// Packets on their way to one end: far more than these tests send within half a round trip.
+/// The maximum number of packets in flight per direction: far more than these tests send within half a round trip.
 const PASSING_MAX: usize = 4_096;
 
 /// The link of an edge to all core nodes.
@@ -26,28 +26,28 @@ pub struct Link {
     packets: AtomicUsize,
 }
 
-/// Where packets come from, or go to.
+/// The address of one side's peer, updated from each packet that it sends.
 type SharedAddr = Arc<Mutex<SocketAddr>>;
 
 impl Link {
-    /// Loses everything from now on, or nothing more.
+    /// Starts or ends an outage, during which all packets are dropped.
     pub fn cut(&self, cut: bool) {
         self.cut.store(cut, Ordering::SeqCst);
     }
 
-    /// Loses a packet now and then from now on.
+    /// Turns on packet loss.
     pub fn wear(&self) {
         self.lossy.store(true, Ordering::SeqCst);
     }
 
-    /// Ends a cut after so long, and says when that was.
+    /// Ends the outage after `away`, and returns the time of its end.
     pub async fn return_after(&self, away: Duration) -> Instant {
         sleep(away).await;
         self.cut(false);
         Instant::now()
     }
 
-    /// An address at which the edge reaches a core node over this link.
+    /// Starts a proxy for a core node, and returns the address that the edge must dial.
     pub fn front(self: &Arc<Self>, core: &str) -> String {
         let core: SocketAddr = core.parse().unwrap();
         let [front, behind] = [(); 2].map(|()| {
@@ -56,7 +56,7 @@ impl Link {
             Arc::new(UdpSocket::from_std(socket).unwrap())
         });
         let address = front.local_addr().unwrap();
-        // Nobody is spoken to before the edge has sent something.
+        // The edge's address is a placeholder until its first packet; the core sends nothing before that.
         let (edge, core): (SharedAddr, SharedAddr) =
             (Arc::new(Mutex::new(address)), Arc::new(Mutex::new(core)));
         let there = (front, edge);
@@ -66,7 +66,7 @@ impl Link {
         address.to_string()
     }
 
-    /// Carries packets one way. They keep their order, and take between half a round trip and 15 ms more.
+    /// Forwards packets in one direction, in order, with a delay of half a round trip plus up to 15 ms.
     async fn carry(self: Arc<Self>, from: (Arc<UdpSocket>, SharedAddr), to: (Arc<UdpSocket>, SharedAddr)) {
         let (passing, mut passed) = mpsc::channel::<(Instant, Vec<u8>)>(PASSING_MAX);
         tokio::spawn(async move {
@@ -86,7 +86,7 @@ impl Link {
             }
             let jitter = Duration::from_millis(number as u64 * 7 % 16);
             let at = Instant::now() + ROUND_TRIP / 2 + jitter;
-            // What has no room is lost, as on any link.
+            // A full queue drops the packet, as on a real link.
             let _ = passing.try_send((at, packet[..length].to_vec()));
         }
     }

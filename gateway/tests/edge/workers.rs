@@ -50,7 +50,7 @@ async fn clients_of_all_workers_get_everything_once_wherever_they_move() {
         }
         for client in &mut clients {
             client.take(CHANNEL, last, last + 5).await;
-            // What it sends next shows the edge its new address.
+            // The client's next packet migrates the connection to its new address.
             client.endpoint.rebind().unwrap();
         }
         last += 5;
@@ -72,7 +72,7 @@ async fn clients_of_all_workers_get_everything_once_wherever_they_move() {
         last * CLIENTS
     );
     assert!(figure(&metrics, "throng_gateway_delivered_bytes_total") > last * CLIENTS);
-    // All of them hear that the edge drains, and it ends when they have gone.
+    // The clients of all workers receive the `Drain`, and the drain ends once they have left.
     let draining = tokio::spawn(edge.gateway.take().unwrap().drain(PATIENCE));
     for client in &mut clients {
         assert!(matches!(client.hear().await, Message::Drain(_)));

@@ -1,4 +1,4 @@
-//! What the stand-in answers, by where requests go.
+//! The stand-in's request handlers, by route.
 
 use std::sync::atomic::Ordering;
 
@@ -286,7 +286,7 @@ impl State {
         Ok(Reply::Unread { index: 1, counts })
     }
 
-    /// The later one of two places counts.
+    /// Stores a read position; the higher one wins.
     fn take_read(&self, read: UserRead) -> ReadUpTo {
         let mut reads = self.reads.lock();
         let held = reads.entry((read.user.to_string(), read.channel)).or_default();
@@ -297,7 +297,7 @@ impl State {
         }
     }
 
-    /// Everything after what was read.
+    /// Counts every entry after the read position as unread.
     fn unread_of(&self, ask: &UnreadAsk) -> ChannelUnread {
         let head = self.logs.lock().get(&ask.channel).map_or(0, Vec::len) as u64;
         let read = ask.position.map_or(0, |position| position.seq.0);
@@ -313,7 +313,7 @@ impl State {
         }
     }
 
-    /// The group of a member, with the channels that let the member in.
+    /// A member's view of the group: a grant and the accessible channels.
     fn membership(&self, of: (&AppId, &GroupId), number: UserNumber) -> Answer {
         let users = self.users.lock();
         let user = users.iter().find(|(_, known)| **known == number);
@@ -359,7 +359,7 @@ impl State {
         }))
     }
 
-    /// A list has only the group with channels.
+    /// The memberships for a channel list: the one test group, on the shard that owns it.
     fn list(&self, shard: ShardId, app: &AppId, number: UserNumber) -> Answer {
         let home = self
             .map
@@ -375,7 +375,7 @@ impl State {
         }
     }
 
-    /// Everybody is in 150 groups, every other one on either shard.
+    /// Every user is in 150 groups, which alternate between the two management shards.
     fn memberships(&self, shard: ShardId, after: Option<&GroupId>, limit: u32) -> Answer {
         if *self.upgrading.lock() == Some(shard) {
             return Err(Refusal::Code {
@@ -463,7 +463,7 @@ impl State {
         }
     }
 
-    /// As a shard judges who gets into a channel.
+    /// Checks that a channel exists and, given a grant, that its user is on the access list of a private one.
     pub(super) fn lets_in(&self, channel: ChannelNumber, grant: Option<&Grant>) -> Result<(), Refusal> {
         let group = self.group.lock();
         if group.deleted.contains(&channel) {
@@ -480,7 +480,7 @@ impl State {
     }
 }
 
-/// Whose grant something is written by.
+/// The grant of a write; `None` for the back end.
 fn member(by: &By) -> Option<&Grant> {
     match by {
         By::Member(grant) => Some(grant),
@@ -488,7 +488,7 @@ fn member(by: &By) -> Option<&Grant> {
     }
 }
 
-/// Whose grant something is read by.
+/// The grant of a read, if it has one.
 fn reader(request: &ChannelRequest) -> Option<&Grant> {
     match request {
         ChannelRequest::Changes { grant, .. }

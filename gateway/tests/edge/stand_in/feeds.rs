@@ -26,7 +26,6 @@ impl State {
         (entry.qualities, entry.sender_number) = (qualities.boxed(), UserNumber(u64::MAX));
     }
 
-    /// An entry of a log.
     pub fn entry(&self, channel: u64, seq: usize) -> Entry {
         self.logs.lock()[&ChannelNumber(channel)][seq - 1].clone()
     }

@@ -1,4 +1,4 @@
-//! What an edge asks about pages that it keeps.
+//! The stand-in's side of the history cache: revalidations and cache fills.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -63,7 +63,7 @@ impl State {
         })
     }
 
-    /// All blocks as they are.
+    /// The current version of every block of a channel.
     fn states(&self, channel: ChannelNumber) -> Vec<BlockState> {
         let logs = self.logs.lock();
         let mut versions: BTreeMap<Block, Seq> = BTreeMap::new();
@@ -89,7 +89,7 @@ impl State {
         Ok(Reply::Stretch(Stretch { page, blocks }))
     }
 
-    /// Takes a message back, and tells feeds so.
+    /// Recalls a message, appends the change and wakes the feeds.
     pub fn recall(&self, channel: u64, target: u64) {
         let (number, mut logs) = (ChannelNumber(channel), self.logs.lock());
         let log = logs.get_mut(&number).unwrap();
