@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_addresses_with_a_port_are_taken() {
+    fn host_names_and_ip_addresses_with_a_port_are_accepted() {
         for (text, host, port) in [
             ("edge-1:4433", "edge-1", 4433),
             ("edge_1.chat.example.:1", "edge_1.chat.example.", 1),
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_connected_to_says_what_is_wrong() {
+    fn a_malformed_address_is_rejected_with_the_reason() {
         for (text, why) in [
             ("", "the address is empty"),
             ("edge-1", "the port is missing"),

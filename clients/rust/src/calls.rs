@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn calls_come_in_their_order_however_many_wait() {
+    async fn calls_are_dequeued_in_order_however_many_wait() {
         let queue = CallQueue::default();
         let places: Vec<_> = (0..1_000).map(|id| queue.call(command(id))).collect();
         for id in 0..1_000 {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn of_calls_that_were_left_only_so_many_are_kept() {
+    async fn the_number_of_detached_calls_is_bounded() {
         let queue = CallQueue::default();
         let kept = LEFT_MAX as u64;
         (0..kept + 5).for_each(|id| drop(queue.call(command(id))));

@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_a_long_name_may_react_with_whatever_there_is() {
+    fn long_names_and_long_reactions_fit_into_keys() {
         let (long, longer) = ("n".repeat(64), "m".repeat(64));
         // The last one has 35 bytes.
         for reaction in ["👍", "👨‍👩‍👧", "thanks a lot for it!", "and/or", "👩🏽‍❤️‍💋‍👨🏿"]
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reacted_is_who_wrote_the_key_and_not_whom_it_names() {
+    fn a_reaction_is_attributed_to_its_sender_and_not_to_the_name_in_its_key() {
         let (ann, bob, eve, app) = (("ann", 1), ("bob", 2), ("eve", 3), ("demo", 0));
         let mut reactions = Reactions::default();
         let told = |reactions: &Reactions| {

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_does_not_take_signals_misses_the_oldest() {
+    async fn a_lagging_receiver_misses_the_oldest_signals() {
         let listeners = Listeners::default();
         listeners.tell(signal(0));
         let mut signals = listen(&listeners);

@@ -473,7 +473,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reset_is_told_before_another_entry_comes() {
+    async fn a_gap_is_reported_without_waiting_for_the_next_entry() {
         let (told, items) = mpsc::channel(1);
         let mut subscription = Subscription {
             id: 1,

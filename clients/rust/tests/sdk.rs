@@ -86,7 +86,7 @@ fn assert_follows(after: u64, taken: &[Delivery]) {
 }
 
 #[tokio::test]
-async fn a_client_sends_reads_history_and_receives_what_it_subscribed_to() {
+async fn a_client_sends_reads_history_and_receives_deliveries() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
     let client = quic_client(&world).await;
@@ -144,7 +144,7 @@ async fn a_dropped_connection_resumes_on_another_edge_without_loss_or_repeat() {
 }
 
 #[tokio::test]
-async fn sends_whose_acks_are_lost_are_stored_once_and_answered_once_in_order() {
+async fn sends_whose_acks_are_lost_are_stored_once_and_in_order() {
     let (world, (group, channel)) = (World::new(), names());
     let client = quic_client(&world).await;
     world.lose_acks.store(2, Ordering::SeqCst);
@@ -174,7 +174,7 @@ async fn sends_whose_acks_are_lost_are_stored_once_and_answered_once_in_order() 
 }
 
 #[tokio::test]
-async fn a_drained_edge_is_left_for_the_one_it_names() {
+async fn a_client_moves_from_a_draining_edge_to_the_named_alternative() {
     let (world, (group, channel)) = (World::new(), names());
     let (first, second) = (world.edge("edge-1"), world.edge("edge-2"));
     let client = Client::connect(config(&world, vec![first])).await.unwrap();
@@ -191,7 +191,7 @@ async fn a_drained_edge_is_left_for_the_one_it_names() {
 }
 
 #[tokio::test]
-async fn a_slow_application_stops_the_reading_of_deliveries_and_loses_none() {
+async fn a_slow_application_applies_backpressure_and_loses_no_delivery() {
     const ENTRIES: usize = 3_000;
     let (world, (group, channel)) = (World::new(), names());
     let mut config = config(&world, vec![world.edge("edge-1")]);
@@ -218,7 +218,7 @@ async fn a_slow_application_stops_the_reading_of_deliveries_and_loses_none() {
 }
 
 #[tokio::test]
-async fn a_frozen_client_goes_on_where_it_stood() {
+async fn a_frozen_client_resumes_without_a_gap() {
     let (world, (group, channel)) = (World::new(), names());
     let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
@@ -231,7 +231,7 @@ async fn a_frozen_client_goes_on_where_it_stood() {
 }
 
 #[tokio::test]
-async fn a_bad_token_is_refused_with_its_code_and_not_tried_again() {
+async fn a_bad_token_is_refused_with_its_code_and_not_retried() {
     let world = World::new();
     let mut config = config(&world, vec![world.edge("edge-1")]);
     config.tokens = Arc::new(StaticToken("bad".to_owned()));
@@ -249,7 +249,7 @@ async fn a_bad_token_is_refused_with_its_code_and_not_tried_again() {
 }
 
 #[tokio::test]
-async fn a_server_name_that_is_set_is_the_only_one_that_is_taken() {
+async fn an_explicit_server_name_must_match_the_certificate() {
     let world = World::new();
     let edge = world.edge("edge-1");
     let by_default = config(&world, vec![edge.clone()]);
@@ -266,7 +266,7 @@ async fn a_server_name_that_is_set_is_the_only_one_that_is_taken() {
 }
 
 #[tokio::test]
-async fn an_edge_of_another_authority_is_not_believed() {
+async fn an_edge_with_a_certificate_of_another_ca_is_untrusted() {
     let (world, other) = (World::new(), World::new());
     let mut config = config(&world, vec![other.edge("edge-1")]);
     config.trust = world.trust();
@@ -278,7 +278,7 @@ async fn an_edge_of_another_authority_is_not_believed() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_said_after_the_time_given() {
+async fn a_silent_edge_is_unreachable_after_the_connect_timeout() {
     let world = World::new();
     // A socket that never responds.
     let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -302,7 +302,7 @@ async fn a_body_over_the_limit_is_refused_with_the_protocols_code() {
 }
 
 #[tokio::test]
-async fn what_a_run_left_unanswered_the_next_run_repeats_and_positions_go_on() {
+async fn a_restart_retries_unacknowledged_sends_and_resumes_stored_positions() {
     let (world, (group, channel)) = (World::new(), names());
     let store = Arc::new(MemoryStore::default());
     let edge = world.edge("edge-1");
@@ -373,7 +373,7 @@ async fn end_of(subscription: &mut Subscription) -> RequestError {
 }
 
 #[tokio::test]
-async fn a_kicked_clients_subscription_ends_with_its_code_and_a_new_one_begins_after_joining_again() {
+async fn a_kick_ends_the_subscription_and_a_rejoin_allows_a_new_one() {
     let (world, (group, channel)) = (World::new(), names());
     let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
@@ -393,7 +393,7 @@ async fn a_kicked_clients_subscription_ends_with_its_code_and_a_new_one_begins_a
 }
 
 #[tokio::test]
-async fn a_client_that_was_away_when_it_was_kicked_learns_it_when_it_resumes() {
+async fn a_client_kicked_while_offline_learns_it_on_resume() {
     let (world, (group, channel)) = (World::new(), names());
     let client = quic_client(&world).await;
     let mut entries = client.subscribe(&group, &channel, From::Head).await.unwrap();
@@ -427,7 +427,7 @@ async fn leaving_ends_the_groups_subscriptions_of_this_client() {
 }
 
 #[tokio::test]
-async fn a_kick_and_a_mute_tell_where_they_do_not_hold_yet() {
+async fn a_kick_and_a_mute_report_their_pending_channels() {
     let (world, (group, channel)) = (World::new(), names());
     let client = quic_client(&world).await;
     let bob = UserId::new("bob").unwrap();
@@ -446,7 +446,7 @@ async fn a_kick_and_a_mute_tell_where_they_do_not_hold_yet() {
 }
 
 #[tokio::test]
-async fn a_subscription_a_sync_and_history_may_begin_at_a_time_stamp() {
+async fn subscriptions_sync_and_history_can_start_at_a_timestamp() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 8, 10);
     let client = quic_client(&world).await;

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn distance_decides_between_continents_and_chance_within_a_region() {
+    fn latency_decides_between_continents_and_jitter_within_a_region() {
         let three = [("asia", 250), ("here", 1), ("america", 80)];
         assert_eq!(
             winners(&edges(&["asia", "here", "america"]), &three, 1_000),
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_edges_eight_are_asked_at_a_time_and_each_at_some_time() {
+    fn a_race_has_at_most_eight_edges_and_every_edge_is_tried_eventually() {
         let names: Vec<String> = (0..40).map(|n| format!("edge-{n}")).collect();
         let mut edges = Edges::new(names.clone());
         edges.learn(vec![took("edge-7", 3), took("edge-8", 90)]);
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_that_dies_does_not_bring_all_its_clients_to_each_of_the_others() {
+    fn the_clients_of_a_failed_edge_stagger_their_handshakes() {
         let mut edges = edges(&["a", "b", "c", "d", "e", "f", "g", "h"]);
         edges.go_to("a");
         for seed in 0..100 {
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_is_looked_for_again_while_a_nearer_one_is_known_or_one_was_never_reached() {
+    fn probing_continues_while_an_edge_is_faster_or_unmeasured() {
         let mut edges = edges(&["near", "far"]);
         edges.go_to("far");
         edges.learn(vec![took("far", 80)]);
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_that_does_not_keep_its_client_comes_ever_later() {
+    fn an_edge_that_keeps_dropping_its_client_is_dialled_later_each_time() {
         let mut edges = edges(&["near", "far"]);
         edges.learn(vec![took("near", 3), took("far", 150)]);
         edges.go_to("near");

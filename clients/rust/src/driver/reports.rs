@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_places_the_later_one_counts() {
+    fn read_positions_are_ordered_by_generation_and_then_by_position() {
         assert_eq!(later(read(0, 5), read(0, 9)), read(0, 9));
         assert_eq!(later(read(0, 9), read(0, 7)), read(0, 9));
         // Messages were marked as unread in between.
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_after_another_device_marked_messages_as_unread_counts() {
+    fn reading_on_after_another_device_marks_as_unread_uses_the_new_generation() {
         let mut place = Place::default();
         place.read(read(0, 10));
         assert_eq!(place.waiting.take(), Some(read(0, 10)));
@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_place_is_told_once_and_at_once_when_the_user_leaves() {
+    async fn a_position_is_reported_once_and_immediately_when_the_user_leaves() {
         let mut reports = Reports::default();
         reports.take(channel(1), noted(read(0, 5), false));
         assert_eq!(reports.next(), Some((channel(1), read(0, 5))));
@@ -515,7 +515,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn few_reports_are_on_their_way_at_once_and_none_is_left_at_the_end() {
+    async fn reports_in_flight_are_bounded_and_the_rest_is_flushed_on_close() {
         let mut reports = Reports::default();
         for number in 0..100 {
             reports.take(channel(number), noted(read(0, 5), true));

@@ -29,7 +29,7 @@ fn gap(after: u64, before: u64) -> NotLoaded {
 }
 
 #[tokio::test]
-async fn whoever_comes_back_sees_the_newest_page_and_loads_the_rest_from_either_end() {
+async fn a_late_resume_loads_the_newest_page_and_the_gap_fills_from_either_end() {
     let (world, (group, channel)) = (World::new(), names());
     let client = quic_client(&world).await;
     let mut timeline = Timeline::default();
@@ -79,7 +79,7 @@ async fn whoever_comes_back_sees_the_newest_page_and_loads_the_rest_from_either_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_was_long_without_a_connection_goes_on_with_the_newest_entries() {
+async fn a_long_disconnect_restarts_deliveries_at_the_head() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let (address, edge) = net.edge("edge-1", 20);

@@ -14,7 +14,7 @@ async fn opened(net: &Net, edges: &[&String], seed: u64) -> (Client, Subscriptio
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_flow_within_a_second_of_a_new_network_whether_or_not_links_outlive_it() {
+async fn deliveries_resume_within_a_second_of_a_network_change_with_or_without_migration() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let edge = net.edge("edge", 80).0;
@@ -37,7 +37,7 @@ async fn messages_flow_within_a_second_of_a_new_network_whether_or_not_links_out
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_without_an_edge_asks_at_once_when_there_is_another_network() {
+async fn a_disconnected_client_redials_immediately_after_a_network_change() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let (edge, place) = net.edge("edge", 80);
@@ -57,7 +57,7 @@ async fn a_client_without_an_edge_asks_at_once_when_there_is_another_network() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_opens_a_session_is_not_held_up_by_news_of_its_network() {
+async fn network_notifications_do_not_restart_a_recent_connection_attempt() {
     let net = Net::new(&World::new());
     let (edge, place) = net.edge("edge", 100);
     let asked = Arc::new(std::sync::atomic::AtomicUsize::new(0));
@@ -84,7 +84,7 @@ async fn a_client_that_opens_a_session_is_not_held_up_by_news_of_its_network() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_channel_can_be_subscribed_to_again_by_whoever_has_given_up_waiting() {
+async fn a_cancelled_subscribe_does_not_block_the_next_one() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let edge = net.edge("edge", 100).0;
@@ -99,7 +99,7 @@ async fn a_channel_can_be_subscribed_to_again_by_whoever_has_given_up_waiting() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_sent_in_the_background_and_everything_goes_on_after_it() {
+async fn a_client_sends_nothing_in_the_background_and_resumes_afterwards() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let (edge, place) = net.edge("edge", 100);
@@ -135,7 +135,7 @@ async fn nothing_is_sent_in_the_background_and_everything_goes_on_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_wakes_whenever_it_was_sent_to_the_background() {
+async fn a_client_resumes_from_the_background_at_any_stage_of_connecting() {
     let net = Net::new(&World::new());
     let edge = net.edge("edge", 40).0;
     for ms in 0..120 {
@@ -150,7 +150,7 @@ async fn a_client_wakes_whenever_it_was_sent_to_the_background() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_never_reached_an_edge_rests_and_closes_all_the_same() {
+async fn a_client_that_never_connected_can_suspend_and_close() {
     let world = World::new();
     let net = Net::new(&world);
     let (edge, place) = net.edge("edge", 100);
@@ -167,7 +167,7 @@ async fn a_client_that_never_reached_an_edge_rests_and_closes_all_the_same() {
 
 /// An entry counts as processed once the application polls for the next one; until then, a crash would redeliver it.
 #[tokio::test(start_paused = true)]
-async fn what_an_application_has_taken_and_not_done_with_comes_again_after_a_crash() {
+async fn the_saved_position_excludes_the_entry_that_is_being_processed() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let edge = net.edge("edge", 10).0;

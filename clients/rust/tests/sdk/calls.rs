@@ -23,7 +23,7 @@ async fn is_over(trouble: &mut watch::Receiver<Option<Trouble>>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sends_of_many_tasks_are_stored_in_the_order_in_which_they_began() {
+async fn sends_from_many_tasks_are_stored_in_call_order() {
     const SENDS: u64 = 600;
     let (world, (group, channel)) = (World::new(), names());
     let mut config = config(&world, vec![world.edge("edge-1")]);
@@ -51,7 +51,7 @@ async fn sends_of_many_tasks_are_stored_in_the_order_in_which_they_began() {
 }
 
 #[tokio::test]
-async fn a_mute_and_its_end_are_carried_out_in_their_order() {
+async fn mutes_of_one_user_are_applied_in_call_order() {
     let (world, (group, _)) = (World::new(), names());
     let client = quic_client(&world).await;
     let bob = UserId::new("bob").unwrap();
@@ -62,7 +62,7 @@ async fn a_mute_and_its_end_are_carried_out_in_their_order() {
 }
 
 #[tokio::test]
-async fn an_edge_that_cannot_be_connected_to_is_refused_at_once() {
+async fn a_malformed_edge_address_fails_immediately() {
     let world = World::new();
     let good = world.edge("edge-1");
     for wrong in [
@@ -91,7 +91,7 @@ async fn an_edge_that_cannot_be_connected_to_is_refused_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_was_started_tells_what_it_waits_for_and_when_that_is_over() {
+async fn a_stalled_client_reports_its_trouble_until_it_recovers() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let (address, edge) = net.edge("edge-1", 20);

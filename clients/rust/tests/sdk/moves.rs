@@ -53,7 +53,7 @@ async fn spread(net: &Net, edges: &[&String], clients: u64) -> std::collections:
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_nearest_edge_has_the_clients_and_edges_as_near_share_them() {
+async fn clients_pick_the_nearest_edge_and_spread_over_equally_near_ones() {
     let net = Net::new(&World::new());
     let [asia, here, america] =
         [("asia", 250), ("here", 2), ("america", 80)].map(|(n, ms)| net.edge(n, ms).0);
@@ -114,7 +114,7 @@ fn two_edges(world: &Arc<World>) -> (Net, [String; 2], [Arc<TestEdge>; 2]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_killed_edge_is_left_within_three_seconds_and_nothing_is_lost() {
+async fn failover_from_a_killed_edge_takes_under_three_seconds_and_loses_nothing() {
     for seed in 0..20 {
         let (net, [near, far], [place, _]) = two_edges(&World::new());
         let mut busy = Busy::new(client_of(&net, &[&near, &far], seed)).await;
@@ -128,7 +128,7 @@ async fn a_killed_edge_is_left_within_three_seconds_and_nothing_is_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_without_an_edge_is_served_a_second_and_two_round_trips_after_the_network_is_back() {
+async fn a_client_recovers_within_a_second_and_two_round_trips_after_an_outage() {
     for seed in 0..20 {
         let (net, [near, far], places) = two_edges(&World::new());
         // Like an edge that has lost the core.
@@ -151,7 +151,7 @@ async fn a_client_without_an_edge_is_served_a_second_and_two_round_trips_after_t
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_without_a_network_asks_less_and_less_often() {
+async fn an_offline_client_backs_off_its_handshakes() {
     let net = Net::new(&World::new());
     let (edge, place) = net.edge("edge", 20);
     let client = Client::connect(client_of(&net, &[&edge], 1)).await.unwrap();
@@ -168,7 +168,7 @@ async fn a_client_without_a_network_asks_less_and_less_often() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_whose_only_edge_is_killed_says_soon_that_it_waits() {
+async fn a_client_whose_only_edge_is_killed_reports_trouble_within_three_seconds() {
     let net = Net::new(&World::new());
     let (edge, place) = net.edge("edge", 20);
     let mut busy = Busy::new(client_of(&net, &[&edge], 1)).await;
@@ -184,7 +184,7 @@ async fn a_client_whose_only_edge_is_killed_says_soon_that_it_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_network_that_stands_still_for_a_while_costs_no_session() {
+async fn a_session_survives_a_short_network_stall() {
     let (net, [near, far], places) = two_edges(&World::new());
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
     busy.send_for(Duration::from_secs(1)).await;
@@ -200,7 +200,7 @@ async fn a_network_that_stands_still_for_a_while_costs_no_session() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_that_takes_long_to_upload_does_not_begin_anew_at_another_edge() {
+async fn a_slow_upload_does_not_trigger_a_failover() {
     let (net, [near, far], places) = two_edges(&World::new());
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
     busy.send_for(Duration::from_secs(1)).await;
@@ -211,7 +211,7 @@ async fn a_message_that_takes_long_to_upload_does_not_begin_anew_at_another_edge
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_comes_back_to_the_nearest_edge_within_two_minutes_and_rests_there() {
+async fn a_client_returns_to_the_nearest_edge_within_two_minutes_and_stops_probing() {
     let (net, [near, far], places) = two_edges(&World::new());
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
     places[0].kill();
@@ -239,7 +239,7 @@ async fn a_client_comes_back_to_the_nearest_edge_within_two_minutes_and_rests_th
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_comes_back_to_an_edge_that_was_busy_when_it_first_came() {
+async fn a_client_returns_to_an_edge_whose_first_handshake_was_slow() {
     let (net, [near, far], places) = two_edges(&World::new());
     places
         .iter()
@@ -272,7 +272,7 @@ async fn a_client_whose_first_handshake_took_long_stays_at_the_nearest_edge() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_edge_that_opens_no_session_is_tried_less_and_less_often() {
+async fn moves_to_an_edge_that_opens_no_session_back_off() {
     let (net, [near, far], places) = two_edges(&World::new());
     places[0].set(Door::Refuses);
     let client = Client::connect(client_of(&net, &[&near, &far], 1)).await.unwrap();
@@ -286,7 +286,7 @@ async fn an_edge_that_opens_no_session_is_tried_less_and_less_often() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_edge_that_refuses_handshakes_is_passed_over() {
+async fn an_edge_that_refuses_handshakes_is_skipped_until_it_recovers() {
     let (net, [near, far], places) = two_edges(&World::new());
     places[0].set(Door::Refuses);
     let client = Client::connect(client_of(&net, &[&near, &far], 1)).await.unwrap();
@@ -306,7 +306,7 @@ fn service(serves: bool, edges: &[&String]) -> Service {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_edge_that_does_not_serve_is_left_for_one_it_names() {
+async fn a_client_moves_from_an_edge_out_of_service_to_the_named_alternative() {
     let world = World::new();
     let (net, [near, far], places) = two_edges(&world);
     let mut busy = Busy::new(client_of(&net, &[&near], 1)).await;
@@ -319,7 +319,7 @@ async fn an_edge_that_does_not_serve_is_left_for_one_it_names() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_with_nowhere_to_go_stays_and_says_why_until_its_edge_serves_again() {
+async fn a_client_without_an_alternative_stays_and_reports_trouble_until_service_resumes() {
     let world = World::new();
     let (net, [near, far], places) = two_edges(&world);
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
@@ -375,7 +375,7 @@ async fn an_edge_of_other_apps_is_fatal_only_if_the_application_has_configured_i
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drained_client_has_its_next_link_before_it_leaves() {
+async fn a_drained_client_connects_to_the_next_edge_before_it_disconnects() {
     let world = World::new();
     let (net, [near, far], places) = two_edges(&world);
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;

@@ -14,7 +14,7 @@ fn block(language: &str) -> &'static str {
 }
 
 #[test]
-fn the_manifest_of_the_readme_names_all_that_its_program_uses() {
+fn the_readme_manifest_lists_every_crate_that_its_program_uses() {
     let manifest = block("toml");
     assert!(manifest.contains("throng-client = { git = ") && manifest.contains("rev = "));
     let uses = EXAMPLE.lines().filter_map(|line| line.strip_prefix("use "));
@@ -25,7 +25,7 @@ fn the_manifest_of_the_readme_names_all_that_its_program_uses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_program_of_the_readme_runs_as_it_stands() {
+async fn the_first_readme_program_equals_its_example_and_runs() {
     assert_eq!(
         block("rust"),
         EXAMPLE,
