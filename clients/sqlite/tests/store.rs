@@ -177,7 +177,7 @@ fn compare(kept: &Timeline, shown: &Timeline, log: &Log, at: &str) {
 }
 
 #[test]
-fn a_timeline_from_the_store_is_the_one_that_was_shown() {
+fn a_stored_timeline_matches_the_in_memory_one() {
     let seed = std::env::var("THRONG_SEED").map_or(1, |seed| seed.parse().expect("a number"));
     for seed in seed..seed + 12 {
         let (folder, mut random) = (
@@ -255,7 +255,7 @@ fn an_older_page_does_not_claim_the_changes_that_came_after_it() {
 }
 
 #[test]
-fn messages_without_an_answer_and_places_survive_in_their_order() {
+fn unacknowledged_messages_and_positions_survive_a_restart_in_order() {
     let folder = tempfile::tempdir().expect("a folder");
     let (path, (group, channel)) = (folder.path().join("ann.db"), place());
     let send = |id: u64, first_attempt_ms| StoredSend {
@@ -296,7 +296,7 @@ fn messages_without_an_answer_and_places_survive_in_their_order() {
 }
 
 #[test]
-fn where_a_subscription_begins_is_kept_at_once() {
+fn a_position_saved_at_once_is_visible_to_another_process() {
     let folder = tempfile::tempdir().expect("a folder");
     let (path, (group, channel)) = (folder.path().join("ann.db"), place());
     let at = |seq| Place {
@@ -313,7 +313,7 @@ fn where_a_subscription_begins_is_kept_at_once() {
 }
 
 #[test]
-fn a_channel_keeps_its_newest_entries_and_nothing_of_an_old_log() {
+fn a_channel_caches_only_its_newest_entries_of_the_current_epoch() {
     let folder = tempfile::tempdir().expect("a folder");
     let ((group, channel), store) = (place(), open(&folder.path().join("ann.db")));
     let newest = u64::from(ENTRIES_MAX) + 1_024;
@@ -343,7 +343,7 @@ fn a_channel_keeps_its_newest_entries_and_nothing_of_an_old_log() {
 }
 
 #[test]
-fn a_file_of_somebody_else_of_a_newer_build_or_of_something_else_is_refused_with_the_reason() {
+fn a_foreign_newer_or_invalid_file_is_refused_with_the_reason() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("ann.db");
     drop(open(&path));
