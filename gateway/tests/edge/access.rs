@@ -142,7 +142,7 @@ async fn refusal(client: &mut Client, request: Message) -> Error {
 }
 
 #[tokio::test]
-async fn who_is_not_on_the_list_is_told_in_every_request_what_is_told_of_a_channel_that_is_not_there() {
+async fn a_private_channel_is_indistinguishable_from_a_missing_one_in_every_request() {
     let edge = Edge::start().await;
     edge.core.fill(1, 1..=3);
     edge.core.close(1, &["ann"]);
@@ -164,7 +164,7 @@ async fn who_is_not_on_the_list_is_told_in_every_request_what_is_told_of_a_chann
 }
 
 #[tokio::test]
-async fn messages_of_a_channel_one_is_not_in_are_holes_that_say_so() {
+async fn messages_of_an_inaccessible_channel_are_no_permission_holes() {
     let edge = Edge::start().await;
     edge.core.fill(1, 1..=3);
     edge.core.close(1, &["ann"]);
@@ -193,7 +193,7 @@ async fn messages_of_a_channel_one_is_not_in_are_holes_that_say_so() {
 }
 
 #[tokio::test]
-async fn whoever_was_put_out_of_the_group_elsewhere_is_not_told_which_channels_there_are_not() {
+async fn a_user_kicked_through_another_edge_cannot_probe_for_missing_channels() {
     let edge = Edge::start().await;
     edge.core.delete(2);
     for place in 0..14 {
@@ -209,7 +209,7 @@ async fn whoever_was_put_out_of_the_group_elsewhere_is_not_told_which_channels_t
 }
 
 #[tokio::test]
-async fn a_quote_is_judged_by_who_gets_into_its_channel_now_and_not_when_others_asked() {
+async fn a_quote_is_authorized_by_current_access_and_not_by_an_earlier_lookup() {
     let edge = Edge::start().await;
     edge.core.fill(2, 1..=1);
     let mut ann = Client::open(&edge, "ann").await;
@@ -269,7 +269,7 @@ async fn a_retry_whose_quote_cannot_be_resolved_any_more_is_answered_by_its_shar
 }
 
 #[tokio::test]
-async fn who_is_let_in_gets_in_at_once_with_a_session_and_a_grant_from_before() {
+async fn new_access_applies_immediately_to_an_existing_session_and_grant() {
     let edge = Edge::start().await;
     edge.core.close(1, &["ann"]);
     let mut bob = Client::open(&edge, "bob").await;
@@ -287,7 +287,7 @@ async fn who_is_let_in_gets_in_at_once_with_a_session_and_a_grant_from_before() 
 }
 
 #[tokio::test]
-async fn a_channel_that_becomes_private_ends_at_one_place_for_all_and_goes_on_for_those_on_its_list() {
+async fn making_a_channel_private_ends_all_subscriptions_and_only_listed_users_resume() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;

@@ -31,7 +31,7 @@ async fn a_payload_that_does_not_verify_closes_with_100() {
 }
 
 #[tokio::test]
-async fn a_length_in_no_shortest_form_closes_with_100() {
+async fn a_non_minimal_length_encoding_closes_with_100() {
     closes_only_its_own(Bytes::from_static(&[0x80, 0x00, 20]), 100).await;
 }
 
@@ -48,7 +48,7 @@ async fn an_oversized_frame_closes_with_101_before_its_payload_comes() {
 }
 
 #[tokio::test]
-async fn a_frame_of_servers_closes_with_102() {
+async fn a_server_only_frame_closes_with_102() {
     let message: Message = throng_protocol::message::Done { request: 1 }.into();
     closes_only_its_own(message.encode(), 102).await;
 }
@@ -78,7 +78,7 @@ async fn a_frame_before_hello_or_before_welcome_closes_with_102() {
 }
 
 #[tokio::test]
-async fn versions_of_which_none_is_spoken_close_with_104() {
+async fn a_hello_without_a_supported_version_closes_with_104() {
     let edge = Edge::start().await;
     let mut client = Client::connect(&edge).await;
     client
@@ -91,7 +91,7 @@ async fn versions_of_which_none_is_spoken_close_with_104() {
 }
 
 #[tokio::test]
-async fn a_field_out_of_range_is_refused_and_the_session_goes_on() {
+async fn a_field_out_of_range_is_refused_and_the_session_stays_open() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     let heard = client.ask(frames::join(0)).await;
@@ -100,7 +100,7 @@ async fn a_field_out_of_range_is_refused_and_the_session_goes_on() {
 }
 
 #[tokio::test]
-async fn another_protocol_is_not_spoken_on_the_port_of_clients() {
+async fn the_client_port_refuses_the_cluster_protocol() {
     let edge = Edge::start().await;
     let files = &edge.config.cluster_tls;
     let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, CLUSTER).unwrap();
@@ -111,7 +111,7 @@ async fn another_protocol_is_not_spoken_on_the_port_of_clients() {
 }
 
 #[tokio::test]
-async fn the_same_frame_cut_anywhere_means_the_same() {
+async fn a_frame_split_at_any_byte_is_reassembled() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     let whole = Message::from(Ping { nonce: 77 }).encode();
@@ -126,7 +126,7 @@ async fn the_same_frame_cut_anywhere_means_the_same() {
 }
 
 #[tokio::test]
-async fn welcome_said_by_a_client_closes_with_102() {
+async fn a_welcome_from_a_client_closes_with_102() {
     let edge = Edge::start().await;
     let mut client = Client::greet(&edge).await;
     let welcome = expect_frame!(Welcome, client.authenticate(crate::client::token("ann")).await);

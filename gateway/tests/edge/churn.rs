@@ -29,7 +29,7 @@ async fn served(bystander: &mut Client) {
 }
 
 #[tokio::test]
-async fn streams_that_are_opened_and_reset_are_not_given_back() {
+async fn resetting_streams_earns_no_new_stream_credit() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     let mut client = Client::open(&edge, "ann").await;
@@ -57,7 +57,7 @@ async fn streams_that_are_opened_and_reset_are_not_given_back() {
 }
 
 #[tokio::test]
-async fn streams_that_are_opened_and_never_used_hold_up_nothing() {
+async fn idle_extra_streams_block_nothing() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     let mut client = Client::open(&edge, "ann").await;
@@ -81,7 +81,7 @@ async fn streams_that_are_opened_and_never_used_hold_up_nothing() {
 }
 
 #[tokio::test]
-async fn a_client_that_stops_its_lanes_ends_its_own_session_alone() {
+async fn a_client_that_stops_its_lanes_ends_only_its_own_session() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     bystander.subscribe(1, None).await;
@@ -161,7 +161,7 @@ async fn a_flood_of_pings_is_answered_at_a_bounded_rate() {
 }
 
 #[tokio::test]
-async fn a_client_that_subscribes_without_end_is_held_back() {
+async fn a_flood_of_subscriptions_is_throttled() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     let mut client = Client::open(&edge, "ann").await;
@@ -189,7 +189,7 @@ async fn a_client_that_subscribes_without_end_is_held_back() {
 }
 
 #[tokio::test]
-async fn a_flood_below_the_frames_is_closed_with_108() {
+async fn a_flood_of_quic_packets_is_closed_with_108() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     // A keep-alive of 1 ms floods the edge with QUIC pings.

@@ -49,7 +49,7 @@ async fn channels_of_all_lanes_are_delivered() {
 }
 
 #[tokio::test]
-async fn a_subscriber_far_behind_catches_up_by_pages_and_goes_on_live() {
+async fn a_subscriber_far_behind_catches_up_by_pages_and_continues_live() {
     let edge = Edge::threaded_with(ring_of(16)).await;
     for key in 1..=1_000 {
         edge.core.append(1, key, body(100));
@@ -90,7 +90,7 @@ async fn a_position_beyond_the_log_or_of_another_epoch_begins_at_the_head() {
 }
 
 #[tokio::test]
-async fn a_lost_feed_is_followed_again_without_a_gap() {
+async fn a_lost_feed_is_reopened_without_a_gap() {
     let edge = Edge::threaded().await;
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
@@ -127,7 +127,7 @@ async fn a_gap_in_a_feed_is_read_from_the_log() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_holds_up_nobody_and_pins_little() {
+async fn a_client_that_stops_reading_does_not_block_other_subscribers() {
     let limits = GatewayLimits {
         ring_bytes_max: 64 * 1024,
         ..GatewayLimits::default()
@@ -161,7 +161,7 @@ async fn a_channel_whose_follower_lags_is_fed_by_the_leader() {
 }
 
 #[tokio::test]
-async fn a_resume_answers_every_place_and_then_is_done() {
+async fn a_resume_gets_a_response_per_channel_and_then_done() {
     let edge = Edge::threaded().await;
     for number in 1..=40 {
         edge.core.append(number, 1, body(1));

@@ -98,13 +98,13 @@ async fn everything_goes_on_after(away: Duration) {
 }
 
 #[tokio::test]
-async fn everything_goes_on_after_a_short_cut() {
+async fn service_recovers_after_a_short_outage() {
     let test = everything_goes_on_after(Duration::from_millis(1_500));
     timeout(WHOLE_TEST, test).await.expect("served again");
 }
 
 #[tokio::test]
-async fn everything_goes_on_after_a_cut_that_no_connection_outlives() {
+async fn service_recovers_after_an_outage_that_ends_all_core_connections() {
     let test = everything_goes_on_after(Duration::from_secs(8));
     timeout(WHOLE_TEST, test).await.expect("served again");
 }

@@ -48,7 +48,7 @@ fn code(message: &Message) -> u16 {
 }
 
 #[tokio::test]
-async fn a_name_that_nobody_has_is_no_member_and_gets_no_number_by_that() {
+async fn kicking_or_muting_an_unknown_user_is_refused_and_assigns_no_number() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -80,7 +80,7 @@ async fn a_reopened_feed_names_the_fences_held_and_brings_a_kick_that_the_edge_m
 }
 
 #[tokio::test]
-async fn a_kicked_user_gets_everything_before_the_fence_then_the_end_and_nothing_behind_it() {
+async fn a_kicked_user_receives_exactly_the_entries_before_the_fence() {
     let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -139,7 +139,7 @@ async fn a_fence_in_the_middle_of_a_stream_of_messages_cuts_it_for_one_user_only
 }
 
 #[tokio::test]
-async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_than_the_feed() {
+async fn a_catch_up_stops_at_the_fence_even_if_pages_are_ahead_of_the_feed() {
     let edge = Edge::threaded_with(ring_of(16)).await;
     edge.core.fill(1, 1..=400);
     let mut ann = Client::open(&edge, "ann").await;
@@ -177,7 +177,7 @@ async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_t
 }
 
 #[tokio::test]
-async fn an_edge_that_first_hears_of_the_channel_after_the_kick_judges_by_the_table() {
+async fn a_feed_opened_after_a_kick_enforces_it_through_the_fence_table() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     // Makes the edge cache Bob's grant.
@@ -195,7 +195,7 @@ async fn an_edge_that_first_hears_of_the_channel_after_the_kick_judges_by_the_ta
 }
 
 #[tokio::test]
-async fn whoever_joins_again_begins_behind_the_fence_and_is_told_so() {
+async fn a_rejoined_user_cannot_resume_from_before_the_fence() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
@@ -223,7 +223,7 @@ async fn whoever_joins_again_begins_behind_the_fence_and_is_told_so() {
 }
 
 #[tokio::test]
-async fn whoever_joins_again_waits_for_a_feed_that_has_not_told_the_fence() {
+async fn a_rejoined_user_cannot_subscribe_until_the_feed_delivers_the_fence() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
@@ -249,7 +249,7 @@ async fn whoever_joins_again_waits_for_a_feed_that_has_not_told_the_fence() {
 }
 
 #[tokio::test]
-async fn pages_are_refused_to_whoever_was_kicked_and_open_to_whoever_is_back() {
+async fn history_is_refused_after_a_kick_and_served_after_a_rejoin() {
     let edge = Edge::start().await;
     edge.core.fill(1, 1..=4);
     let mut bob = Client::open(&edge, "bob").await;
@@ -263,7 +263,7 @@ async fn pages_are_refused_to_whoever_was_kicked_and_open_to_whoever_is_back() {
 }
 
 #[tokio::test]
-async fn a_muted_user_reads_on_and_sends_again_when_the_mute_is_over() {
+async fn a_muted_user_keeps_reading_and_can_send_again_after_the_mute() {
     let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -280,7 +280,7 @@ async fn a_muted_user_reads_on_and_sends_again_when_the_mute_is_over() {
 }
 
 #[tokio::test]
-async fn a_fence_of_another_user_leaves_the_grant_that_is_being_asked_for_to_be_held() {
+async fn a_grant_in_flight_is_cached_despite_a_fence_for_another_user() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(1, None).await;
@@ -304,7 +304,7 @@ async fn a_fence_of_another_user_leaves_the_grant_that_is_being_asked_for_to_be_
 }
 
 #[tokio::test]
-async fn who_may_not_kick_or_mute_is_told_and_nothing_changes() {
+async fn an_unauthorized_kick_or_mute_is_refused_without_effect() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -318,7 +318,7 @@ async fn who_may_not_kick_or_mute_is_told_and_nothing_changes() {
 }
 
 #[tokio::test]
-async fn channels_in_which_a_kick_does_not_hold_yet_are_named() {
+async fn a_kick_reports_its_pending_channels() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let _bob = Client::open(&edge, "bob").await;
@@ -328,7 +328,7 @@ async fn channels_in_which_a_kick_does_not_hold_yet_are_named() {
 }
 
 #[tokio::test]
-async fn who_leaves_gets_everything_before_that_on_all_connections_then_the_end_and_nothing_after_it() {
+async fn leaving_ends_the_subscriptions_of_all_devices_exactly_at_the_fence() {
     let edge = Edge::threaded().await;
     let mut phone = Client::open(&edge, "bob").await;
     let mut tablet = Client::open(&edge, "bob").await;
@@ -353,7 +353,7 @@ async fn who_leaves_gets_everything_before_that_on_all_connections_then_the_end_
 }
 
 #[tokio::test]
-async fn a_subscription_that_is_over_leaves_its_place_to_another() {
+async fn an_ended_subscription_frees_its_slot() {
     let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     for round in 0..3u64 {

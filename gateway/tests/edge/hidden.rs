@@ -54,7 +54,7 @@ impl Client {
 }
 
 #[tokio::test]
-async fn who_reads_a_channel_hides_what_it_has_on_every_device_and_from_nobody_else() {
+async fn a_member_hides_existing_messages_on_all_own_devices_only() {
     let edge = Edge::start().await;
     edge.core.fill(1, 1..=5);
     let mut phone = Client::open(&edge, "ann").await;
@@ -82,7 +82,7 @@ async fn who_reads_a_channel_hides_what_it_has_on_every_device_and_from_nobody_e
 }
 
 #[tokio::test]
-async fn a_cluster_without_session_shards_says_for_good_that_it_hides_nothing() {
+async fn a_cluster_without_session_shards_refuses_hiding_as_forbidden() {
     let edge = Edge::without_session_shards().await;
     edge.core.append(1, 1, Bytes::from_static(b"x"));
     let mut ann = Client::open(&edge, "ann").await;

@@ -51,7 +51,7 @@ fn reads(edge: &Edge) -> (usize, usize) {
 }
 
 #[tokio::test]
-async fn a_crowd_that_opens_a_channel_reads_it_from_the_core_once() {
+async fn concurrent_readers_of_a_channel_share_one_cache_fill() {
     let edge = filled(Edge::start().await);
     let mut crowd = Vec::new();
     for number in 0..30 {
@@ -76,7 +76,7 @@ async fn a_crowd_that_opens_a_channel_reads_it_from_the_core_once() {
 }
 
 #[tokio::test]
-async fn what_is_kept_is_shown_as_it_is_when_somebody_asks() {
+async fn cached_pages_reflect_later_appends_and_recalls() {
     let edge = filled(Edge::start().await);
     let mut ann = Client::open(&edge, "ann").await;
     for _ in 0..3 {
@@ -98,7 +98,7 @@ async fn what_is_kept_is_shown_as_it_is_when_somebody_asks() {
 }
 
 #[tokio::test]
-async fn what_is_kept_is_shown_to_nobody_who_was_kicked() {
+async fn cached_pages_are_refused_to_a_kicked_user() {
     let edge = filled(Edge::start().await);
     let mut ann = Client::open(&edge, "ann").await;
     let mut eve = Client::open(&edge, "eve").await;
@@ -141,7 +141,7 @@ async fn after_a_restart_history_comes_from_the_disk() {
 }
 
 #[tokio::test]
-async fn an_edge_before_an_older_core_reads_pages_as_before() {
+async fn the_history_cache_is_bypassed_with_an_older_core() {
     let edge = Edge::of_an_older_core().await;
     edge.core.fill(1, 1..=MESSAGES);
     let mut ann = Client::open(&edge, "ann").await;

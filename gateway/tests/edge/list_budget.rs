@@ -64,7 +64,7 @@ async fn a_list_request_above_the_budget_is_refused_with_a_time_to_retry() {
 }
 
 #[tokio::test]
-async fn an_edge_without_live_lists_keeps_its_place_in_the_updates() {
+async fn an_edge_without_live_lists_still_advances_its_update_cursor() {
     let edge = Edge::start().await;
     let mut since = edge.core.polled_since.subscribe();
     let advanced = tokio::time::timeout(PATIENCE, since.wait_for(|since| *since > 0));

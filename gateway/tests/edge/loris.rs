@@ -54,7 +54,7 @@ async fn a_client_that_opens_no_stream_is_closed_in_time() {
 }
 
 #[tokio::test]
-async fn a_hello_that_trickles_gets_the_time_of_a_silent_client_from_the_handshake() {
+async fn a_trickled_hello_does_not_extend_the_authentication_timeout() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     let client = edge.client_endpoint();
@@ -88,7 +88,7 @@ async fn a_client_that_never_authenticates_is_closed_in_time() {
 }
 
 #[tokio::test]
-async fn a_frame_that_trickles_for_ever_ends_its_session() {
+async fn a_trickled_frame_times_out_and_ends_its_session() {
     let edge = Edge::start().await;
     let mut bystander = Client::open(&edge, "bob").await;
     bystander.subscribe(1, None).await;

@@ -16,7 +16,7 @@ impl Client {
 }
 
 #[tokio::test]
-async fn what_each_shard_knows_is_one_list_in_pages() {
+async fn the_groups_of_all_shards_are_merged_into_one_paged_list() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let (mut read, mut after) = (Vec::new(), None);
@@ -34,7 +34,7 @@ async fn what_each_shard_knows_is_one_list_in_pages() {
 }
 
 #[tokio::test]
-async fn a_part_of_the_groups_is_no_answer() {
+async fn listing_groups_fails_if_any_shard_is_unavailable() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     for shard in [1, 2].map(ShardId) {

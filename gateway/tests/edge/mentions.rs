@@ -60,7 +60,7 @@ fn seqs(mentioned: &Mentioned) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn what_several_shards_know_is_one_list_the_newest_first() {
+async fn the_mentions_of_several_shards_are_merged_newest_first() {
     let edge = Edge::start().await;
     for seq in 1..=5 {
         edge.mention(if seq % 2 == 0 { INBOXES } else { LOGS }, seq);
@@ -92,7 +92,7 @@ async fn a_shard_that_does_not_answer_is_missing_and_its_mentions_come_later() {
 }
 
 #[tokio::test]
-async fn mentions_are_told_to_members_who_ask_as_they_should() {
+async fn reading_mentions_needs_membership_and_a_valid_cursor_and_limit() {
     let edge = Edge::start().await;
     edge.mention(LOGS, 1);
     let mut ann = Client::open(&edge, "ann").await;
@@ -109,7 +109,7 @@ async fn mentions_are_told_to_members_who_ask_as_they_should() {
 }
 
 #[tokio::test]
-async fn a_message_that_mentions_says_how_far_its_group_was() {
+async fn a_message_with_mentions_carries_the_current_group_version() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     assert!(matches!(ann.send(1, 1, "hello").await, Message::Ack(_)));

@@ -53,7 +53,7 @@ async fn each_message_is_timed_once_however_many_clients_and_workers_write_it() 
 }
 
 #[tokio::test]
-async fn messages_that_nobody_is_there_for_are_not_timed_when_somebody_comes() {
+async fn messages_replayed_to_a_later_subscriber_are_not_timed() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(CHANNEL, None).await;
@@ -85,7 +85,7 @@ async fn messages_that_nobody_is_there_for_are_not_timed_when_somebody_comes() {
 }
 
 #[tokio::test]
-async fn an_edge_tells_its_region_and_the_way_to_each_core_node() {
+async fn an_edge_reports_its_region_and_its_link_to_each_core_node() {
     let edge = Edge::with_dead_follower().await;
     // Once the edge knows the leader, a login spends none of its budget on the dead node.
     edge.core

@@ -15,7 +15,7 @@ use crate::frames::{self, expect_frame};
 use crate::stand_in::{CLUSTER, Edge};
 
 #[tokio::test]
-async fn a_drain_tells_clients_where_to_go_and_ends_when_they_have_left() {
+async fn a_drain_names_other_edges_and_ends_when_the_clients_have_left() {
     let mut edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     let gateway = edge.gateway.take().unwrap();
@@ -45,7 +45,7 @@ async fn a_client_that_stays_is_closed_with_502_at_the_deadline() {
 }
 
 #[tokio::test]
-async fn a_client_that_reads_no_answers_is_closed_at_the_drain_deadline_all_the_same() {
+async fn a_client_that_reads_no_responses_is_still_closed_at_the_drain_deadline() {
     let mut edge = Edge::start().await;
     for key in 1..=4 {
         edge.core.append(1, key, vec![0; 30 * 1024].into());
@@ -68,7 +68,7 @@ async fn a_client_that_reads_no_answers_is_closed_at_the_drain_deadline_all_the_
 }
 
 #[tokio::test]
-async fn the_http_endpoints_say_how_the_edge_is() {
+async fn the_http_endpoints_report_health_readiness_and_metrics() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
@@ -93,7 +93,7 @@ async fn the_http_endpoints_say_how_the_edge_is() {
 }
 
 #[tokio::test]
-async fn what_keeps_an_edge_from_starting_is_named() {
+async fn startup_errors_name_their_cause() {
     let edge = Edge::start().await;
     let with = |change: &dyn Fn(&mut throng_gateway::GatewayConfig)| {
         let mut config = edge.config.clone();

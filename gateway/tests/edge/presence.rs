@@ -27,7 +27,7 @@ pub async fn expect_online(edge: &Edge, names: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_to_users_reaches_their_sessions_whatever_these_are_subscribed_to() {
+async fn a_signal_to_users_reaches_all_their_sessions_without_subscriptions() {
     let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let (phone, laptop) = (Client::open(&edge, "bob").await, Client::open(&edge, "bob").await);
@@ -46,7 +46,7 @@ async fn a_signal_to_users_reaches_their_sessions_whatever_these_are_subscribed_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_is_no_member_hears_no_signal_to_users() {
+async fn a_non_member_receives_no_signal_to_users() {
     let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let bob = Client::open(&edge, "bob").await;
@@ -59,12 +59,12 @@ async fn whoever_is_no_member_hears_no_signal_to_users() {
 }
 
 #[tokio::test]
-async fn who_is_online_is_said_anew_after_a_lane_was_ended() {
+async fn online_users_are_reported_again_after_the_lane_ends() {
     said_anew(|presence| presence.cut.send_modify(|cut| *cut += 1)).await;
 }
 
 #[tokio::test]
-async fn who_is_online_is_said_anew_after_a_node_has_died() {
+async fn online_users_are_reported_again_after_a_node_dies() {
     said_anew(|presence| presence.killed.send_modify(|killed| *killed += 1)).await;
 }
 

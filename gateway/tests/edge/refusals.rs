@@ -25,7 +25,7 @@ fn refusal(code: Code) -> Refusal {
 }
 
 #[tokio::test]
-async fn a_stranger_an_unknown_group_and_an_unknown_channel_are_told_apart() {
+async fn a_non_member_an_unknown_group_and_an_unknown_channel_get_distinct_codes() {
     let edge = Edge::start().await;
     edge.core.strangers.lock().push(user("eve"));
     let mut eve = Client::open(&edge, "eve").await;
@@ -63,7 +63,7 @@ async fn a_stranger_an_unknown_group_and_an_unknown_channel_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_body_over_the_limit_is_refused_with_400_and_the_largest_one_is_taken() {
+async fn a_body_over_the_limit_is_refused_with_400_and_one_at_the_limit_is_accepted() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     let answer = client.send(1, 1, vec![0; BODY_BYTES_MAX + 1]).await;
@@ -73,7 +73,7 @@ async fn a_body_over_the_limit_is_refused_with_400_and_the_largest_one_is_taken(
 }
 
 #[tokio::test]
-async fn a_refusal_of_a_held_grant_is_confirmed_with_a_fresh_one() {
+async fn a_refusal_of_a_cached_grant_is_retried_with_a_fresh_one() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     assert!(matches!(client.send(1, 1, "a").await, Message::Ack(_)));
@@ -87,7 +87,7 @@ async fn a_refusal_of_a_held_grant_is_confirmed_with_a_fresh_one() {
 }
 
 #[tokio::test]
-async fn a_grant_is_asked_for_once_and_held() {
+async fn a_grant_is_fetched_once_and_cached() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     for key in 0..5 {
@@ -97,7 +97,7 @@ async fn a_grant_is_asked_for_once_and_held() {
 }
 
 #[tokio::test]
-async fn an_election_is_waited_for_and_a_long_one_is_unavailable() {
+async fn a_send_waits_out_a_short_election_and_is_unavailable_after_a_long_one() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     let no_leader = Refusal::NotLeader { leader: None };
@@ -117,7 +117,7 @@ async fn an_election_is_waited_for_and_a_long_one_is_unavailable() {
 }
 
 #[tokio::test]
-async fn a_channel_its_shard_has_not_heard_of_yet_is_waited_for() {
+async fn a_send_is_retried_while_the_shard_does_not_know_a_new_channel() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     edge.core
@@ -128,7 +128,7 @@ async fn a_channel_its_shard_has_not_heard_of_yet_is_waited_for() {
 }
 
 #[tokio::test]
-async fn a_refusal_of_the_core_comes_through_with_its_code() {
+async fn a_refusal_by_the_core_is_forwarded_with_its_code() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     for code in [Code::IdempotencyConflict, Code::RetryTooOld, Code::StoreFailed] {
@@ -141,7 +141,7 @@ async fn a_refusal_of_the_core_comes_through_with_its_code() {
 }
 
 #[tokio::test]
-async fn a_refusal_behind_an_attempt_that_may_have_been_carried_out_is_not_told_as_final() {
+async fn a_refusal_after_an_attempt_with_an_unknown_outcome_is_not_final() {
     // With two replicas, one may still commit a proposal that the other accepted before it failed.
     let edge = Edge::with_follower().await;
     let mut client = Client::open(&edge, "ann").await;
@@ -159,7 +159,7 @@ async fn a_refusal_behind_an_attempt_that_may_have_been_carried_out_is_not_told_
 }
 
 #[tokio::test]
-async fn a_final_refusal_is_told_as_final_although_another_node_is_not_reached() {
+async fn a_final_refusal_stays_final_although_another_node_is_unreachable() {
     let edge = Edge::with_dead_follower().await;
     let mut client = Client::open(&edge, "ann").await;
     // Each call starts at a different node.
@@ -174,7 +174,7 @@ async fn a_final_refusal_is_told_as_final_although_another_node_is_not_reached()
 }
 
 #[tokio::test]
-async fn sends_into_one_channel_that_are_in_flight_together_keep_their_order() {
+async fn pipelined_sends_to_one_channel_keep_their_order() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     // The first send has to be retried, and no other may overtake it.
@@ -191,7 +191,7 @@ async fn sends_into_one_channel_that_are_in_flight_together_keep_their_order() {
 }
 
 #[tokio::test]
-async fn a_core_that_does_not_answer_at_all_makes_requests_unavailable_in_bounded_time() {
+async fn a_silent_core_makes_requests_unavailable_in_bounded_time() {
     let mut edge = Edge::start().await;
     let mut config = edge.config.clone();
     config.cores[0].address = crate::stand_in::silent_address();
@@ -208,7 +208,7 @@ async fn a_core_that_does_not_answer_at_all_makes_requests_unavailable_in_bounde
 }
 
 #[tokio::test]
-async fn what_a_held_grant_does_not_permit_is_asked_again_only_if_the_group_has_changed() {
+async fn a_forbidden_send_is_retried_only_if_the_group_version_has_changed() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     assert!(matches!(client.send(1, 1, "a").await, Message::Ack(_)));
@@ -224,7 +224,7 @@ async fn what_a_held_grant_does_not_permit_is_asked_again_only_if_the_group_has_
 }
 
 #[tokio::test]
-async fn a_send_after_a_join_elsewhere_is_not_judged_by_what_others_were_told_before_it() {
+async fn a_send_after_a_join_elsewhere_does_not_share_an_earlier_grant_refusal() {
     let edge = Edge::start().await;
     edge.core.strangers.lock().push(user("eve"));
     let mut early = Client::open(&edge, "eve").await;
@@ -245,7 +245,7 @@ async fn a_send_after_a_join_elsewhere_is_not_judged_by_what_others_were_told_be
 }
 
 #[tokio::test]
-async fn a_send_to_a_channel_that_was_just_made_is_not_judged_by_what_others_were_told_before_it() {
+async fn a_send_to_a_new_channel_does_not_share_an_earlier_failed_lookup() {
     let edge = Edge::start().await;
     edge.core.delete(1);
     let mut early = Client::open(&edge, "ann").await;
@@ -265,7 +265,7 @@ async fn a_send_to_a_channel_that_was_just_made_is_not_judged_by_what_others_wer
 }
 
 #[tokio::test]
-async fn a_refusal_is_not_confirmed_by_a_grant_that_others_had_asked_for_before_the_right_was_given() {
+async fn a_refusal_is_not_confirmed_by_a_grant_requested_before_the_permission_was_given() {
     let edge = Edge::start().await;
     let mut early = Client::open(&edge, "ann").await;
     let mut late = Client::open(&edge, "ann").await;
@@ -322,7 +322,7 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
 }
 
 #[tokio::test]
-async fn a_send_after_a_join_is_not_judged_by_an_answer_from_before_it() {
+async fn a_send_after_a_join_does_not_wait_for_an_earlier_grant_request() {
     let edge = Edge::start().await;
     edge.core.strangers.lock().push(user("eve"));
     let mut early = Client::open(&edge, "eve").await;
@@ -343,7 +343,7 @@ async fn a_send_after_a_join_is_not_judged_by_an_answer_from_before_it() {
 }
 
 #[tokio::test]
-async fn sends_that_wait_for_others_are_bounded_in_bytes() {
+async fn queued_sends_are_bounded_in_bytes() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
     // The first send waits for the sender's grant, and the others queue behind it.

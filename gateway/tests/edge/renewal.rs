@@ -34,7 +34,7 @@ async fn sees(edge: &Edge, ca: &std::path::Path) -> bool {
 }
 
 #[tokio::test]
-async fn clients_notice_nothing_of_a_new_certificate_and_the_next_ones_see_it() {
+async fn a_renewed_certificate_keeps_sessions_and_is_served_to_new_connections() {
     let edge = Edge::with_workers(2).await;
     let gateway = edge.gateway();
     let mut ann = Client::open(&edge, "ann").await;
@@ -89,7 +89,7 @@ async fn the_certificate_of_another_edge_is_refused_on_the_cluster_wire() {
 }
 
 #[tokio::test]
-async fn an_edge_goes_by_other_settings_at_once() {
+async fn reloaded_settings_apply_immediately() {
     let mut edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let gateway = edge.gateway.take().unwrap();

@@ -27,7 +27,7 @@ async fn taken(client: &mut Client, last: u64) -> Vec<(u64, u64, Vec<u64>)> {
 }
 
 #[tokio::test]
-async fn a_subscription_from_before_what_is_kept_begins_with_the_oldest_entry() {
+async fn a_subscription_from_a_removed_position_starts_at_the_oldest_entry() {
     let edge = edge().await;
     edge.core.keep_from(1, 6);
     let mut client = Client::open(&edge, "ann").await;
@@ -42,7 +42,7 @@ async fn a_subscription_from_before_what_is_kept_begins_with_the_oldest_entry() 
 }
 
 #[tokio::test]
-async fn what_goes_under_an_open_feed_is_told_and_held_no_longer() {
+async fn retention_announced_on_an_open_feed_evicts_entries_from_the_ring() {
     let edge = edge().await;
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
@@ -62,7 +62,7 @@ async fn what_goes_under_an_open_feed_is_told_and_held_no_longer() {
 }
 
 #[tokio::test]
-async fn a_reader_whose_next_entries_go_is_told_with_what_follows() {
+async fn a_catch_up_over_removed_entries_reports_them_in_the_next_delivery() {
     let edge = Edge::with(ring_of(2)).await;
     edge.core.fill(1, 1..=9);
     let mut client = Client::open(&edge, "ann").await;
@@ -84,7 +84,7 @@ async fn a_reader_whose_next_entries_go_is_told_with_what_follows() {
 }
 
 #[tokio::test]
-async fn a_page_from_before_what_is_kept_names_the_entry_before_its_first() {
+async fn a_page_from_a_removed_position_starts_at_the_oldest_entry() {
     let edge = edge().await;
     edge.core.keep_from(1, 6);
     let mut client = Client::open(&edge, "ann").await;

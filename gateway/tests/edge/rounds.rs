@@ -79,7 +79,7 @@ async fn start() -> Edge {
 }
 
 #[tokio::test]
-async fn a_user_whom_the_edge_knows_waits_for_the_core_once() {
+async fn a_cached_user_opens_a_channel_in_one_core_round_trip() {
     let edge = start().await;
     let mut before = Client::open(&edge, "ann").await;
     assert!(matches!(before.send(1, 2, "y").await, Message::Ack(_)));
@@ -92,7 +92,7 @@ async fn a_user_whom_the_edge_knows_waits_for_the_core_once() {
 }
 
 #[tokio::test]
-async fn a_user_whom_the_edge_does_not_know_waits_twice() {
+async fn an_uncached_user_opens_a_channel_in_two_core_round_trips() {
     let edge = start().await;
     let bob = user("bob");
     edge.core.number_of(&bob);
@@ -105,7 +105,7 @@ async fn a_user_whom_the_edge_does_not_know_waits_twice() {
 }
 
 #[tokio::test]
-async fn the_first_client_of_an_edge_waits_for_keys_and_user_at_once() {
+async fn the_first_login_fetches_keys_and_user_concurrently() {
     let edge = start().await;
     edge.core.number_of(&user("bob"));
     edge.core.rounds.hold();
@@ -116,7 +116,7 @@ async fn the_first_client_of_an_edge_waits_for_keys_and_user_at_once() {
 }
 
 #[tokio::test]
-async fn who_says_nothing_of_a_channel_waits_for_right_and_channel_at_once() {
+async fn without_an_intent_grant_and_channel_are_fetched_concurrently() {
     let edge = start().await;
     let mut client = Client::open(&edge, "bob").await;
     edge.core.rounds.hold();
@@ -128,7 +128,7 @@ async fn who_says_nothing_of_a_channel_waits_for_right_and_channel_at_once() {
 }
 
 #[tokio::test]
-async fn a_private_channel_costs_no_further_wait() {
+async fn a_private_channel_costs_no_extra_round_trip() {
     let edge = start().await;
     edge.core.close(1, &["bob"]);
     let _other = Client::open(&edge, "ann").await;
@@ -141,7 +141,7 @@ async fn a_private_channel_costs_no_further_wait() {
 }
 
 #[tokio::test]
-async fn who_asks_which_channels_there_are_opens_one_without_a_further_wait() {
+async fn a_channel_opens_in_one_round_trip_after_listing_the_channels() {
     let edge = start().await;
     let mut client = Client::open(&edge, "bob").await;
     edge.core.rounds.hold();
@@ -165,7 +165,7 @@ async fn who_asks_which_channels_there_are_opens_one_without_a_further_wait() {
 }
 
 #[tokio::test]
-async fn a_core_of_an_older_version_is_asked_as_before() {
+async fn an_older_core_gets_separate_requests_instead_of_arrive() {
     let edge = Edge::of_an_older_core().await;
     edge.core.append(1, 1, Bytes::from_static(b"x"));
     edge.gateway().ready().await;
@@ -183,7 +183,7 @@ async fn a_core_of_an_older_version_is_asked_as_before() {
 }
 
 #[tokio::test]
-async fn what_a_client_says_that_it_opens_lets_nobody_in() {
+async fn an_intent_gives_a_kicked_user_no_access() {
     let edge = start().await;
     let (bob, eve) = (user("bob"), user("eve"));
     edge.core.fence(&bob, FenceKind::Kick);

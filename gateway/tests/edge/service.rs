@@ -48,7 +48,7 @@ async fn takes_somebody(edge: &Edge) -> bool {
 }
 
 #[tokio::test]
-async fn clients_are_told_that_their_edge_has_lost_the_core_and_that_it_has_it_again() {
+async fn clients_are_notified_when_their_edge_loses_and_regains_the_core() {
     let (edge, link) = far_edge().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
@@ -77,7 +77,7 @@ async fn clients_are_told_that_their_edge_has_lost_the_core_and_that_it_has_it_a
 }
 
 #[tokio::test]
-async fn an_edge_that_knows_no_other_takes_clients_without_the_core_and_tells_them() {
+async fn an_edge_without_alternatives_admits_and_notifies_clients_while_the_core_is_lost() {
     let (mut edge, link) = far_edge().await;
     drop(edge.gateway.take());
     edge.config.edges.clear();
@@ -125,7 +125,7 @@ async fn an_edge_becomes_ready_with_core_nodes_that_have_no_list_of_erased_users
 
 /// As after a recovery, when new nodes have joined the survivor and it stops before the edge has learned of them.
 #[tokio::test]
-async fn an_edge_whose_known_core_nodes_are_gone_asks_the_configured_ones() {
+async fn an_edge_whose_known_core_nodes_are_gone_falls_back_to_the_configured_ones() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let serving = edge.core.map.lock().clone();
@@ -156,7 +156,7 @@ async fn an_edge_whose_known_core_nodes_are_gone_asks_the_configured_ones() {
 }
 
 #[tokio::test]
-async fn a_cut_of_a_second_and_a_half_is_no_loss() {
+async fn an_outage_of_a_second_and_a_half_causes_no_service_notice() {
     let (edge, link) = far_edge().await;
     let mut ann = Client::open(&edge, "ann").await;
     link.cut(true);

@@ -74,7 +74,7 @@ fn fed(id: u64, to_group: bool) -> FedSignal {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_reaches_who_is_subscribed_and_neither_its_sender_nor_other_channels() {
+async fn a_signal_reaches_subscribers_but_neither_its_sender_nor_other_channels() {
     let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
@@ -89,7 +89,7 @@ async fn a_signal_reaches_who_is_subscribed_and_neither_its_sender_nor_other_cha
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_to_some_is_heard_by_them_alone_and_one_to_nobody_by_nobody() {
+async fn a_targeted_signal_reaches_only_the_named_users() {
     let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let bob = member(&edge, "bob", &[HALL]).await;
@@ -103,7 +103,7 @@ async fn a_signal_to_some_is_heard_by_them_alone_and_one_to_nobody_by_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_to_the_group_is_heard_once_however_often_it_comes() {
+async fn a_signal_to_the_group_is_deduplicated() {
     let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let bob = member(&edge, "bob", &[HALL, ANNEX]).await;
@@ -120,7 +120,7 @@ async fn a_signal_to_the_group_is_heard_once_however_often_it_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_without_datagrams_hears_signals_on_the_volatile_lane() {
+async fn a_client_without_datagrams_receives_signals_on_the_volatile_lane() {
     let edge = Edge::threaded().await;
     let endpoint = ClientEndpoint::without_datagrams(&Trust::ca_file(&edge.ca).unwrap()).unwrap();
     let mut bob = Client::open_from(endpoint, &edge, "bob").await;
@@ -136,7 +136,7 @@ async fn a_client_without_datagrams_hears_signals_on_the_volatile_lane() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_was_kicked_hears_no_signal_that_was_sent_behind_the_kick() {
+async fn a_kicked_member_receives_no_later_signal() {
     let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
@@ -152,7 +152,7 @@ async fn whoever_was_kicked_hears_no_signal_that_was_sent_behind_the_kick() {
 }
 
 #[tokio::test]
-async fn signals_are_refused_as_messages_are_and_above_their_rate() {
+async fn signals_are_refused_from_a_muted_user_and_above_their_rate() {
     let edge = Edge::start().await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
     edge.core.mute(&user("bob"), u64::MAX);
@@ -172,7 +172,7 @@ async fn signals_are_refused_as_messages_are_and_above_their_rate() {
 }
 
 #[tokio::test]
-async fn what_a_session_is_not_told_is_counted() {
+async fn dropped_signals_are_counted() {
     const SIGNALS: u64 = 400;
     // A single worker handles signals in order, so Eve's signal is a barrier.
     let edge = Edge::start().await;

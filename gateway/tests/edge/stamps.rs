@@ -67,7 +67,7 @@ impl Client {
 }
 
 #[tokio::test]
-async fn a_subscription_by_time_stamp_begins_where_one_by_position_does() {
+async fn a_subscription_by_timestamp_starts_at_the_equivalent_position() {
     let (_edge, mut client) = edge().await;
     for ts in stamps() {
         let by_ts = client.subscribe_by_ts(1, ts).await;
@@ -84,7 +84,7 @@ async fn a_subscription_by_time_stamp_begins_where_one_by_position_does() {
 }
 
 #[tokio::test]
-async fn deliveries_of_a_subscription_by_time_stamp_are_those_with_a_later_one() {
+async fn a_subscription_by_timestamp_delivers_the_later_entries() {
     let (_edge, mut client) = edge().await;
     for ts in [1, 45, 60, 111] {
         client.subscribe_by_ts(1, ts).await;
@@ -93,7 +93,7 @@ async fn deliveries_of_a_subscription_by_time_stamp_are_those_with_a_later_one()
 }
 
 #[tokio::test]
-async fn a_time_stamp_in_a_channel_without_entries_is_ahead_of_it() {
+async fn any_timestamp_is_ahead_of_an_empty_channel() {
     let (edge, mut client) = edge().await;
     let subscribed = client.subscribe_by_ts(2, 5).await;
     assert_eq!(
@@ -106,7 +106,7 @@ async fn a_time_stamp_in_a_channel_without_entries_is_ahead_of_it() {
 }
 
 #[tokio::test]
-async fn sync_by_time_stamp_is_sync_by_position() {
+async fn sync_by_timestamp_equals_sync_by_position() {
     let (_edge, mut client) = edge().await;
     for ts in stamps() {
         let (by_ts, by_seq) = (
@@ -118,7 +118,7 @@ async fn sync_by_time_stamp_is_sync_by_position() {
 }
 
 #[tokio::test]
-async fn history_by_time_stamp_is_history_by_anchor_in_both_directions() {
+async fn history_by_timestamp_equals_history_by_anchor_in_both_directions() {
     let (_edge, mut client) = edge().await;
     for ts in stamps().filter(|ts| *ts != u64::MAX) {
         let before = (1..=LAST).filter(|seq| seq * 10 < ts).count() as u64 + 1;
@@ -134,7 +134,7 @@ async fn history_by_time_stamp_is_history_by_anchor_in_both_directions() {
 }
 
 #[tokio::test]
-async fn places_of_a_resume_may_be_time_stamps_and_never_both() {
+async fn a_resume_takes_a_position_or_a_timestamp_but_not_both() {
     let (_edge, mut client) = edge().await;
     let place = |position, ts| Place {
         ts: Ts(ts),

@@ -25,7 +25,7 @@ fn signed(kid: &str, app: &str, user: &str, from_now_s: i64) -> String {
 }
 
 #[tokio::test]
-async fn a_clock_that_is_set_holds_for_new_sessions_and_ends_none() {
+async fn a_clock_step_applies_to_new_sessions_and_ends_none() {
     let mut edge = Edge::start().await;
     let gateway = Gateway::start_by(edge.config.clone(), TimeSource::Clock(machine_ms)).await;
     let gateway = gateway.unwrap();
@@ -63,7 +63,7 @@ async fn a_clock_that_is_set_holds_for_new_sessions_and_ends_none() {
 }
 
 #[tokio::test]
-async fn attempts_are_told_by_the_core_s_clock_where_it_is_another() {
+async fn first_attempt_times_are_translated_to_the_core_clock() {
     let mut edge = Edge::start().await;
     let day_ms = 86_400_000;
     edge.core.ahead_ms.store(3 * day_ms, Ordering::SeqCst);
@@ -133,7 +133,7 @@ async fn refused_with(token: String, code: u16) {
 }
 
 #[tokio::test]
-async fn what_is_no_token_is_refused_with_200() {
+async fn a_malformed_token_is_refused_with_200() {
     refused_with("not a token".to_owned(), 200).await;
 }
 
@@ -147,7 +147,7 @@ async fn a_wrong_signature_is_refused_with_200() {
 }
 
 #[tokio::test]
-async fn another_algorithm_than_the_keys_is_refused_with_200() {
+async fn an_algorithm_that_does_not_match_the_key_is_refused_with_200() {
     refused_with(
         sign("1", Algorithm::HS512, &claims("app", "ann", 60), SECRET),
         200,
@@ -179,7 +179,7 @@ async fn a_token_of_a_foreign_app_is_refused_with_202() {
 }
 
 #[tokio::test]
-async fn a_session_ends_with_201_when_its_token_does() {
+async fn a_session_ends_with_201_when_its_token_expires() {
     let edge = Edge::start().await;
     let mut client = Client::greet(&edge).await;
     let short = signed("1", "app", "ann", 2);
@@ -188,7 +188,7 @@ async fn a_session_ends_with_201_when_its_token_does() {
 }
 
 #[tokio::test]
-async fn an_app_that_is_not_known_is_not_asked_for_each_time() {
+async fn concurrent_logins_to_an_unknown_app_share_lookups() {
     let edge = Edge::start().await;
     let foreign = signed("1", "elsewhere", "ann", 60);
     let refused = (0..20).map(|_| async {
@@ -202,7 +202,7 @@ async fn an_app_that_is_not_known_is_not_asked_for_each_time() {
 }
 
 #[tokio::test]
-async fn a_key_counts_from_when_it_was_added_though_another_was_asked_for_a_moment_ago() {
+async fn a_new_key_is_accepted_despite_a_recent_failed_lookup() {
     let edge = Edge::start().await;
     let new = signed("2", "app", "ann", 60);
     let mut early = Client::greet(&edge).await;
@@ -213,7 +213,7 @@ async fn a_key_counts_from_when_it_was_added_though_another_was_asked_for_a_mome
 }
 
 #[tokio::test]
-async fn an_app_is_known_from_when_it_was_made_though_it_was_asked_for_a_moment_ago() {
+async fn a_new_app_is_accepted_despite_a_recent_failed_lookup() {
     let edge = Edge::start().await;
     let new = signed("1", "new", "ann", 60);
     let mut early = Client::greet(&edge).await;

@@ -65,7 +65,7 @@ impl Client {
 }
 
 #[tokio::test]
-async fn what_is_read_on_one_device_is_read_on_all() {
+async fn a_read_position_applies_to_all_devices_of_its_user() {
     let edge = Edge::start().await;
     edge.core.fill(1, 1..=5);
     let mut phone = Client::open(&edge, "ann").await;
@@ -103,7 +103,7 @@ async fn the_edge_filters_the_rows_of_a_node_that_ignores_the_named_channels() {
 }
 
 #[tokio::test]
-async fn what_was_read_last_counts_though_the_client_closes_at_once() {
+async fn a_read_position_is_stored_although_the_client_closes_immediately() {
     let edge = Edge::start().await;
     edge.core.fill(1, 1..=5);
     for seq in 1..=5 {
@@ -121,7 +121,7 @@ async fn what_was_read_last_counts_though_the_client_closes_at_once() {
 }
 
 #[tokio::test]
-async fn what_many_users_report_goes_to_their_shard_once_a_second() {
+async fn read_positions_of_many_users_are_batched_into_one_command_per_second() {
     let edge = Edge::start().await;
     edge.core.append(1, 1, Bytes::from_static(b"x"));
     let names: Vec<String> = (0..20).map(|number| format!("user {number}")).collect();
@@ -141,7 +141,7 @@ async fn what_many_users_report_goes_to_their_shard_once_a_second() {
 }
 
 #[tokio::test]
-async fn a_channel_that_opens_to_a_member_is_told_of_at_once() {
+async fn unread_counts_follow_changes_of_channel_access_immediately() {
     let edge = Edge::start().await;
     for number in [1, 2] {
         edge.core.append(number, 1, Bytes::from_static(b"x"));

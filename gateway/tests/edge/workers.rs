@@ -29,7 +29,7 @@ fn handed(metrics: &str, done: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn clients_of_all_workers_get_everything_once_wherever_they_move() {
+async fn clients_of_all_workers_receive_every_entry_once_across_migrations() {
     let mut edge = Edge::with_workers(WORKERS).await;
     let mut clients = Vec::new();
     for number in 0..CLIENTS {
