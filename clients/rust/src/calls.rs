@@ -14,7 +14,7 @@ use crate::driver::Command;
 
 /// The maximum number of queued calls without a waiting caller; equals the default `requests_max`. A send outlives its future, so
 /// without a limit an application that keeps timing out while offline would exhaust its memory.
-const LEFT_MAX: usize = 1_024;
+const DETACHED_MAX: usize = 1_024;
 
 /// The queue between the handles of a client and its driver.
 #[derive(Debug, Clone, Default)]
@@ -23,7 +23,7 @@ pub(crate) struct CallQueue(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     calls: Mutex<Calls>,
-    came: Notify,
+    enqueued: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ struct Calls {
     /// By call number: one entry per waiting caller, plus the detached calls.
     waiting: VecMap<u64, Call>,
     last: u64,
-    left: usize,
+    detached: usize,
     closed: bool,
 }
 
@@ -39,7 +39,7 @@ struct Calls {
 struct Call {
     command: Command,
     /// No caller waits for the result.
-    left: bool,
+    detached: bool,
 }
 
 /// A waiting caller's guard for its queue entry. Dropping it detaches the call.
@@ -53,28 +53,28 @@ impl Drop for CallSlot {
     fn drop(&mut self) {
         let mut calls = self.queue.0.calls.lock();
         // Usually a no-op, because the driver has already taken the call.
-        let given_up = calls.leave(self.number);
+        let evicted = calls.detach(self.number);
         drop(calls);
-        drop(given_up);
+        drop(evicted);
     }
 }
 
 impl Calls {
-    fn add(&mut self, command: Command, left: bool) -> u64 {
+    fn add(&mut self, command: Command, detached: bool) -> u64 {
         self.last += 1;
-        self.left += usize::from(left);
-        self.waiting.insert(self.last, Call { command, left });
+        self.detached += usize::from(detached);
+        self.waiting.insert(self.last, Call { command, detached });
         self.last
     }
 
-    /// Marks a call as detached, or removes and returns it if [`LEFT_MAX`] is reached.
-    fn leave(&mut self, number: u64) -> Option<Call> {
-        if self.left >= LEFT_MAX {
+    /// Marks a call as detached, or removes and returns it if [`DETACHED_MAX`] is reached.
+    fn detach(&mut self, number: u64) -> Option<Call> {
+        if self.detached >= DETACHED_MAX {
             return self.waiting.remove(&number);
         }
         let call = self.waiting.get_mut(&number)?;
-        call.left = true;
-        self.left += 1;
+        call.detached = true;
+        self.detached += 1;
         None
     }
 }
@@ -88,18 +88,18 @@ impl CallQueue {
         }
         let number = calls.add(command, false);
         drop(calls);
-        self.0.came.notify_one();
+        self.0.enqueued.notify_one();
         let queue = self.clone();
         Some(CallSlot { queue, number })
     }
 
-    /// Enqueues a fire-and-forget command. Drops it if the queue is closed or [`LEFT_MAX`] is reached.
-    pub(crate) fn leave(&self, command: Command) {
+    /// Enqueues a fire-and-forget command. Drops it if the queue is closed or [`DETACHED_MAX`] is reached.
+    pub(crate) fn call_detached(&self, command: Command) {
         let mut calls = self.0.calls.lock();
-        if !calls.closed && calls.left < LEFT_MAX {
+        if !calls.closed && calls.detached < DETACHED_MAX {
             calls.add(command, true);
             drop(calls);
-            self.0.came.notify_one();
+            self.0.enqueued.notify_one();
         }
     }
 
@@ -109,7 +109,7 @@ impl CallQueue {
             if let Some(command) = self.take() {
                 return command;
             }
-            self.0.came.notified().await;
+            self.0.enqueued.notified().await;
         }
     }
 
@@ -117,7 +117,7 @@ impl CallQueue {
     pub(crate) fn take(&self) -> Option<Command> {
         let mut calls = self.0.calls.lock();
         let (_, call) = calls.waiting.pop_first()?;
-        calls.left -= usize::from(call.left);
+        calls.detached -= usize::from(call.detached);
         Some(call.command)
     }
 
@@ -167,14 +167,14 @@ mod tests {
     #[tokio::test]
     async fn the_number_of_detached_calls_is_bounded() {
         let queue = CallQueue::default();
-        let kept = LEFT_MAX as u64;
+        let kept = DETACHED_MAX as u64;
         (0..kept + 5).for_each(|id| drop(queue.call(command(id))));
-        queue.leave(command(kept + 6));
+        queue.call_detached(command(kept + 6));
         let _waits = queue.call(command(kept + 7));
         for id in (0..kept).chain([kept + 7]) {
             assert_eq!(next(&queue).await, id);
         }
-        queue.leave(command(0));
+        queue.call_detached(command(0));
         assert_eq!(next(&queue).await, 0, "there is room again");
         queue.close();
         assert!(queue.call(command(1)).is_none());

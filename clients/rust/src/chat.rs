@@ -182,7 +182,7 @@ impl Chat {
                 &mut screen.timeline.lock(),
                 anchor,
             );
-            crate::kept::noted(known);
+            crate::offline_cache::log_write_error(known);
             screen.redraw();
             screen.may_be_stale.notify_one();
             let next = Seq(anchor.0.saturating_sub(1));

@@ -199,7 +199,7 @@ impl Client {
     ) -> Result<Page, RequestError> {
         let read = History::at(group.clone(), channel.clone(), anchor, direction, limit);
         let page = self.ask(read).await?.into();
-        self.keep_page(group, channel, &page);
+        self.cache_page(group, channel, &page);
         Ok(page)
     }
 
@@ -213,7 +213,7 @@ impl Client {
     ) -> Result<Page, RequestError> {
         let read = message::Sync::after(group.clone(), channel.clone(), from, limit);
         let page = self.ask(read).await?.into();
-        self.keep_page(group, channel, &page);
+        self.cache_page(group, channel, &page);
         Ok(page)
     }
 

@@ -51,7 +51,7 @@ impl Client {
     /// last input, and idle after [`Self::background`]. Only changes are sent, so call it on every input.
     pub fn set_active(&self, active: bool) {
         if self.shared.activity.lock().replace(active).is_none() {
-            self.commands.leave(Command::Report);
+            self.commands.call_detached(Command::Report);
         }
     }
 }

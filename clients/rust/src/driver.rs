@@ -3,11 +3,11 @@
 //! Its inputs are the handle's commands, frames and timers; each turn ends by executing the machine's effects. The
 //! driver owns reconnection, and the machine tracks in-flight requests and subscription positions.
 
-mod absence;
+mod mobility;
 mod commands;
 mod connect;
 mod edges;
-mod next;
+mod failover;
 mod online;
 mod race;
 mod rate_limits;
@@ -41,7 +41,7 @@ use crate::client::{Ack, PendingSend};
 use crate::config::ClientConfig;
 use crate::error::{CloseReason, ConnectError, RequestError};
 use crate::inbox::Inboxes;
-use crate::list_news::{ListNews, Update};
+use crate::list_updates::{ListUpdates, Update};
 use crate::profiles::ProfileCache;
 use crate::removals::Removals;
 use crate::session::{State, Watched};
@@ -49,11 +49,11 @@ use crate::signals::{Listeners, TypingThrottle};
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, SubscribeOptions, Subscription};
 use crate::unsent::UnsentMessage;
 
-use absence::Absence;
+use mobility::Mobility;
 use edges::Edges;
-use next::{Next, Returns};
+use failover::{Failover, Returns};
 use rate_limits::RateLimits;
-pub(crate) use reports::Noted;
+pub(crate) use reports::ReadCalls;
 use reports::Reports;
 use sinks::Sink;
 use token::Token;
@@ -68,7 +68,7 @@ const RECONNECT_MIN: Duration = Duration::from_millis(50);
 /// The maximum reconnect backoff.
 const RECONNECT_MAX: Duration = Duration::from_secs(2);
 /// How long to wait for the endpoint to transmit a connection close.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+const CLOSE_LINGER: Duration = Duration::from_millis(500);
 /// The delay between the application's progress and saving the subscription positions.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -140,7 +140,7 @@ pub(crate) struct Shared {
     pub(crate) typing: TypingThrottle,
     /// Keeps reactions in call order while they wait for the user's name.
     pub(crate) reacting: tokio::sync::Mutex<()>,
-    pub(crate) list_news: ListNews,
+    pub(crate) list_updates: ListUpdates,
     pub(crate) inboxes: Inboxes,
     pub(crate) profiles: ProfileCache,
     pub(crate) removals: Removals,
@@ -148,7 +148,7 @@ pub(crate) struct Shared {
     /// The channels with an open `Chat`.
     pub(crate) chats: Mutex<VecMap<Key, Weak<Followed>>>,
     /// Read positions that the driver has not taken over, by channel.
-    pub(crate) read: Mutex<VecMap<Key, Noted>>,
+    pub(crate) read: Mutex<VecMap<Key, ReadCalls>>,
     /// The last activity report that the driver has not taken over.
     pub(crate) activity: Mutex<Option<bool>>,
 }
@@ -164,8 +164,8 @@ impl Shared {
     }
 
     /// The positions to save when the client closes.
-    fn left_at(&self) -> Vec<Place> {
-        self.places(Places::left_at)
+    fn at_close(&self) -> Vec<Place> {
+        self.places(Places::at_close)
     }
 
     fn places(&self, which: impl Fn(Places) -> Position) -> Vec<Place> {
@@ -203,7 +203,7 @@ enum Reply {
         key: Key,
         read: ReadUpTo,
     },
-    Nobody,
+    Ignored,
 }
 
 impl Reply {
@@ -221,9 +221,9 @@ enum Leave {
     /// Switch to the standby link, which is already up.
     Move,
     /// Reconnect without backoff: the network has changed, or the app has returned to the foreground.
-    Anew,
+    ReconnectNow,
     /// Suspend, because the app has moved to the background.
-    Rest(oneshot::Sender<()>),
+    Suspend(oneshot::Sender<()>),
     /// Close permanently.
     Close(CloseReason, Option<oneshot::Sender<()>>),
 }
@@ -251,7 +251,7 @@ pub(crate) struct Driver {
     token: Token,
     disconnect: Option<DisconnectReason>,
     edges: Edges,
-    next: Next,
+    failover: Failover,
     returns: Returns,
     /// The reason that the edge gave for not serving requests.
     unserved: Option<String>,
@@ -263,12 +263,12 @@ pub(crate) struct Driver {
     /// Why there is no session, once an attempt has failed or a session has ended.
     failure: Option<String>,
     /// The last error of a request that timed out. Cleared by the next response, delivery or session.
-    given_up: Option<String>,
+    last_timeout: Option<String>,
     /// Failures since the last welcome.
     attempts: u32,
     /// The duration of the last failed handshake race, which is subtracted from the next backoff.
-    asked_for: Duration,
-    absence: Absence,
+    last_race_took: Duration,
+    mobility: Mobility,
     untrusted: usize,
     retry_after: Duration,
     rate_limits: RateLimits,
@@ -314,7 +314,7 @@ impl Driver {
             saved: VecMap::default(),
             token: Token::None,
             disconnect: None,
-            next: Next::default(),
+            failover: Failover::default(),
             returns: Returns::default(),
             unserved: None,
             edge: Arc::from(""),
@@ -323,10 +323,10 @@ impl Driver {
             welcomed: false,
             ever_welcomed: false,
             failure: None,
-            given_up: None,
+            last_timeout: None,
             attempts: 0,
-            asked_for: Duration::ZERO,
-            absence: Absence::default(),
+            last_race_took: Duration::ZERO,
+            mobility: Mobility::default(),
             untrusted: 0,
             retry_after: Duration::ZERO,
             rate_limits: RateLimits::default(),
@@ -337,7 +337,7 @@ impl Driver {
 
     /// The reconnect loop. Returns when the client is closed.
     pub(crate) async fn run(mut self) {
-        let (reason, told) = loop {
+        let (reason, completion) = loop {
             let leave = match self.connect().await {
                 Ok(link) => self.online(link).await,
                 Err(leave) => leave,
@@ -352,9 +352,9 @@ impl Driver {
                     },
                     None,
                 ) if self.edges.exclude_current() => self.failure = Some(text),
-                Leave::Close(reason, told) => break (reason, told),
-                Leave::Rest(told) => self.absence.told = Some(told),
-                Leave::Anew => self.begin_anew(),
+                Leave::Close(reason, completion) => break (reason, completion),
+                Leave::Suspend(completion) => self.mobility.background_reply = Some(completion),
+                Leave::ReconnectNow => self.reset_backoff(),
                 Leave::Move => tracing::debug!(edge = %self.address, "moving to another edge"),
                 Leave::Reconnect(reason) => {
                     tracing::debug!(%reason, edge = %self.address, "reconnecting");
@@ -364,21 +364,21 @@ impl Driver {
             }
         };
         self.end(&reason);
-        if told.is_some() {
-            self.last_words().await;
+        if completion.is_some() {
+            self.linger().await;
         }
         self.watched.note(None);
         self.watched.rate_limits.send_replace(Vec::new());
         self.watched.state.send_replace(State::Closed(reason));
-        if let Some(told) = told {
-            let _ = told.send(());
+        if let Some(completion) = completion {
+            let _ = completion.send(());
         }
     }
 
     /// Waits briefly for the queued connection close to be transmitted, unless other clients share the endpoint.
-    async fn last_words(&mut self) {
+    async fn linger(&mut self) {
         if self.config.endpoint.is_none() {
-            let _ = tokio::time::timeout(LAST_WORDS, self.endpoint.wait_idle()).await;
+            let _ = tokio::time::timeout(CLOSE_LINGER, self.endpoint.wait_idle()).await;
         }
     }
 
@@ -389,14 +389,14 @@ impl Driver {
         self.machine
             .abort(now_ms, &MachineError::Closed(reason.to_string()));
         self.turn();
-        for place in self.done_with(Shared::left_at) {
+        for place in self.positions_to_save(Shared::at_close) {
             self.save_position_at_once(&place);
         }
         self.commands.close();
         self.controls.close();
         self.sinks.clear();
         self.shared.signals.close();
-        self.shared.list_news.close();
+        self.shared.list_updates.close();
         self.shared.profiles.close();
         self.shared.inboxes.session_changed();
     }
@@ -412,7 +412,7 @@ impl Driver {
             .poll_timeout()
             .map(|(at_ms, _)| self.epoch + Duration::from_millis(at_ms));
         let far = self.epoch + Duration::from_secs(365 * 24 * 3_600);
-        [machine, self.save_at, self.reports.at(), self.next.at]
+        [machine, self.save_at, self.reports.at(), self.failover.at]
             .into_iter()
             .flatten()
             .min()
@@ -444,7 +444,7 @@ impl Driver {
             self.handle_event(event);
         }
         self.take_reports();
-        self.give_up_abandoned();
+        self.unsubscribe_abandoned();
         self.flush_sinks();
         self.note_trouble();
         self.publish_rate_limits();
@@ -458,7 +458,7 @@ impl Driver {
             ClientEvent::Attempted { op, first_attempt_ms } => self.save_attempt(op, first_attempt_ms),
             ClientEvent::Answered { op, outcome } => self.answered(op, outcome),
             ClientEvent::Entries(entries) => {
-                self.given_up = None;
+                self.last_timeout = None;
                 self.push_entries(entries);
             }
             ClientEvent::Reset {
@@ -486,10 +486,10 @@ impl Driver {
             } => self.push_end(&(group, channel), &error),
             ClientEvent::Drain { reason, edges } => {
                 tracing::debug!(%reason, "the edge is draining");
-                self.edges.name(edges);
+                self.edges.set_alternatives(edges);
             }
             ClientEvent::Disconnect(reason) => self.disconnect = Some(reason),
-            ClientEvent::Signalled(signal) => self.shared.signals.tell(signal),
+            ClientEvent::Signalled(signal) => self.shared.signals.publish(signal),
             ClientEvent::ListChanged => self.shared.list_updated(Update::Changed),
             ClientEvent::ListRowsChanged(rows) => self.shared.list_updated(Update::Rows(rows)),
             ClientEvent::ListNews(news) => self.shared.list_updated(Update::News(news)),
@@ -515,7 +515,7 @@ impl Driver {
             true => {
                 let silent = self.machine.is_silent().then_some("the edge is not responding");
                 let unserved = self.unserved.as_deref();
-                refusal.or(unserved).or(self.given_up.as_deref()).or(silent)
+                refusal.or(unserved).or(self.last_timeout.as_deref()).or(silent)
             }
             false => self.failure.as_deref(),
         });
@@ -524,7 +524,7 @@ impl Driver {
     fn handle_welcomed(&mut self, welcome: Welcome) {
         self.welcomed = true;
         self.edge = Arc::from(self.machine.edge());
-        (self.failure, self.given_up, self.rate_limits.connection) = (None, None, None);
+        (self.failure, self.last_timeout, self.rate_limits.connection) = (None, None, None);
         let user = Some((welcome.user, welcome.user_number));
         self.watched.user.send_if_modified(|known| {
             let is_news = *known != user;
@@ -540,7 +540,7 @@ impl Driver {
         self.attempts = 0;
         self.untrusted = 0;
         self.connection += 1;
-        self.arrived();
+        self.reset_failover();
         self.watched.state.send_replace(State::Open {
             edge: self.edge.clone(),
             address: self.address.clone(),

@@ -35,7 +35,7 @@ impl Client {
             seqs: seqs.clone(),
         };
         self.ask(hide).await?;
-        self.keep_hidden(group, channel, epoch, &seqs);
+        self.remove_hidden(group, channel, epoch, &seqs);
         Ok(())
     }
 
@@ -54,7 +54,7 @@ impl Client {
             after,
         };
         let found = self.ask(read).await?;
-        self.keep_hidden(group, channel, found.epoch, &found.seqs);
+        self.remove_hidden(group, channel, found.epoch, &found.seqs);
         Ok(Hidden {
             epoch: found.epoch,
             seqs: found.seqs,

@@ -18,7 +18,7 @@
 //! that constructs or matches them.
 #![warn(missing_docs)]
 
-mod absence;
+mod resume;
 mod address;
 mod calls;
 mod channels;
@@ -30,11 +30,11 @@ mod direct;
 mod driver;
 mod error;
 mod groups;
-mod held;
+mod timeline_access;
 mod hidden;
 mod inbox;
-mod kept;
-mod list_news;
+mod offline_cache;
+mod list_updates;
 mod listing;
 mod live_list;
 mod members;

@@ -15,7 +15,7 @@ impl Client {
     /// down it fails, unless the list [accepts partial results](ChannelList::accept_partial).
     pub async fn refresh_list(&self, list: &mut ChannelList) -> Result<(), RequestError> {
         while list.apply(self.ask(list.question()).await?) {}
-        self.keep_list(list);
+        self.cache_list(list);
         Ok(())
     }
 

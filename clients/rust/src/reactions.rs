@@ -386,12 +386,12 @@ mod tests {
         }
     }
 
-    fn expand(seq: u64, who: (&str, u64), set: &[&str], removed: &[&str]) -> Entry {
+    fn expand(seq: u64, sender: (&str, u64), set: &[&str], removed: &[&str]) -> Entry {
         let owned = |key: &&str| (*key).to_owned();
         Entry {
             expansion: set.iter().map(|key| (owned(key), String::new())).collect(),
             removed: removed.iter().map(owned).collect(),
-            ..entry(seq, EntryKind::Expand, who, 1)
+            ..entry(seq, EntryKind::Expand, sender, 1)
         }
     }
 
@@ -399,26 +399,26 @@ mod tests {
     fn a_reaction_is_attributed_to_its_sender_and_not_to_the_name_in_its_key() {
         let (ann, bob, eve, app) = (("ann", 1), ("bob", 2), ("eve", 3), ("demo", 0));
         let mut reactions = Reactions::default();
-        let told = |reactions: &Reactions| {
+        let listed = |reactions: &Reactions| {
             let to = reactions.to(Seq(1));
             to.map(|found| format!("{} {} {}", found.reaction, found.user, found.member))
                 .collect::<Vec<_>>()
         };
         reactions.follow(&entry(1, EntryKind::Message, ann, 0));
         reactions.follow(&expand(2, eve, &["👍/ann", "👍/bob", "👍/eve", "pinned"], &[]));
-        assert_eq!(told(&reactions), ["👍 eve ann"], "once, and by eve");
+        assert_eq!(listed(&reactions), ["👍 eve ann"], "once, and by eve");
         // Bob writes his own key after Eve did, and wins although his entry arrives first.
         reactions.follow(&expand(4, bob, &["👍/bob"], &[]));
         reactions.follow(&expand(3, eve, &["👍/bob"], &[]));
-        assert_eq!(told(&reactions), ["👍 eve ann", "👍 bob bob"]);
+        assert_eq!(listed(&reactions), ["👍 eve ann", "👍 bob bob"]);
         reactions.follow(&expand(5, eve, &[], &["👍/ann", "👍/eve"]));
         reactions.follow(&expand(6, app, &["🎉/ann", "🎉/zoe"], &[]));
-        assert_eq!(told(&reactions), ["🎉 demo ann", "🎉 demo zoe", "👍 bob bob"]);
+        assert_eq!(listed(&reactions), ["🎉 demo ann", "🎉 demo zoe", "👍 bob bob"]);
         let recalled = Entry {
             hole: Hole::Recalled.number(),
             ..entry(7, EntryKind::Recall, ann, 1)
         };
         reactions.follow(&recalled);
-        assert_eq!(told(&reactions), [""; 0]);
+        assert_eq!(listed(&reactions), [""; 0]);
     }
 }

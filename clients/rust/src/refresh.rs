@@ -8,7 +8,7 @@ use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::{Client, Page};
 use crate::error::RequestError;
-use crate::held::Held;
+use crate::timeline_access::TimelineAccess;
 
 /// Stale ranges that share one request for changes.
 struct Batch {
@@ -76,14 +76,14 @@ impl Client {
         timeline: &mut Timeline,
         head: Seq,
     ) -> Result<(), RequestError> {
-        self.refresh_held(group, channel, timeline, head).await
+        self.refresh_into(group, channel, timeline, head).await
     }
 
-    pub(crate) async fn refresh_held(
+    pub(crate) async fn refresh_into(
         &self,
         group: &GroupId,
         channel: &ChannelId,
-        timeline: &mut impl Held,
+        timeline: &mut impl TimelineAccess,
         head: Seq,
     ) -> Result<(), RequestError> {
         let (epoch, scattered) = timeline.with(|timeline| (timeline.epoch(), timeline.messages_wanted(head)));
@@ -115,7 +115,7 @@ impl Client {
         &self,
         group: &GroupId,
         channel: &ChannelId,
-        timeline: &mut impl Held,
+        timeline: &mut impl TimelineAccess,
         epoch: Epoch,
         mut seqs: &[Seq],
     ) -> Result<(), RequestError> {
@@ -134,7 +134,7 @@ impl Client {
                 if entry.hole != Hole::NoPermission.number() {
                     page.prev = Seq(entry.seq.0.saturating_sub(1));
                     page.entries = vec![entry];
-                    self.keep_page(group, channel, &page);
+                    self.cache_page(group, channel, &page);
                 }
             }
         }
@@ -146,7 +146,7 @@ impl Client {
         &self,
         group: &GroupId,
         channel: &ChannelId,
-        timeline: &mut impl Held,
+        timeline: &mut impl TimelineAccess,
         Batch { span, parts }: Batch,
     ) -> Result<(), RequestError> {
         let epoch = timeline.with(|timeline| timeline.epoch());
@@ -179,7 +179,7 @@ impl Client {
                 entries,
                 oldest,
             };
-            self.keep_changes(group, channel, part, page);
+            self.cache_changes(group, channel, part, page);
         }
         Ok(())
     }

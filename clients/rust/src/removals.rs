@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::client::{Client, Page};
 use crate::driver::Key;
 use crate::error::RequestError;
-use crate::kept::noted;
+use crate::offline_cache::log_write_error;
 use crate::session::State;
 use crate::store::LocalStore;
 
@@ -105,13 +105,13 @@ impl Removals {
             stored.epochs.insert(key.clone(), page.epoch);
             if store.epoch(&key.0, &key.1) != Ok(Some(page.epoch)) {
                 if !std::mem::replace(&mut stored.is_checkpoint_erased, true) {
-                    noted(store.save_checkpoint(&[]));
+                    log_write_error(store.save_checkpoint(&[]));
                 }
                 stored.unchecked.insert(key.clone());
                 self.changed.notify_one();
             }
         }
-        noted(match stale {
+        log_write_error(match stale {
             Some(stale) => store.save_changes(&key.0, &key.1, stale, page),
             None => store.save_page(&key.0, &key.1, page),
         });
@@ -327,7 +327,7 @@ impl Reconciler {
             self.oldest.clear();
         }
         if oldest.seq > Seq(1) && self.oldest.insert(key.clone(), oldest) != Some(oldest) {
-            self.client.keep_oldest(&key.0, &key.1, oldest);
+            self.client.apply_retention(&key.0, &key.1, oldest);
         }
     }
 
@@ -380,7 +380,7 @@ impl Reconciler {
                 pages.retain(|first, _| *first < after);
                 let written = self.client.store.save_hidden(&key.0, &key.1, *epoch, seqs);
                 pages.extend(written.is_ok().then_some((after, hash)));
-                noted(written);
+                log_write_error(written);
             }
         }
         self.client.hide_in_chat(&key.0, &key.1, *epoch, seqs);
@@ -393,7 +393,7 @@ impl Reconciler {
         let is_behind = stored.is_checkpoint_erased || self.checkpoint != self.version;
         if is_checked && is_behind && self.client.store.keeps_entries() {
             stored.is_checkpoint_erased = false;
-            noted(self.client.store.save_checkpoint(&self.version));
+            log_write_error(self.client.store.save_checkpoint(&self.version));
             self.checkpoint = self.version.clone();
         }
     }

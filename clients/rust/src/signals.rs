@@ -15,7 +15,7 @@ use crate::client::Client;
 use crate::error::RequestError;
 
 /// The number of signals buffered for a lagging application: about a second of a busy channel.
-const SIGNALS_HELD: usize = 64;
+const SIGNALS_BUFFERED: usize = 64;
 
 /// The minimum time between two typing indicators in one channel.
 const TYPING_INTERVAL: Duration = Duration::from_secs(3);
@@ -55,7 +55,7 @@ enum State {
 }
 
 impl Listeners {
-    pub(crate) fn tell(&self, signal: Signalled) {
+    pub(crate) fn publish(&self, signal: Signalled) {
         if let State::Some(listeners) = &*self.0.lock() {
             // Fails if all receivers were dropped.
             let _ = listeners.send(Arc::new(signal));
@@ -71,7 +71,7 @@ impl Listeners {
         match &*state {
             State::Some(listeners) => listeners.subscribe(),
             State::None => {
-                let (listeners, receiver) = broadcast::channel(SIGNALS_HELD);
+                let (listeners, receiver) = broadcast::channel(SIGNALS_BUFFERED);
                 *state = State::Some(listeners);
                 receiver
             }
@@ -182,10 +182,10 @@ mod tests {
     #[tokio::test]
     async fn a_lagging_receiver_misses_the_oldest_signals() {
         let listeners = Listeners::default();
-        listeners.tell(signal(0));
+        listeners.publish(signal(0));
         let mut signals = listen(&listeners);
-        let held = SIGNALS_HELD as u64;
-        (1..=held + 3).for_each(|number| listeners.tell(signal(number)));
+        let held = SIGNALS_BUFFERED as u64;
+        (1..=held + 3).for_each(|number| listeners.publish(signal(number)));
         assert_eq!(signals.recv().await.map(|signal| signal.sent_ms), Some(4));
         assert_eq!(signals.missed(), 3);
         listeners.close();

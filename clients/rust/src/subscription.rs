@@ -228,7 +228,7 @@ pub(crate) struct Places {
 
 impl Places {
     /// The position to save when the subscription is dropped or the client closes.
-    pub(crate) fn left_at(self) -> Position {
+    pub(crate) fn at_close(self) -> Position {
         match self.by_hand {
             true => self.handled,
             false => self.taken,
@@ -241,13 +241,13 @@ pub(crate) type Consumed = Arc<Mutex<Places>>;
 /// Notifies the driver of unsaved positions, at most once between two saves.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    told: AtomicBool,
+    is_pending: AtomicBool,
     made: Notify,
 }
 
 impl Progress {
-    fn tell(&self) {
-        if !self.told.swap(true, Ordering::SeqCst) {
+    fn notify(&self) {
+        if !self.is_pending.swap(true, Ordering::SeqCst) {
             self.made.notify_one();
         }
     }
@@ -259,7 +259,7 @@ impl Progress {
 
     /// Re-arms the notification. Call it before reading the positions, so that no later progress is missed.
     pub(crate) fn note_saved(&self) {
-        self.told.store(false, Ordering::SeqCst);
+        self.is_pending.store(false, Ordering::SeqCst);
     }
 }
 
@@ -389,7 +389,7 @@ impl Subscription {
         if places.handled != places.taken && (confirmed || !places.by_hand) {
             places.handled = places.taken;
             drop(places);
-            self.progress.tell();
+            self.progress.notify();
         }
     }
 
@@ -453,7 +453,7 @@ impl Stream for Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         // If the queue drops this command, the driver notices the closed receiver at the next delivery.
-        self.commands.leave(Command::Unsubscribe {
+        self.commands.call_detached(Command::Unsubscribe {
             key: (self.group.clone(), self.channel.clone()),
             id: self.id,
         });
@@ -474,7 +474,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_gap_is_reported_without_waiting_for_the_next_entry() {
-        let (told, items) = mpsc::channel(1);
+        let (sender, items) = mpsc::channel(1);
         let mut subscription = Subscription {
             id: 1,
             group: GroupId::new("town").unwrap(),
@@ -493,7 +493,7 @@ mod tests {
             reset: None,
             ended: None,
         };
-        told.send(Item::Reset(position(3), position(7))).await.unwrap();
+        sender.send(Item::Reset(position(3), position(7))).await.unwrap();
         let event = subscription.recv_event().await;
         assert_eq!(
             event,
@@ -504,7 +504,7 @@ mod tests {
         );
         assert_eq!(subscription.position(), position(7));
         assert_eq!(subscription.last_reset(), Some((position(3), position(7))));
-        told.send(Item::Gone(position(7), position(9))).await.unwrap();
+        sender.send(Item::Gone(position(7), position(9))).await.unwrap();
         let gone = Event::Gone {
             from: position(7),
             to: position(9),

@@ -5,7 +5,7 @@ use throng_protocol::ids::{ChannelId, GroupId, Position};
 use throng_protocol::message::{GroupTotal, MarkRead, ReadTotals, ReadUnread, UNSENT, UnreadChannel};
 
 use crate::client::Client;
-use crate::driver::{Command, Noted};
+use crate::driver::{Command, ReadCalls};
 use crate::error::RequestError;
 
 /// A page of a group's unread counts, by channel.
@@ -113,11 +113,11 @@ impl Client {
         });
     }
 
-    fn note(&self, group: &GroupId, channel: &ChannelId, call: impl FnOnce(&mut Noted)) {
+    fn note(&self, group: &GroupId, channel: &ChannelId, call: impl FnOnce(&mut ReadCalls)) {
         let key = (group.clone(), channel.clone());
         call(self.shared.read.lock().get_or_insert_with(key, Default::default));
         // Only a wake-up. A full queue may drop it, because the driver checks the read positions on every turn.
-        self.commands.leave(Command::Report);
+        self.commands.call_detached(Command::Report);
     }
 
     /// Advances the read position of a channel for all devices, and waits for the response. `read` must have the latest

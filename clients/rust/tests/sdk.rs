@@ -2,10 +2,10 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail their test")]
 
-#[path = "sdk/absence.rs"]
-mod absence;
-#[path = "sdk/away.rs"]
-mod away;
+#[path = "sdk/resume.rs"]
+mod resume;
+#[path = "sdk/mobile.rs"]
+mod mobile;
 #[path = "sdk/calls.rs"]
 mod calls;
 #[path = "sdk/devices.rs"]
@@ -16,8 +16,8 @@ mod hot;
 mod inbox;
 #[path = "sdk/lists.rs"]
 mod lists;
-#[path = "sdk/moves.rs"]
-mod moves;
+#[path = "sdk/failover.rs"]
+mod failover;
 #[path = "sdk/net.rs"]
 mod net;
 #[path = "sdk/offline.rs"]
@@ -66,7 +66,7 @@ async fn take(subscription: &mut Subscription, count: usize) -> Vec<Delivery> {
     let mut taken = Vec::new();
     for _ in 0..count {
         let next = tokio::time::timeout(Duration::from_secs(20), subscription.recv()).await;
-        taken.push(next.expect("an entry in time").expect("the stream goes on"));
+        taken.push(next.expect("an entry in time").expect("the stream is open"));
     }
     taken
 }
@@ -210,7 +210,7 @@ async fn a_slow_application_applies_backpressure_and_loses_no_delivery() {
     }
     assert!(
         written < ENTRIES as u64,
-        "the server is held back, not the entries thrown away"
+        "backpressure slows the server down"
     );
     let other = ChannelId::new("other").unwrap();
     client.send(&group, &other, "answers still come").await.unwrap();
@@ -367,7 +367,7 @@ async fn end_of(subscription: &mut Subscription) -> RequestError {
     let next = tokio::time::timeout(Duration::from_secs(20), subscription.recv()).await;
     assert!(
         next.expect("the end in time").is_none(),
-        "something came behind the end"
+        "an entry arrived after the end"
     );
     subscription.ended().expect("the cluster ended it").clone()
 }
@@ -409,11 +409,11 @@ async fn a_client_kicked_while_offline_learns_it_on_resume() {
     tokio::join!(kicked, frozen);
     let ended = end_of(&mut entries).await;
     assert_eq!((ended.code, ended.class), (Some(Code::NotMember), Class::Fatal));
-    assert_eq!(entries.position().seq, Seq(3), "nothing behind the fence");
+    assert_eq!(entries.position().seq, Seq(3), "no entry after the fence");
     assert!(client.positions().is_empty() || client.positions()[0].position.seq == Seq(3));
     assert!(
         matches!(&*client.state().borrow(), State::Open { .. }),
-        "the session goes on"
+        "the session stays open"
     );
 }
 

@@ -28,10 +28,10 @@ use crate::presence;
 use crate::subscription::{Event, Reader, SubscribeOptions, Subscription, Update};
 
 /// The maximum number of already queued updates that are applied with the awaited one, before a single redraw.
-const TOGETHER_MAX: usize = 300;
+const BATCH_MAX: usize = 300;
 
 /// The pause after a retryable error. Most attempts have already waited for the request deadline.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long an open subscription waits for the hidden set. Its shard may be down while the channel's shard works.
 const HIDDEN_WAIT: Duration = Duration::from_millis(1_500);
@@ -179,7 +179,7 @@ impl Screen {
                 hidden.as_mut().await;
                 // Apply them again: the timeline and the store may have held another epoch when the responses arrived.
                 for (epoch, seqs) in hidden.as_mut().take_output().unwrap_or_default() {
-                    self.client.keep_hidden(&self.group, &self.channel, epoch, &seqs);
+                    self.client.remove_hidden(&self.group, &self.channel, epoch, &seqs);
                 }
             }
             .fuse()
@@ -202,10 +202,10 @@ impl Screen {
             let (mut held, options) = (&self.timeline, *self.options.lock());
             let resumed = self
                 .client
-                .resume_held(group, channel, &mut held, Reader::Chat, options);
+                .resume_into(group, channel, &mut held, Reader::Chat, options);
             match resumed.await {
                 Ok(entries) => return Ok(entries),
-                Err(error) if error.class == Class::Retryable => sleep(AGAIN).await,
+                Err(error) if error.class == Class::Retryable => sleep(RETRY_PAUSE).await,
                 Err(error) => return Err(error),
             }
         }
@@ -222,7 +222,7 @@ impl Screen {
                     };
                     let further = std::iter::from_fn(|| entries.recv_update().now_or_never().flatten());
                     let mut timeline = self.timeline.lock();
-                    for update in std::iter::once(first).chain(further.take(TOGETHER_MAX)) {
+                    for update in std::iter::once(first).chain(further.take(BATCH_MAX)) {
                         self.apply(&mut timeline, update);
                     }
                     drop(timeline);
@@ -261,8 +261,8 @@ impl Screen {
             self.may_be_missing.notified().await;
             let newest = self.missing.lock().newest;
             if let Some(anchor) = newest {
-                while self.is_to_repeat(self.load(anchor, Direction::Before).await) {
-                    sleep(AGAIN).await;
+                while self.should_retry(self.load(anchor, Direction::Before).await) {
+                    sleep(RETRY_PAUSE).await;
                 }
                 // Entries may have been left out again meanwhile.
                 self.missing.lock().newest.take_if(|newest| *newest == anchor);
@@ -273,8 +273,8 @@ impl Screen {
                 (timeline.epoch(), self.missing.lock().skipped_sends(&timeline))
             };
             if !seqs.is_empty() {
-                while self.is_to_repeat(self.load_messages(epoch, &seqs).await) {
-                    sleep(AGAIN).await;
+                while self.should_retry(self.load_messages(epoch, &seqs).await) {
+                    sleep(RETRY_PAUSE).await;
                 }
                 // Also forget messages that the response omitted, so that they are not requested again.
                 self.missing
@@ -301,18 +301,18 @@ impl Screen {
             let outcome = self.refresh().await;
             let has_succeeded = outcome.is_ok();
             self.redraw();
-            let is_to_repeat = self.is_to_repeat(outcome);
-            if is_to_repeat || self.has_skipped() {
+            let should_retry = self.should_retry(outcome);
+            if should_retry || self.has_skipped() {
                 sleep(REFRESH_PAUSE).await;
                 // A response may be older than a skip that arrived before it.
-                if is_to_repeat || has_succeeded {
+                if should_retry || has_succeeded {
                     self.may_be_stale.notify_one();
                 }
             }
         }
     }
 
-    fn is_to_repeat(&self, done: Result<(), RequestError>) -> bool {
+    fn should_retry(&self, done: Result<(), RequestError>) -> bool {
         let Err(error) = done else { return false };
         tracing::debug!(%error, channel = %self.channel, "cannot refresh a chat");
         error.class == Class::Retryable
@@ -321,7 +321,7 @@ impl Screen {
     pub(super) async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         let mut held = &self.timeline;
         self.client
-            .load_held(&self.group, &self.channel, &mut held, anchor, direction)
+            .load_into(&self.group, &self.channel, &mut held, anchor, direction)
             .await
     }
 
@@ -336,7 +336,7 @@ impl Screen {
         let mut held = &self.timeline;
         let head = held.lock().head();
         self.client
-            .refresh_held(&self.group, &self.channel, &mut held, head)
+            .refresh_into(&self.group, &self.channel, &mut held, head)
             .await
     }
 
@@ -354,7 +354,7 @@ impl Screen {
                     after = hidden.seqs.last().copied().filter(|_| hidden.more);
                     all.push((hidden.epoch, hidden.seqs));
                 }
-                Err(error) if error.class == Class::Retryable => sleep(AGAIN).await,
+                Err(error) if error.class == Class::Retryable => sleep(RETRY_PAUSE).await,
                 Err(_) => break,
             }
         }

@@ -192,14 +192,14 @@ impl Driver {
         let (group, channel) = key.clone();
         match self.machine.unsubscribe(now_ms, group, channel) {
             Ok(op) => {
-                self.replies.insert(op, Reply::Nobody);
+                self.replies.insert(op, Reply::Ignored);
             }
             Err(CommandError::QueueFull(_)) => self.abandoned.push(key),
             Err(_) => {}
         }
     }
 
-    pub(super) fn give_up_abandoned(&mut self) {
+    pub(super) fn unsubscribe_abandoned(&mut self) {
         if self.machine.has_room() {
             for key in std::mem::take(&mut self.abandoned) {
                 self.unsubscribe(key);
@@ -228,7 +228,7 @@ impl Driver {
             }
             Reply::Ask(reply) | Reply::Internal(reply) => drop(reply.send(Err(error))),
             Reply::Subscribe { reply, .. } => drop(reply.send(Err(error))),
-            Reply::Report { .. } | Reply::Nobody => {}
+            Reply::Report { .. } | Reply::Ignored => {}
         }
     }
 
@@ -246,9 +246,9 @@ impl Driver {
             _ if reply.is_background() => {}
             Err(MachineError::Deadline { last, .. }) => {
                 let last = last.as_ref().filter(|last| !last.is_rate_limited());
-                self.given_up = last.map(|last| last.message.clone());
+                self.last_timeout = last.map(|last| last.message.clone());
             }
-            _ => self.given_up = None,
+            _ => self.last_timeout = None,
         }
         match (reply, outcome) {
             (Reply::Report { key, read }, outcome) => self.reported(&key, read, outcome),
@@ -308,13 +308,13 @@ impl Driver {
     /// Saves the positions that the application has processed. After a crash, later entries are delivered again.
     pub(super) fn save_handled(&mut self) {
         self.shared.progress.note_saved();
-        for place in self.done_with(Shared::handled) {
+        for place in self.positions_to_save(Shared::handled) {
             self.save_position(&place);
         }
     }
 
     /// Returns `places(&self.shared)`; the injected bug substitutes the positions that were merely received.
-    pub(super) fn done_with(&self, places: fn(&Shared) -> Vec<message::Place>) -> Vec<message::Place> {
+    pub(super) fn positions_to_save(&self, places: fn(&Shared) -> Vec<message::Place>) -> Vec<message::Place> {
         match planted!("position_saved_ahead") {
             true => self.machine.positions(),
             false => places(&self.shared),

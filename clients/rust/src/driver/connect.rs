@@ -12,7 +12,7 @@ use throng_transport::{ClientEndpoint, Link, LinkClosed};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::race::Won;
+use super::race::Winner;
 use super::token::Token;
 use super::{Control, Driver, Leave, RECONNECT_MAX, RECONNECT_MIN, server_name};
 use crate::address::{Address, AddressError};
@@ -27,11 +27,11 @@ const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// The initial interval for redialling silent edges, which costs about 4 KB/s. A client on another continent is then served within a
 /// second and two round trips after an outage ends.
-const AGAIN_MIN: Duration = Duration::from_millis(300);
+const REDIAL_MIN: Duration = Duration::from_millis(300);
 /// The maximum redial interval: the longest that a user should wait once the network is back.
-const AGAIN_MAX: Duration = Duration::from_secs(5);
+const REDIAL_MAX: Duration = Duration::from_secs(5);
 /// The number of consecutive failed races per doubling of the redial interval: about 90 s of silence.
-const ASKED_OFTEN: u32 = 10;
+const FAILURES_PER_DOUBLING: u32 = 10;
 
 pub(super) enum Failure {
     Untrusted(String),
@@ -41,52 +41,52 @@ pub(super) enum Failure {
 impl Driver {
     /// Takes the standby link if one is up; otherwise waits for the backoff and races the edges.
     pub(super) async fn connect(&mut self) -> Result<Arc<dyn Link>, Leave> {
-        self.absence.asks_since = None;
-        if let Some(told) = self.absence.told.take() {
-            match self.rest(told).await? {}
+        self.mobility.attempt_started = None;
+        if let Some(completion) = self.mobility.background_reply.take() {
+            match self.suspend(completion).await? {}
         }
-        if let Some(won) = self.next.take_up() {
+        if let Some(won) = self.failover.take_standby() {
             return Ok(self.go_to(won));
         }
         let attempts = self.attempts;
         self.watched.state.send_replace(State::Connecting { attempts });
-        self.edges.has_to_go();
-        let begun = self.next.take_race();
+        self.edges.forget_current_latency();
+        let begun = self.failover.take_race();
         if begun.is_none() && (self.connection > 0 || attempts > 0) {
             let wait = self.reconnect_wait();
             self.offline(tokio::time::sleep(wait)).await?;
         }
-        let hurries = std::mem::take(&mut self.absence.hurries);
+        let skips_backoff = std::mem::take(&mut self.mobility.skips_backoff);
         self.attempts = self.attempts.saturating_add(1);
         if attempts == 0 {
-            self.token.ask(&*self.config.tokens);
+            self.token.fetch(&*self.config.tokens);
         }
         let finish = begun.unwrap_or_else(|| {
             let candidates = self.edges.any(attempts, &mut self.random);
-            let again = if hurries {
-                Some(AGAIN_MIN)
+            let again = if skips_backoff {
+                Some(REDIAL_MIN)
             } else {
-                ask_again(attempts)
+                redial_interval(attempts)
             };
             self.race(candidates, attempts, again)
         });
         let began = Instant::now();
-        self.absence.asks_since = Some(began);
+        self.mobility.attempt_started = Some(began);
         let finish = self.offline(finish).await;
         if !matches!(&finish, Ok(finish) if finish.won.is_some()) {
-            self.absence.asks_since = None;
+            self.mobility.attempt_started = None;
         }
         let finish = finish?;
-        self.edges.learn(finish.took);
+        self.edges.record_handshakes(finish.took);
         if let Some(won) = finish.won {
             return Ok(self.go_to(won));
         }
-        self.asked_for = began.elapsed();
+        self.last_race_took = began.elapsed();
         self.rate_limits.connection = None;
         // Later attempts fetch a token only once a link is up: the network may be down for hours.
         self.token = Token::None;
-        self.untrusted = match finish.untrusted == finish.asked {
-            true => self.untrusted + finish.asked,
+        self.untrusted = match finish.untrusted == finish.entrants {
+            true => self.untrusted + finish.entrants,
             false => 0,
         };
         if !self.ever_welcomed && self.untrusted >= self.config.edges.len() {
@@ -95,7 +95,7 @@ impl Driver {
         Err(Leave::Reconnect(finish.failure))
     }
 
-    fn go_to(&mut self, won: Won) -> Arc<dyn Link> {
+    fn go_to(&mut self, won: Winner) -> Arc<dyn Link> {
         self.edges.go_to(&won.address);
         self.address = Arc::from(won.address);
         won.link
@@ -108,8 +108,8 @@ impl Driver {
             .saturating_mul(1 << self.attempts.min(10))
             .min(RECONNECT_MAX);
         let wait = full.mul_f64(self.random.random_range(0.5..=1.0));
-        let wait = wait.saturating_sub(std::mem::take(&mut self.asked_for));
-        let wait = if self.absence.hurries {
+        let wait = wait.saturating_sub(std::mem::take(&mut self.last_race_took));
+        let wait = if self.mobility.skips_backoff {
             Duration::ZERO
         } else {
             wait
@@ -129,7 +129,7 @@ impl Driver {
                 command = self.commands.next(), if self.machine.has_room() => self.handle_command(command),
                 () = tokio::time::sleep_until(wake_at) => self.handle_wake(),
                 () = self.room.freed.notified(), if self.stalled => {}
-                () = self.token.come() => {}
+                () = self.token.fetched() => {}
                 () = self.shared.progress.made() => self.plan_save(),
             }
         }
@@ -138,18 +138,18 @@ impl Driver {
     async fn offline_control(&mut self, control: Option<Control>) -> Result<(), Leave> {
         match control {
             None => Err(Leave::Close(CloseReason::Local, None)),
-            Some(Control::Close(told)) => Err(Leave::Close(CloseReason::Local, Some(told))),
+            Some(Control::Close(completion)) => Err(Leave::Close(CloseReason::Local, Some(completion))),
             Some(Control::DropConnection(reply)) => {
                 let _ = reply.send(None);
                 Ok(())
             }
             Some(Control::Rebind(reply)) => self.rebind_offline(reply),
             Some(Control::Foreground(reply)) => self.wake(reply),
-            Some(Control::Background(told)) if self.absence.rests => {
-                let _ = told.send(());
+            Some(Control::Background(completion)) if self.mobility.is_suspended => {
+                let _ = completion.send(());
                 Ok(())
             }
-            Some(Control::Background(told)) => Err(Leave::Rest(told)),
+            Some(Control::Background(completion)) => Err(Leave::Suspend(completion)),
             Some(Control::Freeze(duration, reply)) => self.freeze(duration, reply).await,
         }
     }
@@ -167,10 +167,10 @@ impl Driver {
                 () = tokio::time::sleep_until(until) => break Ok(()),
                 control = self.controls.recv() => match control {
                     None => break Err(Leave::Close(CloseReason::Local, None)),
-                    Some(Control::Close(told)) => break Err(Leave::Close(CloseReason::Local, Some(told))),
+                    Some(Control::Close(completion)) => break Err(Leave::Close(CloseReason::Local, Some(completion))),
                     Some(Control::DropConnection(reply)) => drop(reply.send(None)),
                     Some(Control::Rebind(reply) | Control::Foreground(reply)) => self.rebind(reply),
-                    Some(Control::Background(told)) => break Err(Leave::Rest(told)),
+                    Some(Control::Background(completion)) => break Err(Leave::Suspend(completion)),
                     Some(Control::Freeze(_, reply)) => replies.push(reply),
                 },
             }
@@ -183,10 +183,10 @@ impl Driver {
 }
 
 /// The interval for redialling silent edges within a race; `None` in the first race. It starts short, to detect quickly that the
-/// network is back, and doubles every [`ASKED_OFTEN`] failures.
-fn ask_again(failures: u32) -> Option<Duration> {
-    let doubled = 1 << (failures / ASKED_OFTEN).min(10);
-    (failures > 0).then(|| AGAIN_MIN.saturating_mul(doubled).min(AGAIN_MAX))
+/// network is back, and doubles every [`FAILURES_PER_DOUBLING`] failures.
+fn redial_interval(failures: u32) -> Option<Duration> {
+    let doubled = 1 << (failures / FAILURES_PER_DOUBLING).min(10);
+    (failures > 0).then(|| REDIAL_MIN.saturating_mul(doubled).min(REDIAL_MAX))
 }
 
 /// Dials a host's addresses with staggered starts (Happy Eyeballs), because the network may not reach some, such as its IPv6 one.

@@ -11,25 +11,25 @@ use rand::seq::SliceRandom;
 use throng_protocol::sort::sort_by;
 
 /// The maximum number of edges in a race: each handshake is load for its edge.
-const TOGETHER_MAX: usize = 8;
-/// The number of edges that a reconnecting client dials without staggering, see [`few_first`].
-const FIRST: usize = 3;
+const RACE_SIZE_MAX: usize = 8;
+/// The number of edges that a reconnecting client dials without staggering, see [`stagger`].
+const UNSTAGGERED: usize = 3;
 /// The stagger between the further edges: long enough for an edge on another continent to respond.
-const NEXT_AFTER: Duration = Duration::from_millis(250);
+const STAGGER: Duration = Duration::from_millis(250);
 /// The maximum random delay of a handshake. It exceeds the latency differences within a region, so clients spread over a region's
 /// edges, but not those between continents.
 pub(super) const HEAD_START: Duration = Duration::from_millis(20);
 /// The extra delay per position in the list: a slight preference, which still leaves clients for the last of eight edges.
-const PLACE: Duration = Duration::from_micros(250);
+const POSITION_DELAY: Duration = Duration::from_micros(250);
 /// The maximum delay of a distant edge in favour of a nearer one, which may be down.
 const FAR_MAX: Duration = Duration::from_millis(250);
 /// A handshake this slow probably included a retransmission (QUIC's first is after 1 s), so it is no latency sample.
-const REPEATED: Duration = Duration::from_millis(900);
+const RETRANSMITTED: Duration = Duration::from_millis(900);
 /// The maximum delay of the client's previous edge in favour of the others.
-const LEFT_MAX: Duration = Duration::from_secs(2);
+const PREVIOUS_DELAY_MAX: Duration = Duration::from_secs(2);
 /// The delay before a silent edge is redialled, in case it has restarted. An edge that is merely busy has responded on the old link
 /// by then, and is spared the handshake.
-const AGAIN_AFTER: Duration = Duration::from_secs(1);
+const REDIAL_AFTER: Duration = Duration::from_secs(1);
 /// The maximum number of edge addresses taken from one notice.
 const NAMED_MAX: usize = 16;
 
@@ -62,7 +62,7 @@ impl Edges {
     }
 
     /// Replaces the alternatives with those of a notice.
-    pub(super) fn name(&mut self, edges: Vec<String>) {
+    pub(super) fn set_alternatives(&mut self, edges: Vec<String>) {
         self.named = edges
             .into_iter()
             .filter(|edge| !self.excluded.contains(edge))
@@ -81,7 +81,7 @@ impl Edges {
         true
     }
 
-    pub(super) fn here(&self) -> String {
+    pub(super) fn current(&self) -> String {
         self.at.clone()
     }
 
@@ -91,12 +91,12 @@ impl Edges {
 
     /// Discards the latency of the edge that the client must leave. It won its race, but its sample may be inflated by a reconnect storm.
     /// As an unmeasured edge, it is probed again later.
-    pub(super) fn has_to_go(&mut self) {
+    pub(super) fn forget_current_latency(&mut self) {
         self.took.remove(&self.at);
     }
 
     /// Records handshake durations, and forgets those of edges that are no longer known.
-    pub(super) fn learn(&mut self, took: Vec<(String, Duration)>) {
+    pub(super) fn record_handshakes(&mut self, took: Vec<(String, Duration)>) {
         self.took.extend(took);
         let (named, configured, at) = (&self.named, &self.configured, &self.at);
         self.took
@@ -104,8 +104,8 @@ impl Edges {
     }
 
     /// An edge's latency, if there is a valid sample.
-    fn distance(&self, edge: &str) -> Option<Duration> {
-        self.took.get(edge).copied().filter(|took| *took < REPEATED)
+    fn latency(&self, edge: &str) -> Option<Duration> {
+        self.took.get(edge).copied().filter(|took| *took < RETRANSMITTED)
     }
 
     fn all(&self) -> Vec<&str> {
@@ -123,8 +123,8 @@ impl Edges {
     pub(super) fn any(&self, failures: u32, random: &mut StdRng) -> Vec<Candidate> {
         let late = HEAD_START
             .saturating_mul(1 << (2 * failures.min(5)))
-            .min(LEFT_MAX);
-        let mut candidates = self.line_up(self.all(), random);
+            .min(PREVIOUS_DELAY_MAX);
+        let mut candidates = self.schedule(self.all(), random);
         for candidate in &mut candidates {
             if candidate.address == self.at {
                 candidate.after += late;
@@ -132,7 +132,7 @@ impl Edges {
         }
         match self.at.is_empty() {
             true => from_now(candidates),
-            false => few_first(candidates),
+            false => stagger(candidates),
         }
     }
 
@@ -140,11 +140,11 @@ impl Edges {
     pub(super) fn others(&self, again: bool, random: &mut StdRng) -> Vec<Candidate> {
         let mut others = self.all();
         others.retain(|edge| *edge != self.at);
-        let mut candidates = few_first(self.line_up(others, random));
+        let mut candidates = stagger(self.schedule(others, random));
         if again {
             candidates.push(Candidate {
                 address: self.at.clone(),
-                after: AGAIN_AFTER,
+                after: REDIAL_AFTER,
             });
         }
         candidates
@@ -153,7 +153,7 @@ impl Edges {
     /// The candidates that may be clearly faster than the current edge: measured as nearer, or unmeasured.
     pub(super) fn nearer(&self, random: &mut StdRng) -> Vec<Candidate> {
         let nearer = self.all().into_iter().filter(|edge| self.may_be_nearer(edge));
-        from_now(self.line_up(nearer.collect(), random))
+        from_now(self.schedule(nearer.collect(), random))
     }
 
     /// Whether [`Self::nearer`] has any candidate.
@@ -163,52 +163,52 @@ impl Edges {
 
     fn may_be_nearer(&self, edge: &str) -> bool {
         let worth = self.worth_a_move();
-        edge != self.at && self.distance(edge).unwrap_or_default() < worth
+        edge != self.at && self.latency(edge).unwrap_or_default() < worth
     }
 
     /// The latency below which an edge is clearly faster than the current one; zero if that one is within [`HEAD_START`].
     fn worth_a_move(&self) -> Duration {
-        let here = self.took.get(&self.at).copied().unwrap_or(REPEATED);
-        here.saturating_sub(HEAD_START)
+        let current = self.took.get(&self.at).copied().unwrap_or(RETRANSMITTED);
+        current.saturating_sub(HEAD_START)
     }
 
-    /// Picks at most [`TOGETHER_MAX`] edges, and delays each by jitter, list position and known latency.
-    fn line_up(&self, mut edges: Vec<&str>, random: &mut StdRng) -> Vec<Candidate> {
-        if edges.len() > TOGETHER_MAX {
-            edges = self.some_of(edges, random);
+    /// Picks at most [`RACE_SIZE_MAX`] edges, and delays each by jitter, list position and known latency.
+    fn schedule(&self, mut edges: Vec<&str>, random: &mut StdRng) -> Vec<Candidate> {
+        if edges.len() > RACE_SIZE_MAX {
+            edges = self.sample(edges, random);
         }
-        let nearest = edges.iter().filter_map(|edge| self.distance(edge)).min();
-        let further = |edge: &str| match (self.distance(edge), nearest) {
+        let nearest = edges.iter().filter_map(|edge| self.latency(edge)).min();
+        let further = |edge: &str| match (self.latency(edge), nearest) {
             (Some(took), Some(nearest)) => (took - nearest).min(FAR_MAX),
             _ => Duration::ZERO,
         };
         let candidates = edges.into_iter().zip(0..).map(|(edge, place)| Candidate {
             address: edge.to_owned(),
-            after: HEAD_START.mul_f64(random.random()) + PLACE * place + further(edge),
+            after: HEAD_START.mul_f64(random.random()) + POSITION_DELAY * place + further(edge),
         });
         candidates.collect()
     }
 
     /// Samples the nearest measured edges for half of the slots, and random unmeasured ones for the rest, so that all are tried in time.
-    fn some_of<'a>(&self, mut edges: Vec<&'a str>, random: &mut StdRng) -> Vec<&'a str> {
+    fn sample<'a>(&self, mut edges: Vec<&'a str>, random: &mut StdRng) -> Vec<&'a str> {
         edges.shuffle(random);
-        let is_known = |edge: &&str| self.distance(edge).is_some();
+        let is_known = |edge: &&str| self.latency(edge).is_some();
         let (mut known, others): (Vec<&str>, Vec<&str>) = edges.into_iter().partition(is_known);
         sort_by(&mut known, |one, other| {
-            self.distance(one).cmp(&self.distance(other))
+            self.latency(one).cmp(&self.latency(other))
         });
-        let rest = known.split_off(known.len().min(TOGETHER_MAX / 2));
+        let rest = known.split_off(known.len().min(RACE_SIZE_MAX / 2));
         let some = known.into_iter().chain(others).chain(rest);
-        some.take(TOGETHER_MAX).collect()
+        some.take(RACE_SIZE_MAX).collect()
     }
 }
 
-/// Staggers all but the first [`FIRST`] candidates. All clients of an edge reconnect at once when it crashes or loses the core, and
+/// Staggers all but the first [`UNSTAGGERED`] candidates. All clients of an edge reconnect at once when it crashes or loses the core, and
 /// the other edges must not each get a handshake from every one of them.
-fn few_first(mut candidates: Vec<Candidate>) -> Vec<Candidate> {
+fn stagger(mut candidates: Vec<Candidate>) -> Vec<Candidate> {
     sort_by(&mut candidates, |one, other| one.after.cmp(&other.after));
-    for (candidate, turn) in candidates.iter_mut().skip(FIRST).zip(1..) {
-        candidate.after += NEXT_AFTER * turn;
+    for (candidate, turn) in candidates.iter_mut().skip(UNSTAGGERED).zip(1..) {
+        candidate.after += STAGGER * turn;
     }
     from_now(candidates)
 }
@@ -239,16 +239,16 @@ mod tests {
     }
 
     /// Counts the races that each edge wins, over `clients` seeds.
-    fn winners(edges: &Edges, distances: &[(&str, u32)], clients: u64) -> Vec<usize> {
-        let mut won = vec![0; distances.len()];
+    fn winners(edges: &Edges, latencies: &[(&str, u32)], clients: u64) -> Vec<usize> {
+        let mut won = vec![0; latencies.len()];
         for seed in 0..clients {
             let candidates = edges.any(0, &mut StdRng::seed_from_u64(seed));
             let answer = |candidate: &&Candidate| {
-                let distance = distances.iter().find(|(edge, _)| *edge == candidate.address);
-                candidate.after + MS * distance.unwrap().1
+                let latency = latencies.iter().find(|(edge, _)| *edge == candidate.address);
+                candidate.after + MS * latency.unwrap().1
             };
             let first = candidates.iter().min_by_key(answer).unwrap();
-            let place = distances.iter().position(|(edge, _)| *edge == first.address);
+            let place = latencies.iter().position(|(edge, _)| *edge == first.address);
             won[place.unwrap()] += 1;
         }
         won
@@ -273,12 +273,12 @@ mod tests {
     fn a_race_has_at_most_eight_edges_and_every_edge_is_tried_eventually() {
         let names: Vec<String> = (0..40).map(|n| format!("edge-{n}")).collect();
         let mut edges = Edges::new(names.clone());
-        edges.learn(vec![took("edge-7", 3), took("edge-8", 90)]);
+        edges.record_handshakes(vec![took("edge-7", 3), took("edge-8", 90)]);
         let mut random = StdRng::seed_from_u64(1);
         let mut asked = std::collections::BTreeSet::new();
         for _ in 0..60 {
             let candidates = edges.any(0, &mut random);
-            assert_eq!(candidates.len(), TOGETHER_MAX);
+            assert_eq!(candidates.len(), RACE_SIZE_MAX);
             assert!(candidates.iter().any(|candidate| candidate.address == "edge-7"));
             asked.extend(candidates.into_iter().map(|candidate| candidate.address));
         }
@@ -293,9 +293,9 @@ mod tests {
             let mut random = StdRng::seed_from_u64(seed);
             for candidates in [edges.others(false, &mut random), edges.any(0, &mut random)] {
                 let times = || candidates.iter().map(|candidate| candidate.after);
-                assert_eq!(times().filter(|after| *after < NEXT_AFTER).count(), FIRST);
+                assert_eq!(times().filter(|after| *after < STAGGER).count(), UNSTAGGERED);
                 assert!(
-                    times().all(|after| after < NEXT_AFTER * 6),
+                    times().all(|after| after < STAGGER * 6),
                     "the first may be gone"
                 );
             }
@@ -306,25 +306,25 @@ mod tests {
     fn probing_continues_while_an_edge_is_faster_or_unmeasured() {
         let mut edges = edges(&["near", "far"]);
         edges.go_to("far");
-        edges.learn(vec![took("far", 80)]);
+        edges.record_handshakes(vec![took("far", 80)]);
         assert!(edges.has_nearer(), "`near` was never reached");
-        edges.learn(vec![took("near", 70)]);
+        edges.record_handshakes(vec![took("near", 70)]);
         assert!(!edges.has_nearer(), "not worth a move");
         // A handshake with a retransmission is no latency sample.
-        edges.learn(vec![took("near", 1_050)]);
+        edges.record_handshakes(vec![took("near", 1_050)]);
         assert!(edges.has_nearer());
-        edges.learn(vec![took("near", 3)]);
+        edges.record_handshakes(vec![took("near", 3)]);
         assert_eq!(edges.nearer(&mut StdRng::seed_from_u64(1))[0].address, "near");
         // No edge can be clearly faster than one at 3 ms, not even an unmeasured one.
         edges.go_to("near");
-        edges.name(vec!["new".to_owned()]);
+        edges.set_alternatives(vec!["new".to_owned()]);
         assert!(!edges.has_nearer());
     }
 
     #[test]
     fn an_edge_that_keeps_dropping_its_client_is_dialled_later_each_time() {
         let mut edges = edges(&["near", "far"]);
-        edges.learn(vec![took("near", 3), took("far", 150)]);
+        edges.record_handshakes(vec![took("near", 3), took("far", 150)]);
         edges.go_to("near");
         let first = |failures| {
             let candidates = edges.any(failures, &mut StdRng::seed_from_u64(1));

@@ -13,7 +13,7 @@ use throng_protocol::session::client::DisconnectReason;
 use throng_protocol::session::{STREAM_BULK, STREAM_LIVE, STREAM_VOLATILE};
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf};
 
-use super::race::Finish;
+use super::race::RaceResult;
 use super::token::Token;
 use super::{Control, Driver, Leave};
 use crate::config::TokenError;
@@ -31,7 +31,7 @@ const FRAMES_PER_WRITE: usize = 64;
 /// The maximum number of delivery streams read concurrently: the live lanes, bulk, the volatile lane and some spare.
 const STREAMS_MAX: usize = 8;
 /// How long a disconnecting client waits for its last frames to be acknowledged, or for the edge's close code.
-const FAREWELL: Duration = Duration::from_millis(500);
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A delivery stream and the frames read in one turn; no frames means that the stream has ended.
 type StreamTurn = (FrameReader, Result<Vec<Frame>, FrameReadError>);
@@ -57,7 +57,7 @@ enum Input {
     Token,
     /// The application has processed entries.
     Progress,
-    Raced(Finish),
+    Raced(RaceResult),
     Wake,
     Room,
 }
@@ -87,9 +87,9 @@ impl Driver {
         };
         let now_ms = self.now_ms();
         self.machine.handle_connected(now_ms);
-        self.token.ask(&*self.config.tokens);
+        self.token.fetch(&*self.config.tokens);
         let leave = self.drive(&mut online).await;
-        self.absence.asks_since = None;
+        self.mobility.attempt_started = None;
         if !matches!(leave, Leave::Move) {
             self.token = Token::None;
         }
@@ -105,7 +105,7 @@ impl Driver {
             if let Some(leave) = self.authenticate() {
                 return leave;
             }
-            self.look_ahead();
+            self.poll_failover();
             while online.outgoing.len() < FRAMES_PER_WRITE
                 && let Some(frame) = self.machine.poll_transmit()
             {
@@ -139,9 +139,9 @@ impl Driver {
             opened = link.accept_uni(), if streams.len() < STREAMS_MAX => Input::Opened(opened),
             datagram = link.recv_datagram() => Input::Datagram(datagram),
             written = writer.write(outgoing), if !outgoing.is_empty() => Input::Written(written.is_ok()),
-            () = self.token.come() => Input::Token,
+            () = self.token.fetched() => Input::Token,
             () = self.shared.progress.made() => Input::Progress,
-            finish = self.next.finish() => Input::Raced(finish),
+            finish = self.failover.finish() => Input::Raced(finish),
             () = tokio::time::sleep_until(wake_at) => Input::Wake,
             () = self.room.freed.notified(), if self.stalled => Input::Room,
         }
@@ -171,11 +171,11 @@ impl Driver {
             }
             Input::Written(true) => online.outgoing.clear(),
             Input::Raced(finish) => {
-                self.look_at_link(online);
+                self.check_link_activity(online);
                 return self.raced(finish);
             }
             Input::Wake => {
-                self.look_at_link(online);
+                self.check_link_activity(online);
                 self.handle_wake();
             }
             Input::Progress => self.plan_save(),
@@ -194,10 +194,10 @@ impl Driver {
     }
 
     /// Notifies the state machine if the link has received bytes since the last check. Called just before the timers that send pings.
-    fn look_at_link(&mut self, online: &mut Online) {
+    fn check_link_activity(&mut self, online: &mut Online) {
         let received = online.link.stats().bytes_received;
         if std::mem::replace(&mut online.received, received) != received {
-            self.absence.moved = false;
+            self.mobility.moved = false;
             let now_ms = self.now_ms();
             self.machine.link_heard(now_ms);
         }
@@ -228,12 +228,12 @@ impl Driver {
     async fn online_control(&mut self, online: &mut Online, control: Option<Control>) -> Option<Leave> {
         match control {
             None => {
-                self.farewell(online).await;
+                self.flush_before_close(online).await;
                 Some(Leave::Close(CloseReason::Local, None))
             }
-            Some(Control::Close(told)) => {
-                self.farewell(online).await;
-                Some(Leave::Close(CloseReason::Local, Some(told)))
+            Some(Control::Close(completion)) => {
+                self.flush_before_close(online).await;
+                Some(Leave::Close(CloseReason::Local, Some(completion)))
             }
             Some(Control::DropConnection(reply)) => {
                 let _ = reply.send(Some(self.machine.requests_in_flight()));
@@ -252,9 +252,9 @@ impl Driver {
                 self.machine.handle_moved(now_ms);
                 None
             }
-            Some(Control::Background(told)) => {
-                self.farewell(online).await;
-                Some(Leave::Rest(told))
+            Some(Control::Background(completion)) => {
+                self.flush_before_close(online).await;
+                Some(Leave::Suspend(completion))
             }
             Some(Control::Freeze(duration, reply)) => self.freeze(duration, reply).await.err(),
         }
@@ -262,7 +262,7 @@ impl Driver {
 
     /// Closes the link at the state machine's request, and decides whether to move, reconnect or give up.
     async fn disconnected(&mut self, online: &mut Online, reason: DisconnectReason) -> Leave {
-        if reason == DisconnectReason::Drained && self.next.is_up() {
+        if reason == DisconnectReason::Drained && self.failover.has_standby() {
             return Leave::Move;
         }
         let code = match &reason {
@@ -270,7 +270,7 @@ impl Driver {
             _ => throng_protocol::code::CLOSE_NORMAL,
         };
         if !matches!(reason, DisconnectReason::Silent | DisconnectReason::Handshake) {
-            self.farewell(online).await;
+            self.flush_before_close(online).await;
         }
         online.link.close(code, &reason.to_string());
         match reason {
@@ -304,7 +304,7 @@ impl Driver {
     /// Classifies the end of the link or of its control stream. A refusal may arrive only as a close code, because the connection close
     /// can overtake the `Error` frame.
     async fn link_ended(&mut self, online: &mut Online) -> Leave {
-        let Ok(closed) = tokio::time::timeout(FAREWELL, online.link.closed()).await else {
+        let Ok(closed) = tokio::time::timeout(FLUSH_TIMEOUT, online.link.closed()).await else {
             return Leave::Reconnect("the edge closed the control stream".to_owned());
         };
         let LinkClosed::Peer { code, reason } = &closed else {
@@ -331,8 +331,8 @@ impl Driver {
         }
     }
 
-    /// Flushes read positions, delivery acks and queued frames before a disconnect, for at most [`FAREWELL`].
-    async fn farewell(&mut self, online: &mut Online) {
+    /// Flushes read positions, delivery acks and queued frames before a disconnect, for at most [`FLUSH_TIMEOUT`].
+    async fn flush_before_close(&mut self, online: &mut Online) {
         self.take_reports();
         self.send_all_reports();
         self.machine.flush_acks();
@@ -346,7 +346,7 @@ impl Driver {
                 let _ = writer.stopped().await;
             }
         };
-        let _ = tokio::time::timeout(FAREWELL, written).await;
+        let _ = tokio::time::timeout(FLUSH_TIMEOUT, written).await;
     }
 }
 

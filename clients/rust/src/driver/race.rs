@@ -15,40 +15,40 @@ use super::edges::{Candidate, HEAD_START};
 
 /// The timeout of a redial. It ends before QUIC's first retransmission at 1 s, whose job the later redials do. An edge that needs
 /// longer can still answer the original attempt.
-const ONCE_MORE: Duration = Duration::from_millis(900);
+const REDIAL_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// The link that won a race.
 #[derive(Debug)]
-pub(super) struct Won {
+pub(super) struct Winner {
     pub(super) link: Arc<dyn Link>,
     pub(super) address: String,
 }
 
 /// The result of a race.
 #[derive(Debug)]
-pub(super) struct Finish {
-    pub(super) won: Option<Won>,
+pub(super) struct RaceResult {
+    pub(super) won: Option<Winner>,
     /// The durations of the completed handshakes, by edge.
     pub(super) took: Vec<(String, Duration)>,
     /// The number of candidates; `untrusted` counts their failures of certificate or protocol checks.
-    pub(super) asked: usize,
+    pub(super) entrants: usize,
     pub(super) untrusted: usize,
     /// The last error, or the timeout message. Meaningful only without a winner.
     pub(super) failure: String,
 }
 
 /// The result of dialling an edge: the link and its handshake duration, or `None` on timeout.
-type Answer = Option<Result<(Arc<dyn Link>, Duration), Failure>>;
+type DialResult = Option<Result<(Arc<dyn Link>, Duration), Failure>>;
 
-async fn ask(
+async fn dial_candidate(
     endpoint: Arc<ClientEndpoint>,
     name: String,
     candidate: Candidate,
-    patience: Duration,
-) -> (String, Answer) {
+    time_limit: Duration,
+) -> (String, DialResult) {
     let Candidate { address, after } = candidate;
     tokio::time::sleep(after).await;
-    let dialled = tokio::time::timeout(patience, dial(endpoint, address.clone(), name)).await;
+    let dialled = tokio::time::timeout(time_limit, dial(endpoint, address.clone(), name)).await;
     (address, dialled.ok())
 }
 
@@ -60,17 +60,17 @@ pub(super) fn race(
     candidates: Vec<Candidate>,
     limit: Duration,
     again: Option<Duration>,
-) -> impl Future<Output = Finish> + Send + 'static {
+) -> impl Future<Output = RaceResult> + Send + 'static {
     let addresses: Vec<String> = candidates.iter().map(|one| one.address.clone()).collect();
     let silence = format!(
         "{} did not answer within {} s",
         addresses.join(", "),
         limit.as_secs()
     );
-    let mut finish = Finish {
+    let mut finish = RaceResult {
         won: None,
         took: Vec::new(),
-        asked: candidates.len(),
+        entrants: candidates.len(),
         untrusted: 0,
         failure: silence,
     };
@@ -79,7 +79,7 @@ pub(super) fn race(
         let mut silent: VecDeque<String> = candidates.iter().map(|one| one.address.clone()).collect();
         let first = candidates
             .into_iter()
-            .map(|candidate| ask(endpoint.clone(), name.clone(), candidate, limit));
+            .map(|candidate| dial_candidate(endpoint.clone(), name.clone(), candidate, limit));
         let mut attempts: FuturesUnordered<_> = first.collect();
         let mut next = again.map(|every| began + every);
         loop {
@@ -92,7 +92,7 @@ pub(super) fn race(
                     match dialled {
                         Ok((link, took)) => {
                             finish.took.push((address.clone(), took));
-                            finish.won = Some(Won { link, address });
+                            finish.won = Some(Winner { link, address });
                             break;
                         }
                         Err(Failure::Untrusted(text)) => {
@@ -106,7 +106,7 @@ pub(super) fn race(
                 () = sleep_until(next.unwrap_or(began)), if next.is_some() && !silent.is_empty() => {
                     silent.rotate_left(1);
                     let candidate = Candidate { address: silent[0].clone(), after: Duration::ZERO };
-                    attempts.push(ask(endpoint.clone(), name.clone(), candidate, ONCE_MORE));
+                    attempts.push(dial_candidate(endpoint.clone(), name.clone(), candidate, REDIAL_TIMEOUT));
                     next = again.map(|every| Instant::now() + every);
                 }
             }
@@ -120,21 +120,21 @@ pub(super) fn race(
 pub(super) async fn compare(
     endpoint: Arc<ClientEndpoint>,
     name: String,
-    here: String,
+    current: String,
     candidates: Vec<Candidate>,
     limit: Duration,
-) -> Finish {
+) -> RaceResult {
     let mut finish = race(endpoint.clone(), name.clone(), candidates, limit, None).await;
     let Some(other) = finish.won.take() else {
         return finish;
     };
     other.link.close(CLOSE_NORMAL, "latency probe");
-    let pair = [(here.clone(), Duration::ZERO), (other.address, HEAD_START)];
+    let pair = [(current.clone(), Duration::ZERO), (other.address, HEAD_START)];
     let pair = pair.map(|(address, after)| Candidate { address, after });
     let second = race(endpoint, name, pair.into(), limit, None).await;
     finish.took.extend(second.took);
     match second.won {
-        Some(won) if won.address == here => won.link.close(CLOSE_NORMAL, "keeping the current connection"),
+        Some(won) if won.address == current => won.link.close(CLOSE_NORMAL, "keeping the current connection"),
         won => finish.won = won,
     }
     finish

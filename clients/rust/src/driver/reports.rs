@@ -31,7 +31,7 @@ fn later(one: ReadUpTo, other: ReadUpTo) -> ReadUpTo {
 
 /// The application's calls for one channel that the driver has not yet taken over.
 #[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct Noted {
+pub(crate) struct ReadCalls {
     /// The generation that this client's mark as unread starts. The mark precedes `read`.
     marked: Option<u32>,
     read: Option<ReadUpTo>,
@@ -43,7 +43,7 @@ pub(crate) struct Noted {
     pub(crate) any_generation: bool,
 }
 
-impl Noted {
+impl ReadCalls {
     /// Records a read position, keeping the highest.
     pub(crate) fn read(&mut self, read: ReadUpTo) {
         self.read = Some(self.read.map_or(read, |noted| later(noted, read)));
@@ -62,7 +62,7 @@ impl Noted {
 
 /// The reporting state of one channel.
 #[derive(Debug, Default)]
-struct Place {
+struct ChannelReport {
     /// The position to report, until the cluster has acknowledged it.
     waiting: Option<ReadUpTo>,
     /// When `waiting` is to be sent; `None` while a report is in flight.
@@ -74,13 +74,13 @@ struct Place {
     /// When the last report was sent.
     last: Option<Instant>,
     /// The effective position, according to the last response or this client's later mark as unread.
-    holds: ReadUpTo,
+    effective: ReadUpTo,
     /// The highest reported position that got a response, whether or not it took effect.
     answered: Position,
     /// The time and position of the last call without a known generation, unless the rate limit has delayed it: a mark as unread may
     /// have come during that delay.
     called: Option<(Instant, Position)>,
-    /// The last value of `holds` for which a repeated position has bypassed the rate limit.
+    /// The last value of `effective` for which a repeated position has bypassed the rate limit.
     rechecked: ReadUpTo,
     /// A call without a generation has repeated the position in flight, whose response may predate that call.
     repeats_sent: bool,
@@ -88,17 +88,17 @@ struct Place {
     latest: Option<ReadUpTo>,
 }
 
-impl Place {
+impl ChannelReport {
     /// Queues a position for reporting, unless it is outdated.
     fn read(&mut self, mut read: ReadUpTo) {
-        if read.generation < self.holds.generation {
+        if read.generation < self.effective.generation {
             if read.position <= self.answered {
                 // Already reported, and since marked as unread on another device.
                 return;
             }
-            read.generation = self.holds.generation;
+            read.generation = self.effective.generation;
         }
-        if later(self.holds, read) != self.holds {
+        if later(self.effective, read) != self.effective {
             self.waiting = Some(self.waiting.map_or(read, |waiting| later(waiting, read)));
         }
     }
@@ -106,10 +106,10 @@ impl Place {
     /// Like [`Self::read`], for a caller that does not track generations. A position is reported even if it was before: only the response
     /// shows whether another device has moved it back. The first repetition skips the interval, so that call and mark can be ordered.
     fn read_in_any_generation(&mut self, mut read: ReadUpTo) {
-        read.generation = read.generation.max(self.holds.generation);
-        let is_repeated = self.waiting.is_none() && later(self.holds, read) == self.holds;
-        if is_repeated && self.rechecked != self.holds {
-            (self.rechecked, self.last) = (self.holds, None);
+        read.generation = read.generation.max(self.effective.generation);
+        let is_repeated = self.waiting.is_none() && later(self.effective, read) == self.effective;
+        if is_repeated && self.rechecked != self.effective {
+            (self.rechecked, self.last) = (self.effective, None);
         }
         self.waiting = Some(self.waiting.map_or(read, |waiting| later(waiting, read)));
         self.repeats_sent |= self.sent == Some(read);
@@ -119,32 +119,32 @@ impl Place {
 
     /// Applies this client's mark as unread. Later positions belong to the generation that it starts.
     fn mark_unread(&mut self, generation: u32) {
-        self.holds = ReadUpTo {
+        self.effective = ReadUpTo {
             position: Position::default(),
-            generation: generation.max(self.holds.generation.saturating_add(1)),
+            generation: generation.max(self.effective.generation.saturating_add(1)),
         };
         (self.waiting, self.called, self.answered) = (None, None, Position::default());
         self.latest = None;
     }
 
-    /// Applies the response to the report of `read`; `holds` is the effective position in it.
-    fn answer(&mut self, read: ReadUpTo, holds: ReadUpTo) {
+    /// Applies the response to the report of `read`; `effective` is the position that the cluster has stored.
+    fn answer(&mut self, read: ReadUpTo, effective: ReadUpTo) {
         let called = self.called.take().filter(|(at, _)| at.elapsed() <= RECENT);
-        if read.generation < self.holds.generation {
+        if read.generation < self.effective.generation {
             // This client has marked messages as unread since sending the report.
-            self.holds = later(self.holds, holds);
+            self.effective = later(self.effective, effective);
             return;
         }
         // The generation may also decrease: a recreated channel starts at 0.
-        if holds != ReadUpTo::default() {
-            self.holds = holds;
+        if effective != ReadUpTo::default() {
+            self.effective = effective;
         }
         self.answered = self.answered.max(read.position);
-        if holds.generation > read.generation
+        if effective.generation > read.generation
             && let Some((_, position)) = called
             && let Some(waiting) = &mut self.waiting
         {
-            let generation = holds.generation;
+            let generation = effective.generation;
             *waiting = later(*waiting, ReadUpTo { position, generation });
             self.left = true;
         }
@@ -160,16 +160,16 @@ impl Place {
 /// The read position reports of all channels.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    places: VecMap<Key, Place>,
+    places: VecMap<Key, ChannelReport>,
     /// The channels with a position to report and no report in flight, ordered by due time.
     queue: VecSet<(Instant, Key)>,
-    on_way: usize,
+    in_flight: usize,
 }
 
 impl Reports {
     /// When the next report is due; `None` if there is none, or [`REPORTS_MAX`] are in flight.
     pub(super) fn at(&self) -> Option<Instant> {
-        let first = self.queue.first().filter(|_| self.on_way < REPORTS_MAX);
+        let first = self.queue.first().filter(|_| self.in_flight < REPORTS_MAX);
         first.map(|(due, _)| *due)
     }
 
@@ -189,7 +189,7 @@ impl Reports {
     }
 
     /// Merges the application's calls for a channel, and schedules the report.
-    fn take(&mut self, key: Key, noted: Noted) {
+    fn take(&mut self, key: Key, noted: ReadCalls) {
         let place = self.places.get_or_insert_with(key.clone(), Default::default);
         if let Some(generation) = noted.marked {
             place.mark_unread(generation);
@@ -221,19 +221,19 @@ impl Reports {
     }
 
     /// Clears the schedule, and returns all pending positions that are not already in flight.
-    fn untold(&mut self) -> Vec<(Key, ReadUpTo)> {
+    fn unreported(&mut self) -> Vec<(Key, ReadUpTo)> {
         self.queue.clear();
         let places = self.places.iter_mut();
-        let untold = places.filter_map(|(key, place)| {
+        let unreported = places.filter_map(|(key, place)| {
             place.due = None;
             let waiting = place.waiting.filter(|waiting| place.sent != Some(*waiting));
             waiting.map(|waiting| (key.clone(), waiting))
         });
-        untold.collect()
+        unreported.collect()
     }
 
     fn sent(&mut self, key: &Key, read: ReadUpTo) {
-        self.on_way += 1;
+        self.in_flight += 1;
         if let Some(place) = self.places.get_mut(key) {
             (place.sent, place.last, place.left) = (Some(read), Some(Instant::now()), false);
             if let Some(due) = place.due.take() {
@@ -242,30 +242,30 @@ impl Reports {
         }
     }
 
-    /// Completes the report of `read`. `holds` is the effective position: the default after a final refusal, or `None` to retry.
-    fn answered(&mut self, key: &Key, read: ReadUpTo, holds: Option<ReadUpTo>) {
-        self.on_way = self.on_way.saturating_sub(1);
+    /// Completes the report of `read`. `effective` is the stored position, the default after a final refusal, or `None` to retry.
+    fn answered(&mut self, key: &Key, read: ReadUpTo, effective: Option<ReadUpTo>) {
+        self.in_flight = self.in_flight.saturating_sub(1);
         let Some(place) = self.places.get_mut(key) else {
             return;
         };
         place.sent = None;
         let is_recent = place.called.is_some_and(|(at, _)| at.elapsed() <= RECENT);
         let is_repeated = std::mem::take(&mut place.repeats_sent) && is_recent;
-        if let Some(holds) = holds {
-            place.answer(read, holds);
+        if let Some(effective) = effective {
+            place.answer(read, effective);
             place.waiting = place.waiting.filter(|waiting| *waiting != read);
-            let is_refused = holds == ReadUpTo::default();
+            let is_refused = effective == ReadUpTo::default();
             if let Some(latest) = place
                 .latest
                 .take_if(|latest| is_refused && latest.position < read.position)
             {
-                place.answered = place.holds.position;
+                place.answered = place.effective.position;
                 place.read(latest);
             } else if is_repeated && place.waiting.is_none() {
                 place.read_in_any_generation(read);
             }
         }
-        let due = match place.left && holds.is_some() {
+        let due = match place.left && effective.is_some() {
             true => Instant::now(),
             false => place.next(),
         };
@@ -294,7 +294,7 @@ impl Driver {
 
     /// Sends all pending positions regardless of the limits, before a disconnect.
     pub(super) fn send_all_reports(&mut self) {
-        for (key, read) in self.reports.untold() {
+        for (key, read) in self.reports.unreported() {
             self.report(&key, read);
         }
     }
@@ -330,7 +330,7 @@ impl Driver {
 
     /// Handles the outcome of a report.
     pub(super) fn reported(&mut self, key: &Key, read: ReadUpTo, outcome: Result<Answer, MachineError>) {
-        let holds = match outcome {
+        let effective = match outcome {
             Ok(answer) => match answer.into_message() {
                 Some(Message::ReadUpTo(answer)) => Some(answer.read),
                 _ => Some(read),
@@ -342,7 +342,7 @@ impl Driver {
             }
             Err(_) => None,
         };
-        self.reports.answered(key, read, holds);
+        self.reports.answered(key, read, effective);
     }
 }
 
@@ -362,24 +362,24 @@ mod tests {
         }
     }
 
-    fn noted(read: ReadUpTo, left: bool) -> Noted {
-        Noted {
+    fn noted(read: ReadUpTo, left: bool) -> ReadCalls {
+        ReadCalls {
             read: Some(read),
             left,
-            ..Noted::default()
+            ..ReadCalls::default()
         }
     }
 
     /// Sends the report that is due, answers it, and returns it.
-    fn exchange(reports: &mut Reports, holds: ReadUpTo) -> Option<ReadUpTo> {
+    fn exchange(reports: &mut Reports, effective: ReadUpTo) -> Option<ReadUpTo> {
         let (key, read) = reports.next()?;
         reports.sent(&key, read);
-        reports.answered(&key, read, Some(holds));
+        reports.answered(&key, read, Some(effective));
         Some(read)
     }
 
-    fn without_generation(seq: u64) -> Noted {
-        Noted {
+    fn without_generation(seq: u64) -> ReadCalls {
+        ReadCalls {
             any_generation: true,
             ..noted(read(0, seq), false)
         }
@@ -401,7 +401,7 @@ mod tests {
 
     #[test]
     fn reading_on_after_another_device_marks_as_unread_uses_the_new_generation() {
-        let mut place = Place::default();
+        let mut place = ChannelReport::default();
         place.read(read(0, 10));
         assert_eq!(place.waiting.take(), Some(read(0, 10)));
         place.answer(read(0, 10), read(1, 4));
@@ -414,7 +414,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_refused_position_does_not_swallow_the_next_call() {
-        let (mut reports, mut calls) = (Reports::default(), Noted::default());
+        let (mut reports, mut calls) = (Reports::default(), ReadCalls::default());
         calls.read(read(0, u64::MAX));
         calls.read(read(0, 7));
         reports.take(channel(1), calls);
@@ -530,7 +530,7 @@ mod tests {
         assert!(reports.next().is_some());
         // A position that has advanced since its report was sent is included too.
         reports.take(sent[1].clone(), noted(read(0, 9), false));
-        let rest = reports.untold();
+        let rest = reports.unreported();
         assert_eq!(rest.len(), 100 - REPORTS_MAX + 1);
         assert!(rest.contains(&(sent[1].clone(), read(0, 9))));
     }

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, watch};
 use super::{Driver, Key};
 use crate::client::Page;
 use crate::error::RequestError;
-use crate::kept;
+use crate::offline_cache;
 use crate::presence;
 use crate::subscription::{Consumed, Delivery, Item, Places, Reader, Subscription};
 
@@ -111,7 +111,7 @@ impl Driver {
             return;
         };
         self.shared.consumed.lock().remove(key);
-        let position = sink.consumed.lock().left_at();
+        let position = sink.consumed.lock().at_close();
         self.save_position(&Place {
             group: key.0.clone(),
             channel: key.1.clone(),
@@ -203,7 +203,7 @@ impl Driver {
                 entries: Vec::new(),
                 oldest: to.seq.next(),
             };
-            kept::noted(self.config.store.save_page(&key.0, &key.1, page));
+            offline_cache::log_write_error(self.config.store.save_page(&key.0, &key.1, page));
         }
         if let Some(sink) = self.sinks.get_mut(key) {
             sink.overflow.push_back(Item::Gone(from, to));

@@ -4,14 +4,14 @@ use futures_util::future::{BoxFuture, FutureExt};
 use throng_client::{Ack, SendError, Trouble};
 use tokio::sync::watch;
 
-use super::moves::client_of;
-use super::net::{Door, Net};
+use super::failover::client_of;
+use super::net::{Admission, Net};
 use super::*;
 
 /// Waits until the client reports a trouble.
 async fn trouble_of(trouble: &mut watch::Receiver<Option<Trouble>>) -> Trouble {
-    let told = tokio::time::timeout(Duration::from_secs(20), trouble.wait_for(Option::is_some)).await;
-    told.expect("told in time")
+    let reported = tokio::time::timeout(Duration::from_secs(20), trouble.wait_for(Option::is_some)).await;
+    reported.expect("a trouble in time")
         .expect("the client lives")
         .clone()
         .expect("waited for")
@@ -95,19 +95,19 @@ async fn a_stalled_client_reports_its_trouble_until_it_recovers() {
     let (world, (group, channel)) = (World::new(), names());
     let net = Net::new(&world);
     let (address, edge) = net.edge("edge-1", 20);
-    edge.set(Door::Silent);
+    edge.set(Admission::Silent);
     let client = Client::start(client_of(&net, &[&address], 7)).unwrap();
     assert_eq!(client.user(), None);
     let mut trouble = client.trouble();
     assert_eq!(*trouble.borrow(), None, "nothing was tried yet");
     let sent = client.send(&group, &channel, "as soon as it can be");
-    let told = async {
-        let told = trouble_of(&mut trouble).await;
-        edge.set(Door::Open);
-        told
+    let reported = async {
+        let reported = trouble_of(&mut trouble).await;
+        edge.set(Admission::Open);
+        reported
     };
-    let (told, sent) = tokio::join!(told, sent);
-    assert_eq!(*told.why, format!("{address} did not answer within 2 s"));
+    let (reported, sent) = tokio::join!(reported, sent);
+    assert_eq!(*reported.why, format!("{address} did not answer within 2 s"));
     assert_eq!(sent.unwrap().seq, Seq(1));
     is_over(&mut trouble).await;
     client.opened().await.unwrap();
@@ -116,8 +116,8 @@ async fn a_stalled_client_reports_its_trouble_until_it_recovers() {
     // The session stays open, but the shard behind the edge has no leader.
     world.refuse_sends.store(4, Ordering::SeqCst);
     let sent = client.send(&group, &channel, "when there is a leader");
-    let (told, sent) = tokio::join!(trouble_of(&mut trouble), sent);
-    assert_eq!(&*told.why, "no leader");
+    let (reported, sent) = tokio::join!(trouble_of(&mut trouble), sent);
+    assert_eq!(&*reported.why, "no leader");
     assert_eq!(sent.unwrap().seq, Seq(2));
     is_over(&mut trouble).await;
 }

@@ -27,7 +27,7 @@ async fn activity_survives_a_reconnect_but_not_the_background() {
 async fn a_sign_out_by_the_back_end_closes_the_client_with_its_reason() {
     let world = World::new();
     let client = quic_client(&world).await;
-    world.tell(
+    world.broadcast(
         "edge-1",
         Error::new(0, Code::TokenInvalid, "the user was signed out"),
     );

@@ -168,7 +168,7 @@ async fn a_chat_has_an_audience_until_it_ends_and_typing_still_arrives_as_a_sign
         typing: 7,
         viewers: 40,
     };
-    world.tell("edge-1", frame);
+    world.broadcast("edge-1", frame);
     let signal = signals.recv().await.unwrap();
     assert!(signal.is_typing() && signal.sender == bob);
     let known = audience

@@ -4,7 +4,7 @@ use throng_client::{Inbox, InboxEvent, InboxStart};
 use throng_protocol::message::InboxNews;
 use tokio::time::timeout;
 
-use super::moves::client_of;
+use super::failover::client_of;
 use super::net::{Net, TestEdge};
 use super::*;
 
@@ -33,7 +33,7 @@ fn publish(world: &World, count: usize) {
         version,
         ..InboxNews::default()
     };
-    world.tell("near", hint);
+    world.broadcast("near", hint);
 }
 
 /// The entries before the next cursor. Every wait is cancelled before a response can arrive.

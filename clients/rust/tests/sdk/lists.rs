@@ -5,12 +5,12 @@ use throng_client::{Epoch, ReadUpTo};
 use throng_protocol::message::{ListChanged, ListRead, Message};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::moves::simulated;
+use super::failover::simulated;
 use super::*;
 
 /// Sends a frame and lets it arrive.
 async fn deliver(world: &World, frame: impl Into<Message>) {
-    world.tell("edge-1", frame.into());
+    world.broadcast("edge-1", frame.into());
     sleep(Duration::from_secs(1)).await;
 }
 
@@ -89,11 +89,11 @@ async fn a_live_list_shows_each_page_of_capped_groups() {
     let (world, (group, channel)) = (World::new(), names());
     world.append(&group, &channel, 3, 10);
     let client = Client::connect(simulated(&world)).await.unwrap();
-    let (mut list, patience) = (client.channel_list().unwrap(), Duration::from_secs(1));
+    let (mut list, limit) = (client.channel_list().unwrap(), Duration::from_secs(1));
     for more in [true, true, false] {
         world.pages_lists.store(more, Ordering::SeqCst);
-        timeout(patience, list.changed()).await.unwrap().unwrap();
+        timeout(limit, list.changed()).await.unwrap().unwrap();
         assert_eq!((list.rows().len(), requests(&world)), (1, vec![0]));
     }
-    assert!(timeout(patience, list.changed()).await.is_err());
+    assert!(timeout(limit, list.changed()).await.is_err());
 }

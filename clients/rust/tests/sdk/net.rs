@@ -21,11 +21,11 @@ use tokio::time::{Instant, sleep_until};
 use super::server::World;
 
 /// The capacity of a link's queues, in chunks or streams. A writer waits for room, as under QUIC flow control.
-const ON_THE_WAY: usize = 4_096;
+const IN_TRANSIT_MAX: usize = 4_096;
 
 /// How an edge treats new connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Door {
+pub enum Admission {
     Open,
     /// Refuses handshakes; existing sessions continue.
     Refuses,
@@ -40,25 +40,25 @@ pub enum Door {
 pub struct TestEdge {
     name: String,
     round_trip: Duration,
-    door: Mutex<Door>,
+    admission: Mutex<Admission>,
     /// The process incarnation. Links of an earlier one stay silent forever.
-    life: watch::Sender<u64>,
+    incarnation: watch::Sender<u64>,
     /// The end of a network stall, until which packets are delayed.
     held: Mutex<Option<Instant>>,
     /// The start and end of a slow upload, which delays all frames behind it.
     carries: Mutex<Option<(Instant, Instant)>>,
-    knocks: AtomicUsize,
+    handshakes: AtomicUsize,
 }
 
 impl TestEdge {
-    pub fn set(&self, door: Door) {
-        *self.door.lock().unwrap() = door;
+    pub fn set(&self, admission: Admission) {
+        *self.admission.lock().unwrap() = admission;
     }
 
     /// Simulates a crash: the edge's links fall silent without being closed.
     pub fn kill(&self) {
-        self.set(Door::Silent);
-        self.life.send_modify(|life| *life += 1);
+        self.set(Admission::Silent);
+        self.incarnation.send_modify(|incarnation| *incarnation += 1);
     }
 
     pub fn hold(&self, span: Duration) {
@@ -82,19 +82,19 @@ impl TestEdge {
     }
 
     /// The number of handshakes that clients have started.
-    pub fn knocks(&self) -> usize {
-        self.knocks.load(Ordering::SeqCst)
+    pub fn handshakes(&self) -> usize {
+        self.handshakes.load(Ordering::SeqCst)
     }
 }
 
 /// The network path of one link, to one incarnation of an edge.
 #[derive(Debug, Clone)]
-struct Way {
+struct NetPath {
     place: Arc<TestEdge>,
-    life: u64,
+    incarnation: u64,
 }
 
-impl Way {
+impl NetPath {
     /// The arrival time of a packet that is sent now.
     fn arrival(&self) -> Instant {
         let (now, held) = (Instant::now(), *self.place.held.lock().unwrap());
@@ -108,12 +108,12 @@ impl Way {
     }
 
     fn is_dead(&self) -> bool {
-        *self.place.life.borrow() != self.life
+        *self.place.incarnation.borrow() != self.incarnation
     }
 
     async fn dead(&self) {
-        let mut life = self.place.life.subscribe();
-        let _ = life.wait_for(|life| *life != self.life).await;
+        let mut incarnation = self.place.incarnation.subscribe();
+        let _ = incarnation.wait_for(|incarnation| *incarnation != self.incarnation).await;
     }
 }
 
@@ -154,11 +154,11 @@ impl Net {
         let place = Arc::new(TestEdge {
             name: name.to_owned(),
             round_trip: Duration::from_millis(round_trip_ms),
-            door: Mutex::new(Door::Open),
-            life: watch::Sender::new(0),
+            admission: Mutex::new(Admission::Open),
+            incarnation: watch::Sender::new(0),
             held: Mutex::default(),
             carries: Mutex::default(),
-            knocks: AtomicUsize::new(0),
+            handshakes: AtomicUsize::new(0),
         });
         places.insert(addr, place.clone());
         (addr.to_string(), place)
@@ -177,22 +177,22 @@ impl Carrier for Net {
     ) -> BoxFuture<'a, Result<Established, ConnectFailure>> {
         Box::pin(async move {
             let place = self.places.lock().unwrap()[&addr].clone();
-            place.knocks.fetch_add(1, Ordering::SeqCst);
-            let way = Way {
-                life: *place.life.borrow(),
+            place.handshakes.fetch_add(1, Ordering::SeqCst);
+            let path = NetPath {
+                incarnation: *place.incarnation.borrow(),
                 place: place.clone(),
             };
-            sleep_until(way.arrival()).await;
-            let door = *place.door.lock().unwrap();
-            if door == Door::Silent {
+            sleep_until(path.arrival()).await;
+            let admission = *place.admission.lock().unwrap();
+            if admission == Admission::Silent {
                 return pending().await;
             }
-            sleep_until(way.arrival()).await;
-            if door == Door::Refuses {
+            sleep_until(path.arrival()).await;
+            if admission == Admission::Refuses {
                 return Err(LinkClosed::Refused.into());
             }
-            let (here, there) = links(&way, addr);
-            if door == Door::Ends {
+            let (here, there) = links(&path, addr);
+            if admission == Admission::Ends {
                 there.close(0, "not here");
             }
             let (world, name) = (self.world.clone(), place.name.clone());
@@ -220,7 +220,7 @@ impl Carrier for Net {
     fn rebind(&self) -> Result<SocketAddr, BindError> {
         if self.forgets.load(Ordering::SeqCst) {
             for place in self.places.lock().unwrap().values() {
-                place.life.send_modify(|life| *life += 1);
+                place.incarnation.send_modify(|incarnation| *incarnation += 1);
             }
         }
         Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, 1)))
@@ -239,7 +239,7 @@ type Streams<T> = (mpsc::Sender<T>, tokio::sync::Mutex<mpsc::Receiver<T>>);
 /// One end of a link.
 #[derive(Debug)]
 struct End {
-    way: Way,
+    path: NetPath,
     addr: SocketAddr,
     ended: Ended,
     peer_ended: Ended,
@@ -248,15 +248,15 @@ struct End {
     one_way: Streams<Box<dyn RecvHalf>>,
 }
 
-fn links(way: &Way, addr: SocketAddr) -> (End, End) {
-    let (two_out, two_in) = mpsc::channel(ON_THE_WAY);
-    let (two_back, two_there) = mpsc::channel(ON_THE_WAY);
-    let (one_out, one_in) = mpsc::channel(ON_THE_WAY);
-    let (one_back, one_there) = mpsc::channel(ON_THE_WAY);
+fn links(path: &NetPath, addr: SocketAddr) -> (End, End) {
+    let (two_out, two_in) = mpsc::channel(IN_TRANSIT_MAX);
+    let (two_back, two_there) = mpsc::channel(IN_TRANSIT_MAX);
+    let (one_out, one_in) = mpsc::channel(IN_TRANSIT_MAX);
+    let (one_back, one_there) = mpsc::channel(IN_TRANSIT_MAX);
     let (here, there) = (Ended::default(), Ended::default());
     let side =
         |two_way: (_, mpsc::Receiver<_>), one_way: (_, mpsc::Receiver<_>), ended: &Ended, peer: &Ended| End {
-            way: way.clone(),
+            path: path.clone(),
             addr,
             ended: ended.clone(),
             peer_ended: peer.clone(),
@@ -287,14 +287,14 @@ async fn end_of(ended: &Ended) -> LinkClosed {
 impl End {
     /// Creates a one-way stream, written on the side `from` and read on the side `to`.
     fn pipe(&self, from: &Ended, to: &Ended) -> (Box<dyn SendHalf>, Box<dyn RecvHalf>) {
-        let (chunks, arriving) = mpsc::channel(ON_THE_WAY);
+        let (chunks, arriving) = mpsc::channel(IN_TRANSIT_MAX);
         let writer = Writer {
-            way: self.way.clone(),
+            path: self.path.clone(),
             ended: from.clone(),
             chunks: Some(chunks),
         };
         let reader = Reader {
-            way: self.way.clone(),
+            path: self.path.clone(),
             ended: to.clone(),
             arriving,
             next: None,
@@ -360,11 +360,11 @@ impl Link for End {
     }
 
     fn close(&self, code: u32, reason: &str) {
-        let (way, peer) = (self.way.clone(), self.peer_ended.clone());
+        let (path, peer) = (self.path.clone(), self.peer_ended.clone());
         let reason = reason.to_owned();
-        let told = async move {
-            sleep_until(way.arrival()).await;
-            if !way.is_dead() {
+        let notify_peer = async move {
+            sleep_until(path.arrival()).await;
+            if !path.is_dead() {
                 end(&peer, LinkClosed::Peer { code, reason });
             }
         };
@@ -372,7 +372,7 @@ impl Link for End {
         if end(&self.ended, LinkClosed::Local)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            runtime.spawn(told);
+            runtime.spawn(notify_peer);
         }
     }
 
@@ -390,7 +390,7 @@ impl Link for End {
 
     fn stats(&self) -> LinkStats {
         LinkStats {
-            bytes_received: self.way.place.acknowledged(),
+            bytes_received: self.path.place.acknowledged(),
             ..LinkStats::default()
         }
     }
@@ -398,7 +398,7 @@ impl Link for End {
 
 #[derive(Debug)]
 struct Writer {
-    way: Way,
+    path: NetPath,
     ended: Ended,
     /// None once the stream is finished.
     chunks: Option<mpsc::Sender<(Instant, Bytes)>>,
@@ -417,7 +417,7 @@ impl SendHalf for Writer {
                 let Ok(room) = stream.reserve().await else {
                     return Err(WriteError::Stopped(0));
                 };
-                room.send((self.way.frame_arrival(), std::mem::take(chunk)));
+                room.send((self.path.frame_arrival(), std::mem::take(chunk)));
             }
             Ok(())
         })
@@ -434,11 +434,11 @@ impl SendHalf for Writer {
     fn set_priority(&mut self, _: i32) {}
 
     fn stopped(&self) -> BoxFuture<'static, Result<Option<u32>, LinkClosed>> {
-        let (way, ended) = (self.way.clone(), self.ended.clone());
+        let (path, ended) = (self.path.clone(), self.ended.clone());
         Box::pin(async move {
             tokio::select! {
                 closed = end_of(&ended) => Err(closed),
-                () = sleep_until(way.arrival() + way.place.round_trip / 2) => match way.is_dead() {
+                () = sleep_until(path.arrival() + path.place.round_trip / 2) => match path.is_dead() {
                     true => pending().await,
                     false => Ok(None),
                 },
@@ -449,7 +449,7 @@ impl SendHalf for Writer {
 
 #[derive(Debug)]
 struct Reader {
-    way: Way,
+    path: NetPath,
     ended: Ended,
     arriving: mpsc::Receiver<(Instant, Bytes)>,
     /// The chunk in transit, kept here so that reads are cancel-safe.
@@ -471,7 +471,7 @@ impl RecvHalf for Reader {
             tokio::select! {
                 biased;
                 closed = end_of(&self.ended) => Err(closed.into()),
-                () = self.way.dead() => pending().await,
+                () = self.path.dead() => pending().await,
                 chunk = arrived => Ok(chunk),
             }
         })

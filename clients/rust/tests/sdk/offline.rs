@@ -1,7 +1,7 @@
 //! Requests of a client that has never had a session. The clock is paused.
 
-use super::moves::client_of;
-use super::net::{Door, Net};
+use super::failover::client_of;
+use super::net::{Admission, Net};
 use super::*;
 
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -9,7 +9,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 fn start_offline() -> (Net, Client) {
     let net = Net::new(&World::new());
     let (address, edge) = net.edge("edge", 100);
-    edge.set(Door::Silent);
+    edge.set(Admission::Silent);
     let mut config = client_of(&net, &[&address], 1);
     config.request_deadline = DEADLINE;
     (net, Client::start(config).unwrap())

@@ -5,7 +5,7 @@ use throng_client::{HeadingUpdate, MemberQuery, ProfileUpdate};
 use throng_protocol::message::ProfilesChanged;
 use tokio::time::sleep;
 
-use super::moves::client_of;
+use super::failover::client_of;
 use super::net::Net;
 use super::*;
 
@@ -45,7 +45,7 @@ fn reads(world: &World) -> Vec<usize> {
 
 fn notify(world: &World, users: Vec<UserId>, groups: Vec<GroupId>) {
     let all = false;
-    world.tell("edge", ProfilesChanged { users, groups, all });
+    world.broadcast("edge", ProfilesChanged { users, groups, all });
 }
 
 #[tokio::test(start_paused = true)]

@@ -33,8 +33,8 @@ async fn the_first_readme_program_equals_its_example_and_runs() {
     );
     // `target/debug/deps/sdk-…` is this test.
     let test = std::env::current_exe().expect("a path");
-    let folder = test.ancestors().nth(2).expect("the folder of the build");
-    let program = folder.join("examples/first");
+    let dir = test.ancestors().nth(2).expect("the target directory");
+    let program = dir.join("examples/first");
     assert!(
         program.exists(),
         "`cargo test -p throng-client` builds it, `--test sdk` alone does not"
@@ -45,7 +45,7 @@ async fn the_first_readme_program_equals_its_example_and_runs() {
     program.arg(edge).arg(ca).arg(TOKEN);
     let output = tokio::task::spawn_blocking(move || program.output());
     let output = output.await.unwrap().expect("it runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "1 me: hello\n", "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "1 me: hello\n", "{stderr}");
 }

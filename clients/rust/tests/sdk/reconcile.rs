@@ -6,7 +6,7 @@ use throng_client::{Chat, Epoch, Place, ReadUpTo, StoreError, Stored};
 use throng_protocol::message::{ListChanged, ListRead};
 use tokio::time::{advance, interval, timeout};
 
-use super::moves::simulated;
+use super::failover::simulated;
 use super::*;
 
 /// A store that has entries of every channel, and counts the writes of hidden messages.
@@ -100,7 +100,7 @@ async fn a_delayed_position_has_the_generation_that_the_list_had_at_the_call() {
     let mark_elsewhere = |generation| {
         *world.read.lock().unwrap() = read(generation, 4);
         let (group, channel, read) = (group.clone(), channel.clone(), read(generation, 4));
-        world.tell(
+        world.broadcast(
             "edge-1",
             ListRead {
                 group,
@@ -135,13 +135,13 @@ async fn a_busy_private_channel_costs_a_list_read_every_five_seconds_and_no_writ
     let (mut config, store) = (simulated(&world), Arc::new(CountingStore::default()));
     config.store = store.clone();
     let _client = Client::connect(config).await.unwrap();
-    for_seconds(60, || world.tell("edge-1", ListChanged::default())).await;
+    for_seconds(60, || world.broadcast("edge-1", ListChanged::default())).await;
     let reads = *world.list_reads.borrow();
     assert!((12..=16).contains(&reads), "{reads}");
     assert_eq!(store.hidden_writes.load(Ordering::SeqCst), 1);
     // A change during the pause is not lost.
     world.hidden.lock().unwrap().push(Seq(2));
-    world.tell("edge-1", ListChanged::default());
+    world.broadcast("edge-1", ListChanged::default());
     for_seconds(6, || ()).await;
     assert_eq!(store.hidden_writes.load(Ordering::SeqCst), 2);
 }
@@ -158,7 +158,7 @@ async fn a_list_read_that_has_failed_is_retried() {
     for_seconds(1, || ()).await;
     world.refuses_lists.store(true, Ordering::SeqCst);
     world.hidden.lock().unwrap().push(Seq(1));
-    world.tell("edge-1", ListChanged::default());
+    world.broadcast("edge-1", ListChanged::default());
     for_seconds(4, || ()).await;
     assert_eq!(chat.show(|timeline| timeline.messages().count()), 3);
     world.refuses_lists.store(false, Ordering::SeqCst);

@@ -88,7 +88,7 @@ pub struct World {
     pub skips: watch::Sender<u32>,
     /// The last broadcast: an edge's name, and the frame that it sends to all its clients.
     notice: watch::Sender<Option<(String, Message)>>,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl World {
@@ -122,12 +122,12 @@ impl World {
             skip_reason: Mutex::default(),
             skips: watch::Sender::new(0),
             notice: watch::Sender::new(None),
-            folder: tempfile::tempdir().unwrap(),
+            dir: tempfile::tempdir().unwrap(),
         })
     }
 
     pub fn ca_file(&self) -> PathBuf {
-        DevCa::open(self.folder.path()).unwrap().ca_file()
+        DevCa::open(self.dir.path()).unwrap().ca_file()
     }
 
     pub fn trust(&self) -> Trust {
@@ -137,7 +137,7 @@ impl World {
     /// Starts an edge on a QUIC socket, and returns its address.
     pub fn edge(self: &Arc<Self>, name: &str) -> String {
         let names = ["localhost".to_owned()];
-        let files = DevCa::open(self.folder.path())
+        let files = DevCa::open(self.dir.path())
             .unwrap()
             .server(name, &names)
             .unwrap();
@@ -206,11 +206,11 @@ impl World {
             reason,
             edges,
         };
-        self.tell(edge, drain);
+        self.broadcast(edge, drain);
     }
 
     /// Sends a frame to all clients of an edge.
-    pub fn tell(&self, edge: &str, message: impl Into<Message>) {
+    pub fn broadcast(&self, edge: &str, message: impl Into<Message>) {
         self.notice.send_replace(Some((edge.to_owned(), message.into())));
     }
 
@@ -377,8 +377,8 @@ impl Connection {
                     }
                 }
                 Ok(()) = notice.changed() => {
-                    let told = notice.borrow_and_update().clone();
-                    if let Some((edge, message)) = told && edge == connection.edge {
+                    let latest = notice.borrow_and_update().clone();
+                    if let Some((edge, message)) = latest && edge == connection.edge {
                         connection.answer(message).await;
                     }
                 }
@@ -560,13 +560,13 @@ impl Connection {
 
     async fn mark_read(&mut self, mark: MarkRead) {
         let read = {
-            let mut holds = self.world.read.lock().unwrap();
-            if mark.read.generation >= holds.generation && (mark.back || mark.read.position > holds.position)
+            let mut stored = self.world.read.lock().unwrap();
+            if mark.read.generation >= stored.generation && (mark.back || mark.read.position > stored.position)
             {
-                holds.position = mark.read.position;
-                holds.generation += u32::from(mark.back);
+                stored.position = mark.read.position;
+                stored.generation += u32::from(mark.back);
             }
-            *holds
+            *stored
         };
         let request = mark.request;
         self.answer(ReadUpTo { request, read }).await;

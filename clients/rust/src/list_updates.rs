@@ -42,7 +42,7 @@ pub(crate) enum Update {
 
 /// Passes updates from the driver to the lists.
 #[derive(Debug)]
-pub(crate) struct ListNews {
+pub(crate) struct ListUpdates {
     /// The sequence number of the last update; 0 when the client is closed.
     last: watch::Sender<u64>,
     /// The last updates with their arrival times, oldest first.
@@ -51,7 +51,7 @@ pub(crate) struct ListNews {
     is_due_soon: AtomicBool,
 }
 
-impl Default for ListNews {
+impl Default for ListUpdates {
     fn default() -> Self {
         // Random, so that a cursor from another client matches nothing.
         let first = rand::random::<u64>() >> 1 | 1;
@@ -63,7 +63,7 @@ impl Default for ListNews {
     }
 }
 
-impl ListNews {
+impl ListUpdates {
     pub(crate) fn push(&self, update: Update) {
         let (mut kept, now) = (self.kept.lock(), Instant::now());
         kept.push_back((now, Arc::new(update)));
@@ -117,13 +117,13 @@ impl Shared {
             Update::News(news) => self.removals.note_news(news),
             Update::Read(read) => self.removals.note_read(read),
         }
-        self.list_news.push(update);
+        self.list_updates.push(update);
     }
 }
 
 /// Makes the lists refresh at a random time within a minute. There is one timer, because retention can remove messages every second.
 fn refresh_soon(shared: &Arc<Shared>) {
-    if shared.list_news.is_due_soon.swap(true, Ordering::SeqCst) {
+    if shared.list_updates.is_due_soon.swap(true, Ordering::SeqCst) {
         return;
     }
     let shared = Arc::downgrade(shared);
@@ -131,8 +131,8 @@ fn refresh_soon(shared: &Arc<Shared>) {
     tokio::spawn(async move {
         tokio::time::sleep(wait).await;
         if let Some(shared) = shared.upgrade() {
-            shared.list_news.is_due_soon.store(false, Ordering::SeqCst);
-            shared.list_news.push(Update::Changed);
+            shared.list_updates.is_due_soon.store(false, Ordering::SeqCst);
+            shared.list_updates.push(Update::Changed);
         }
     });
 }
@@ -145,7 +145,7 @@ impl Client {
     /// two seconds, unless the group has a longer update interval. Capped groups come in pages, newest first: a call
     /// returns after each page, and the next call continues at once.
     pub async fn list_changed(&self, list: &mut ChannelList) -> Result<(), RequestError> {
-        let Some((cursor, updates)) = self.shared.list_news.after(list.heard()).await else {
+        let Some((cursor, updates)) = self.shared.list_updates.after(list.heard()).await else {
             return Err(RequestError::closed());
         };
         let user = self.user().map(|(_, number)| number);
@@ -178,7 +178,7 @@ impl Client {
         }
         // Advance the cursor last, so that the next call repeats the updates and their request after an error or a cancellation.
         list.has_heard(cursor);
-        self.keep_list(list);
+        self.cache_list(list);
         Ok(())
     }
 }
@@ -202,7 +202,7 @@ mod tests {
     }
 
     /// The indexes of the updates after a cursor; `None` if they call for a general request.
-    async fn indexes(buffer: &ListNews, cursor: u64) -> Option<Vec<u64>> {
+    async fn indexes(buffer: &ListUpdates, cursor: u64) -> Option<Vec<u64>> {
         let index = |update: &Arc<Update>| match &**update {
             Update::News(news) => Some(news.index),
             _ => None,
@@ -212,7 +212,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_list_gets_the_updates_after_its_cursor() {
-        let buffer = ListNews::default();
+        let buffer = ListUpdates::default();
         assert_eq!(indexes(&buffer, 0).await, None, "a new list sends a request");
         let first = buffer.after(0).await.unwrap().0;
         assert_eq!(buffer.after(first).now_or_never(), None, "nothing has changed");
@@ -237,7 +237,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_burst_from_every_group_is_kept_for_a_while_and_within_a_bound() {
-        let buffer = ListNews::default();
+        let buffer = ListUpdates::default();
         let first = buffer.after(0).await.unwrap().0;
         let burst: Vec<u64> = (0..LIST_GROUPS_MAX as u64).collect();
         burst.iter().for_each(|index| buffer.push(news(*index)));

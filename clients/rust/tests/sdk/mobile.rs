@@ -2,8 +2,8 @@
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::moves::client_of;
-use super::net::{Door, Net};
+use super::failover::client_of;
+use super::net::{Admission, Net};
 use super::*;
 
 async fn opened(net: &Net, edges: &[&String], seed: u64) -> (Client, Subscription) {
@@ -45,7 +45,7 @@ async fn a_disconnected_client_redials_immediately_after_a_network_change() {
     place.kill();
     // After such a long outage, the client redials only every few seconds.
     sleep(Duration::from_secs(600)).await;
-    place.set(Door::Open);
+    place.set(Admission::Open);
     // The OS reports one network change several times.
     let began = Instant::now();
     for _ in 0..5 {
@@ -60,9 +60,9 @@ async fn a_disconnected_client_redials_immediately_after_a_network_change() {
 async fn network_notifications_do_not_restart_a_recent_connection_attempt() {
     let net = Net::new(&World::new());
     let (edge, place) = net.edge("edge", 100);
-    let asked = Arc::new(std::sync::atomic::AtomicUsize::new(0));
+    let fetches = Arc::new(std::sync::atomic::AtomicUsize::new(0));
     let mut config = client_of(&net, &[&edge], 1);
-    let counted = asked.clone();
+    let counted = fetches.clone();
     config.tokens = throng_client::token_fn(move || {
         counted.fetch_add(1, Ordering::SeqCst);
         std::future::ready(Ok(TOKEN.to_owned()))
@@ -80,7 +80,7 @@ async fn network_notifications_do_not_restart_a_recent_connection_attempt() {
         "{:?}",
         began.elapsed()
     );
-    assert_eq!((place.knocks(), asked.load(Ordering::SeqCst)), (1, 1));
+    assert_eq!((place.handshakes(), fetches.load(Ordering::SeqCst)), (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,8 +108,8 @@ async fn a_client_sends_nothing_in_the_background_and_resumes_afterwards() {
     assert_follows(0, &take(&mut entries, 3).await);
 
     client.background().await;
-    assert_eq!(world.sessions(), 0, "the edge was told");
-    let knocks = place.knocks();
+    assert_eq!(world.sessions(), 0, "the edge was notified");
+    let handshakes = place.handshakes();
     world.append(&group, &channel, 5, 10);
     let waits = client.send(&group, &channel, "waits");
     let waits = timeout(Duration::from_secs(60), waits).await;
@@ -119,7 +119,7 @@ async fn a_client_sends_nothing_in_the_background_and_resumes_afterwards() {
     client.rebind().await.unwrap();
     client.background().await;
     sleep(Duration::from_secs(3_600)).await;
-    assert_eq!((place.knocks(), world.sessions()), (knocks, 0));
+    assert_eq!((place.handshakes(), world.sessions()), (handshakes, 0));
 
     let began = Instant::now();
     client.foreground().await.unwrap();
@@ -130,7 +130,7 @@ async fn a_client_sends_nothing_in_the_background_and_resumes_afterwards() {
         "{:?}",
         began.elapsed()
     );
-    assert_eq!(place.knocks(), knocks + 1);
+    assert_eq!(place.handshakes(), handshakes + 1);
     client.close().await;
 }
 
@@ -154,13 +154,13 @@ async fn a_client_that_never_connected_can_suspend_and_close() {
     let world = World::new();
     let net = Net::new(&world);
     let (edge, place) = net.edge("edge", 100);
-    place.set(Door::Silent);
+    place.set(Admission::Silent);
     let client = Client::start(client_of(&net, &[&edge], 1)).unwrap();
     sleep(Duration::from_secs(10)).await;
     client.background().await;
-    let knocks = place.knocks();
+    let handshakes = place.handshakes();
     sleep(Duration::from_secs(600)).await;
-    assert_eq!(place.knocks(), knocks);
+    assert_eq!(place.handshakes(), handshakes);
     client.close().await;
     assert_eq!(*client.state().borrow(), State::Closed(CloseReason::Local));
 }
@@ -187,7 +187,7 @@ async fn the_saved_position_excludes_the_entry_that_is_being_processed() {
     };
     take(&mut entries, 3).await;
     sleep(Duration::from_secs(2)).await;
-    assert_eq!(kept(), Some(Seq(2)), "it may still be at work on the third");
+    assert_eq!(kept(), Some(Seq(2)), "the third entry is still being processed");
     // Progress is saved however slow the application is.
     sleep(Duration::from_secs(600)).await;
     take(&mut entries, 1).await;

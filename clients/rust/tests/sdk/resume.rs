@@ -2,8 +2,8 @@
 
 use throng_client::{Event, NotLoaded, Row, Timeline};
 
-use super::moves::client_of;
-use super::net::{Door, Net};
+use super::failover::client_of;
+use super::net::{Admission, Net};
 use super::server::PAGE;
 use super::*;
 
@@ -38,7 +38,7 @@ async fn a_late_resume_loads_the_newest_page_and_the_gap_fills_from_either_end()
     assert_eq!(
         timeline.rows().count(),
         5,
-        "it held nothing, and sees what there is"
+        "an empty timeline gets the newest page"
     );
     world.append(&group, &channel, 2, 10);
     assert_eq!(follow(&mut timeline, &mut entries, 7).await, 2);
@@ -90,9 +90,9 @@ async fn a_long_disconnect_restarts_deliveries_at_the_head() {
     follow(&mut timeline, &mut entries, 3).await;
     edge.kill();
     world.append(&group, &channel, MANY, 10);
-    edge.set(Door::Open);
+    edge.set(Admission::Open);
     let Some(Event::Reset { from, to }) = entries.recv_event().await else {
-        panic!("it says that entries are left out")
+        panic!("expected a reset")
     };
     assert_eq!((from.seq, to.seq), (Seq(3), Seq(304)));
     client

@@ -8,7 +8,7 @@ use throng_protocol::timeline::Timeline;
 
 use crate::client::Client;
 use crate::error::RequestError;
-use crate::held::Held;
+use crate::timeline_access::TimelineAccess;
 use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
 
 impl Client {
@@ -41,15 +41,15 @@ impl Client {
         timeline: &mut Timeline,
         options: SubscribeOptions,
     ) -> Result<Subscription, RequestError> {
-        self.resume_held(group, channel, timeline, Reader::Screen, options)
+        self.resume_into(group, channel, timeline, Reader::Screen, options)
             .await
     }
 
-    pub(crate) async fn resume_held(
+    pub(crate) async fn resume_into(
         &self,
         group: &GroupId,
         channel: &ChannelId,
-        timeline: &mut impl Held,
+        timeline: &mut impl TimelineAccess,
         reader: Reader,
         options: SubscribeOptions,
     ) -> Result<Subscription, RequestError> {
@@ -68,13 +68,13 @@ impl Client {
         let (subscription, oldest) = join(self.begin(group, channel, from, reader, options), oldest).await;
         let subscription = subscription?;
         if let Some(oldest) = oldest {
-            self.keep_oldest(group, channel, oldest);
+            self.apply_retention(group, channel, oldest);
             timeline.with(|timeline| timeline.kept_from(oldest.epoch, oldest.seq));
         }
         let start = subscription.start();
         if held != Some(start) {
             let after = start.seq.next();
-            self.load_held(group, channel, timeline, after, Direction::Before)
+            self.load_into(group, channel, timeline, after, Direction::Before)
                 .await?;
         }
         Ok(subscription)
@@ -92,14 +92,14 @@ impl Client {
         anchor: Seq,
         direction: Direction,
     ) -> Result<(), RequestError> {
-        self.load_held(group, channel, timeline, anchor, direction).await
+        self.load_into(group, channel, timeline, anchor, direction).await
     }
 
-    pub(crate) async fn load_held(
+    pub(crate) async fn load_into(
         &self,
         group: &GroupId,
         channel: &ChannelId,
-        timeline: &mut impl Held,
+        timeline: &mut impl TimelineAccess,
         anchor: Seq,
         direction: Direction,
     ) -> Result<(), RequestError> {

@@ -4,7 +4,7 @@ use throng_client::Trust;
 use throng_protocol::message::Service;
 use tokio::time::{Instant, sleep};
 
-use super::net::{Door, Net, TestEdge};
+use super::net::{Admission, Net, TestEdge};
 use super::*;
 
 pub fn client_of(net: &Net, edges: &[&String], seed: u64) -> ClientConfig {
@@ -132,13 +132,13 @@ async fn a_client_recovers_within_a_second_and_two_round_trips_after_an_outage()
     for seed in 0..20 {
         let (net, [near, far], places) = two_edges(&World::new());
         // Like an edge that has lost the core.
-        places[0].set(Door::Refuses);
+        places[0].set(Admission::Refuses);
         let mut busy = Busy::new(client_of(&net, &[&near, &far], seed)).await;
         busy.send_for(Duration::from_secs(1)).await;
         places[1].kill();
         let back = async {
             sleep(Duration::from_secs(15 + 3 * seed)).await;
-            places[1].set(Door::Open);
+            places[1].set(Admission::Open);
             Instant::now()
         };
         let (_, back) = tokio::join!(busy.send(), back);
@@ -156,14 +156,14 @@ async fn an_offline_client_backs_off_its_handshakes() {
     let (edge, place) = net.edge("edge", 20);
     let client = Client::connect(client_of(&net, &[&edge], 1)).await.unwrap();
     place.kill();
-    let mut knocks = Vec::new();
+    let mut handshakes = Vec::new();
     for _ in 0..10 {
-        let before = place.knocks();
+        let before = place.handshakes();
         sleep(Duration::from_secs(60)).await;
-        knocks.push(place.knocks() - before);
+        handshakes.push(place.handshakes() - before);
     }
-    assert!(knocks.iter().all(|knocks| *knocks <= 200), "{knocks:?}");
-    assert!(knocks[9] <= 20, "{knocks:?}");
+    assert!(handshakes.iter().all(|handshakes| *handshakes <= 200), "{handshakes:?}");
+    assert!(handshakes[9] <= 20, "{handshakes:?}");
     client.close().await;
 }
 
@@ -178,7 +178,7 @@ async fn a_client_whose_only_edge_is_killed_reports_trouble_within_three_seconds
     place.kill();
     tokio::select! {
         sent = busy.client.send_with_id(&group, &channel, ClientMessageId(2), "hello") => panic!("{sent:?}"),
-        told = trouble.wait_for(Option::is_some) => assert!(told.is_ok()),
+        reported = trouble.wait_for(Option::is_some) => assert!(reported.is_ok()),
     }
     assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
 }
@@ -188,12 +188,12 @@ async fn a_session_survives_a_short_network_stall() {
     let (net, [near, far], places) = two_edges(&World::new());
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
     busy.send_for(Duration::from_secs(1)).await;
-    let knocks = places[1].knocks();
+    let handshakes = places[1].handshakes();
     places
         .iter()
         .for_each(|place| place.hold(Duration::from_millis(1_700)));
     assert!(busy.send().await > Duration::from_millis(1_700));
-    assert!(places[1].knocks() > knocks, "another edge was asked");
+    assert!(places[1].handshakes() > handshakes, "another edge was dialled");
     busy.send_for(Duration::from_secs(5)).await;
     let state = busy.client.state().borrow().clone();
     assert!(matches!(state, State::Open { connection: 1, .. }), "{state:?}");
@@ -218,11 +218,11 @@ async fn a_client_returns_to_the_nearest_edge_within_two_minutes_and_stops_probi
     busy.send().await;
     assert_eq!(edge_of(&busy.client), "far");
     // While the near edge is down, the client probes it periodically.
-    let knocks = places[0].knocks();
+    let handshakes = places[0].handshakes();
     busy.send_for(Duration::from_secs(600)).await;
-    let tries = places[0].knocks() - knocks;
+    let tries = places[0].handshakes() - handshakes;
     assert!((4..=10).contains(&tries), "{tries} tries in ten minutes");
-    places[0].set(Door::Open);
+    places[0].set(Admission::Open);
     let came_back = Instant::now();
     while edge_of(&busy.client) == "far" {
         busy.send().await;
@@ -231,9 +231,9 @@ async fn a_client_returns_to_the_nearest_edge_within_two_minutes_and_stops_probi
     assert!(took < Duration::from_secs(122), "{took:?}");
     busy.send().await;
     // The client is at the fastest edge, so it probes no more.
-    let knocks = places.each_ref().map(|place| place.knocks());
+    let handshakes = places.each_ref().map(|place| place.handshakes());
     sleep(Duration::from_secs(3_600)).await;
-    assert_eq!(places.each_ref().map(|place| place.knocks()), knocks);
+    assert_eq!(places.each_ref().map(|place| place.handshakes()), handshakes);
     busy.send().await;
     assert_eq!(edge_of(&busy.client), "near");
 }
@@ -249,7 +249,7 @@ async fn a_client_returns_to_an_edge_whose_first_handshake_was_slow() {
     places[0].kill();
     busy.send().await;
     assert_eq!(edge_of(&busy.client), "far");
-    places[0].set(Door::Open);
+    places[0].set(Admission::Open);
     let took = until_at(&busy.client, "near").await;
     assert!(took < Duration::from_secs(122), "{took:?}");
 }
@@ -274,9 +274,9 @@ async fn a_client_whose_first_handshake_took_long_stays_at_the_nearest_edge() {
 #[tokio::test(start_paused = true)]
 async fn moves_to_an_edge_that_opens_no_session_back_off() {
     let (net, [near, far], places) = two_edges(&World::new());
-    places[0].set(Door::Refuses);
+    places[0].set(Admission::Refuses);
     let client = Client::connect(client_of(&net, &[&near, &far], 1)).await.unwrap();
-    places[0].set(Door::Ends);
+    places[0].set(Admission::Ends);
     sleep(Duration::from_secs(3_600)).await;
     let state = client.state().borrow().clone();
     assert!(
@@ -288,11 +288,11 @@ async fn moves_to_an_edge_that_opens_no_session_back_off() {
 #[tokio::test(start_paused = true)]
 async fn an_edge_that_refuses_handshakes_is_skipped_until_it_recovers() {
     let (net, [near, far], places) = two_edges(&World::new());
-    places[0].set(Door::Refuses);
+    places[0].set(Admission::Refuses);
     let client = Client::connect(client_of(&net, &[&near, &far], 1)).await.unwrap();
     assert_eq!(edge_of(&client), "far");
     assert_eq!(*client.trouble().borrow(), None);
-    places[0].set(Door::Open);
+    places[0].set(Admission::Open);
     let took = until_at(&client, "near").await;
     assert!((55..=122).contains(&took.as_secs()), "{took:?}");
 }
@@ -311,8 +311,8 @@ async fn a_client_moves_from_an_edge_out_of_service_to_the_named_alternative() {
     let (net, [near, far], places) = two_edges(&world);
     let mut busy = Busy::new(client_of(&net, &[&near], 1)).await;
     busy.send().await;
-    places[0].set(Door::Refuses);
-    world.tell("near", service(false, &[&far]));
+    places[0].set(Admission::Refuses);
+    world.broadcast("near", service(false, &[&far]));
     let took = until_at(&busy.client, "far").await;
     assert!(took < Duration::from_secs(1), "{took:?}");
     busy.send().await;
@@ -323,19 +323,19 @@ async fn a_client_without_an_alternative_stays_and_reports_trouble_until_service
     let world = World::new();
     let (net, [near, far], places) = two_edges(&world);
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
-    places.iter().for_each(|place| place.set(Door::Refuses));
-    let knocks = places[1].knocks();
-    world.tell("near", service(false, &[]));
+    places.iter().for_each(|place| place.set(Admission::Refuses));
+    let handshakes = places[1].handshakes();
+    world.broadcast("near", service(false, &[]));
     let mut trouble = busy.client.trouble();
-    let told = trouble.wait_for(Option::is_some).await.unwrap().clone();
-    assert_eq!(&*told.unwrap().why, "the core is away");
+    let reported = trouble.wait_for(Option::is_some).await.unwrap().clone();
+    assert_eq!(&*reported.unwrap().why, "the core is away");
     // A successful request does not clear the trouble: only a `Service` notice does.
     busy.send().await;
     sleep(Duration::from_secs(300)).await;
-    let tries = places[1].knocks() - knocks;
+    let tries = places[1].handshakes() - handshakes;
     assert!((10..=30).contains(&tries), "{tries} tries in five minutes");
     assert!(trouble.borrow().is_some());
-    world.tell("near", service(true, &[]));
+    world.broadcast("near", service(true, &[]));
     trouble.wait_for(Option::is_none).await.unwrap();
     busy.send().await;
     let state = busy.client.state().borrow().clone();
@@ -365,7 +365,7 @@ async fn an_edge_of_other_apps_is_fatal_only_if_the_application_has_configured_i
     let (net, [near, far], places) = two_edges(&world);
     let restricted = net.edge("restricted", 2).0;
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
-    places[0].set(Door::Refuses);
+    places[0].set(Admission::Refuses);
     world.drain("near", vec![restricted.clone()]);
     until_at(&busy.client, "far").await;
     busy.send().await;
@@ -381,7 +381,7 @@ async fn a_drained_client_connects_to_the_next_edge_before_it_disconnects() {
     let mut busy = Busy::new(client_of(&net, &[&near, &far], 1)).await;
     let mut state = busy.client.state();
     drop(state.borrow_and_update());
-    places[0].set(Door::Refuses);
+    places[0].set(Admission::Refuses);
     world.drain("near", Vec::new());
     // The first state change is the new session, with no `Connecting` in between.
     state.changed().await.unwrap();

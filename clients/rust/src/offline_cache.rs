@@ -8,7 +8,7 @@ use crate::client::{Client, Page};
 use crate::store::StoreError;
 
 /// Logs a failed write to the offline cache. It is not fatal: the data is fetched again.
-pub(crate) fn noted(saved: Result<(), StoreError>) {
+pub(crate) fn log_write_error(saved: Result<(), StoreError>) {
     if let Err(error) = saved {
         tracing::warn!(%error, "cannot write to the local store");
     }
@@ -33,7 +33,7 @@ impl Client {
         self.store.load_list()
     }
 
-    pub(crate) fn keep_page(&self, group: &GroupId, channel: &ChannelId, page: &Page) {
+    pub(crate) fn cache_page(&self, group: &GroupId, channel: &ChannelId, page: &Page) {
         if self.store.keeps_entries() {
             let key = (group.clone(), channel.clone());
             self.shared
@@ -42,7 +42,7 @@ impl Client {
         }
     }
 
-    pub(crate) fn keep_changes(&self, group: &GroupId, channel: &ChannelId, stale: Stale, page: Page) {
+    pub(crate) fn cache_changes(&self, group: &GroupId, channel: &ChannelId, stale: Stale, page: Page) {
         if self.store.keeps_entries() {
             let key = (group.clone(), channel.clone());
             self.shared
@@ -52,12 +52,12 @@ impl Client {
     }
 
     /// Removes hidden messages from the local store, and then from the open chat.
-    pub(crate) fn keep_hidden(&self, group: &GroupId, channel: &ChannelId, epoch: Epoch, seqs: &[Seq]) {
+    pub(crate) fn remove_hidden(&self, group: &GroupId, channel: &ChannelId, epoch: Epoch, seqs: &[Seq]) {
         if seqs.is_empty() {
             return;
         }
         if self.store.keeps_entries() {
-            noted(self.store.save_hidden(group, channel, epoch, seqs));
+            log_write_error(self.store.save_hidden(group, channel, epoch, seqs));
         }
         self.hide_in_chat(group, channel, epoch, seqs);
     }
@@ -74,7 +74,7 @@ impl Client {
     }
 
     /// Applies retention: removes the entries before `oldest` from the local store, and then from the open chat.
-    pub(crate) fn keep_oldest(&self, group: &GroupId, channel: &ChannelId, oldest: Position) {
+    pub(crate) fn apply_retention(&self, group: &GroupId, channel: &ChannelId, oldest: Position) {
         if oldest.seq <= Seq(1) {
             return;
         }
@@ -88,7 +88,7 @@ impl Client {
                 entries: Vec::new(),
                 oldest: oldest.seq,
             };
-            noted(self.store.save_page(group, channel, page));
+            log_write_error(self.store.save_page(group, channel, page));
         }
         self.remove_from_chat(group, channel, |timeline| {
             timeline.kept_from(oldest.epoch, oldest.seq)
@@ -106,9 +106,9 @@ impl Client {
             .ok()?
     }
 
-    pub(crate) fn keep_list(&self, list: &ChannelList) {
+    pub(crate) fn cache_list(&self, list: &ChannelList) {
         if self.store.keeps_entries() {
-            noted(self.store.save_list(list));
+            log_write_error(self.store.save_list(list));
         }
     }
 }

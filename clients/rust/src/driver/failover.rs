@@ -12,7 +12,7 @@ use rand::Rng;
 use tokio::time::Instant;
 
 use super::edges::Candidate;
-use super::race::{Finish, Won, compare, race};
+use super::race::{RaceResult, Winner, compare, race};
 use super::token::Token;
 use super::{DIAL_MAX, DIAL_MIN, Driver, Leave};
 
@@ -32,26 +32,26 @@ pub(super) struct Returns {
     /// The target of the move in progress.
     to: Option<String>,
     /// Consecutive moves that did not end in a session at their target.
-    in_vain: u32,
+    failed_moves: u32,
 }
 
 /// The search for the next link, while the current one is still up.
 #[derive(Default)]
-pub(super) struct Next {
-    racing: Option<BoxFuture<'static, Finish>>,
+pub(super) struct Failover {
+    racing: Option<BoxFuture<'static, RaceResult>>,
     /// The client must move, so any edge will do. Otherwise only a clearly faster one is accepted.
-    has_to_go: bool,
+    must_move: bool,
     /// The standby link: it has won the race, and waits while the last responses arrive on the current one.
-    up: Option<Won>,
+    standby: Option<Winner>,
     /// The time of the next race, if one is scheduled.
     pub(super) at: Option<Instant>,
     /// Consecutive failed races.
     failed: u32,
 }
 
-impl Next {
+impl Failover {
     /// Waits for the running race to end; never returns if there is none. Cancel-safe.
-    pub(super) async fn finish(&mut self) -> Finish {
+    pub(super) async fn finish(&mut self) -> RaceResult {
         let Some(racing) = &mut self.racing else {
             return pending().await;
         };
@@ -60,19 +60,19 @@ impl Next {
         finish
     }
 
-    pub(super) fn is_up(&self) -> bool {
-        self.up.is_some()
+    pub(super) fn has_standby(&self) -> bool {
+        self.standby.is_some()
     }
 
     /// Takes the standby link, if it is still open.
-    pub(super) fn take_up(&mut self) -> Option<Won> {
-        self.up.take().filter(|won| won.link.ended().is_none())
+    pub(super) fn take_standby(&mut self) -> Option<Winner> {
+        self.standby.take().filter(|won| won.link.ended().is_none())
     }
 
     /// Resets the state after the link is lost, and returns the running race if it accepts any edge.
-    pub(super) fn take_race(&mut self) -> Option<BoxFuture<'static, Finish>> {
+    pub(super) fn take_race(&mut self) -> Option<BoxFuture<'static, RaceResult>> {
         let next = std::mem::take(self);
-        next.racing.filter(|_| next.has_to_go)
+        next.racing.filter(|_| next.must_move)
     }
 }
 
@@ -83,7 +83,7 @@ impl Driver {
         candidates: Vec<Candidate>,
         failures: u32,
         again: Option<Duration>,
-    ) -> BoxFuture<'static, Finish> {
+    ) -> BoxFuture<'static, RaceResult> {
         let limit = DIAL_MIN.saturating_mul(1 << failures.min(10)).min(DIAL_MAX);
         let (endpoint, name) = (self.endpoint.clone(), self.config.server_name.clone());
         Box::pin(race(endpoint, name, candidates, limit, again))
@@ -97,51 +97,51 @@ impl Driver {
             self.shared.removals.note_changed();
         } else {
             // The notice may name new edges, so race them without backoff.
-            self.edges.name(edges);
-            self.next.failed = 0;
+            self.edges.set_alternatives(edges);
+            self.failover.failed = 0;
         }
     }
 
-    fn has_to_go(&self) -> bool {
+    fn must_move(&self) -> bool {
         self.machine.is_silent() || self.machine.is_leaving() || self.unserved.is_some()
     }
 
     /// Starts a race if one is needed or due, and cancels one whose trigger has changed.
-    pub(super) fn look_ahead(&mut self) {
-        if self.next.is_up() {
+    pub(super) fn poll_failover(&mut self) {
+        if self.failover.has_standby() {
             return;
         }
-        let has_to_go = self.has_to_go();
-        if self.next.has_to_go != has_to_go {
-            self.next = Next {
-                has_to_go,
-                ..Next::default()
+        let must_move = self.must_move();
+        if self.failover.must_move != must_move {
+            self.failover = Failover {
+                must_move,
+                ..Failover::default()
             };
-            if !has_to_go {
+            if !must_move {
                 if !self.machine.wants_token() {
                     self.token = Token::None;
                 }
                 self.plan_return();
             }
         }
-        let is_due = self.next.at.is_some_and(|at| at <= Instant::now());
-        if self.next.racing.is_none() && (is_due || has_to_go && self.next.failed == 0) {
-            self.begin_race(has_to_go);
+        let is_due = self.failover.at.is_some_and(|at| at <= Instant::now());
+        if self.failover.racing.is_none() && (is_due || must_move && self.failover.failed == 0) {
+            self.begin_race(must_move);
         }
     }
 
-    fn begin_race(&mut self, has_to_go: bool) {
-        self.next.at = None;
+    fn begin_race(&mut self, must_move: bool) {
+        self.failover.at = None;
         let silent = self.machine.is_silent();
-        let candidates = match has_to_go {
+        let candidates = match must_move {
             // After a network change, the silence is no evidence against the current edge.
-            true if silent && self.absence.moved => self.edges.any(0, &mut self.random),
+            true if silent && self.mobility.moved => self.edges.any(0, &mut self.random),
             true => self.edges.others(silent, &mut self.random),
             false => self.edges.nearer(&mut self.random),
         };
         if candidates.is_empty() {
             // No further race until a notice names another edge.
-            self.next.failed = 1;
+            self.failover.failed = 1;
             if self.machine.is_leaving() {
                 // A draining edge waits for its clients to leave, and may restart soon afterwards.
                 let now_ms = self.now_ms();
@@ -151,47 +151,47 @@ impl Driver {
             return;
         }
         if silent {
-            self.token.ask(&*self.config.tokens);
+            self.token.fetch(&*self.config.tokens);
         }
-        self.next.racing = Some(match has_to_go {
-            true => self.race(candidates, self.next.failed, None),
+        self.failover.racing = Some(match must_move {
+            true => self.race(candidates, self.failover.failed, None),
             false => {
                 let (endpoint, name) = (self.endpoint.clone(), self.config.server_name.clone());
-                Box::pin(compare(endpoint, name, self.edges.here(), candidates, DIAL_MIN))
+                Box::pin(compare(endpoint, name, self.edges.current(), candidates, DIAL_MIN))
             }
         });
     }
 
     /// Handles the result of a race that ran beside the current link.
-    pub(super) fn raced(&mut self, finish: Finish) -> Option<Leave> {
-        if self.next.has_to_go && !self.has_to_go() {
+    pub(super) fn raced(&mut self, finish: RaceResult) -> Option<Leave> {
+        if self.failover.must_move && !self.must_move() {
             // The current edge has recovered just in time.
-            self.edges.learn(finish.took);
+            self.edges.record_handshakes(finish.took);
             return None;
         }
-        if self.next.has_to_go && finish.won.is_some() {
-            self.edges.has_to_go();
+        if self.failover.must_move && finish.won.is_some() {
+            self.edges.forget_current_latency();
         }
-        self.edges.learn(finish.took);
+        self.edges.record_handshakes(finish.took);
         if let Some(won) = finish.won {
-            self.next.up = Some(won);
+            self.failover.standby = Some(won);
             if self.machine.is_silent() || self.unserved.is_some() {
                 // Outstanding responses will not arrive, so do not wait for them.
                 return Some(Leave::Move);
             }
-            if !self.next.has_to_go {
-                self.returns.to = self.next.up.as_ref().map(|won| won.address.clone());
+            if !self.failover.must_move {
+                self.returns.to = self.failover.standby.as_ref().map(|won| won.address.clone());
             }
-            self.token.ask(&*self.config.tokens);
+            self.token.fetch(&*self.config.tokens);
             let now_ms = self.now_ms();
             self.machine.leave_edge(now_ms);
-        } else if self.next.has_to_go {
+        } else if self.failover.must_move {
             let full = PAUSE_MIN
-                .saturating_mul(1 << self.next.failed.min(10))
+                .saturating_mul(1 << self.failover.failed.min(10))
                 .min(PAUSE_MAX);
             let pause = full.mul_f64(self.random.random_range(0.5..=1.0));
-            self.next.failed += 1;
-            self.next.at = Some(Instant::now() + pause);
+            self.failover.failed += 1;
+            self.failover.at = Some(Instant::now() + pause);
         } else {
             self.plan_return();
         }
@@ -199,22 +199,22 @@ impl Driver {
     }
 
     /// Resets the failover state when a session opens.
-    pub(super) fn arrived(&mut self) {
-        self.absence.moved = false;
-        self.absence.asks_since = None;
+    pub(super) fn reset_failover(&mut self) {
+        self.mobility.moved = false;
+        self.mobility.attempt_started = None;
         if let Some(edge) = self.returns.to.take() {
-            self.returns.in_vain = match *edge == *self.address {
+            self.returns.failed_moves = match *edge == *self.address {
                 true => 0,
-                false => self.returns.in_vain + 1,
+                false => self.returns.failed_moves + 1,
             };
         }
-        self.next = Next::default();
+        self.failover = Failover::default();
         self.plan_return();
     }
 
     /// Schedules a probe if a faster edge may exist. Otherwise no timer runs.
     pub(super) fn plan_return(&mut self) {
-        let wait = self.random.random_range(RETURN_AFTER) * (1 << self.returns.in_vain.min(DOUBLED_MAX));
-        self.next.at = self.edges.has_nearer().then(|| Instant::now() + wait);
+        let wait = self.random.random_range(RETURN_AFTER) * (1 << self.returns.failed_moves.min(DOUBLED_MAX));
+        self.failover.at = self.edges.has_nearer().then(|| Instant::now() + wait);
     }
 }
