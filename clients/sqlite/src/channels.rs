@@ -20,7 +20,7 @@ const STRETCHES_MAX: usize = 256;
 const PAGE: u32 = 300;
 
 /// [`ENTRIES_MAX`] is enforced whenever an entry whose seq is a multiple of this is stored.
-const LOOKED_AT: u64 = 512;
+const TRIM_EVERY: u64 = 512;
 
 /// The highest seq that SQLite's signed integers hold.
 const LAST: Seq = Seq(i64::MAX.cast_unsigned());
@@ -64,7 +64,7 @@ fn find(
 }
 
 /// Finds or creates a channel's row, and clears its cached data if that is of another epoch.
-fn enter(
+fn open_epoch(
     connection: &Connection,
     group: &GroupId,
     channel: &ChannelId,
@@ -174,7 +174,7 @@ pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
             stale,
             page,
         } => {
-            let channel = enter(connection, group, channel, page.epoch)?;
+            let channel = open_epoch(connection, group, channel, page.epoch)?;
             save_page(connection, &channel, *stale, page)
         }
         Job::Hidden {
@@ -188,7 +188,7 @@ pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
                 // Seqs of another epoch do not refer to the cached entries.
                 return Ok(());
             }
-            let channel = enter(connection, group, channel, *epoch)?;
+            let channel = open_epoch(connection, group, channel, *epoch)?;
             hide(connection, &channel, seqs)
         }
     }
@@ -294,7 +294,7 @@ fn save_page(
         run(connection, sql, [channel.id, number(page.oldest)])?;
     }
     // Counting the entries is expensive, so their seqs determine when it is done.
-    let is_time = |entry: &Entry| entry.seq.0.is_multiple_of(LOOKED_AT);
+    let is_time = |entry: &Entry| entry.seq.0.is_multiple_of(TRIM_EVERY);
     let excess = after.iter().count().saturating_sub(STRETCHES_MAX);
     let mut kept = after
         .iter()

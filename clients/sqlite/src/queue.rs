@@ -13,16 +13,16 @@ use throng_client::{ChannelId, ChannelList, Epoch, GroupId, Page, Place, Seq, St
 use crate::{channels, failed, schema};
 
 /// How long the writer collects jobs into a batch, so that a busy channel is written ten times a second.
-const GATHER: Duration = Duration::from_millis(100);
+const BATCH_DELAY: Duration = Duration::from_millis(100);
 
 /// The capacity of the queue. If the disk is too slow, further jobs are dropped, and their entries are fetched again when needed.
 const JOBS_MAX: usize = 4_096;
 
 /// The maximum number of jobs per transaction, which bounds how long a send waits for the connection.
-const TOGETHER_MAX: usize = 64;
+const BATCH_MAX: usize = 64;
 
 /// The pause after a failed write, as when another process has locked the file or the disk is full.
-const TRIED_AGAIN: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// A deferred write.
 #[derive(Debug)]
@@ -116,7 +116,7 @@ impl Queue {
                 let is_idle = |waiting: &mut Waiting| waiting.is_empty() && !waiting.is_closed;
                 let waiting = self.changed.wait_while(lock(&self.waiting), is_idle);
                 let waiting = waiting.unwrap_or_else(PoisonError::into_inner);
-                let pause = if failed { TRIED_AGAIN } else { GATHER };
+                let pause = if failed { RETRY_PAUSE } else { BATCH_DELAY };
                 let waited = self
                     .changed
                     .wait_timeout_while(waiting, pause, |waiting| !waiting.is_closed);
@@ -125,7 +125,7 @@ impl Queue {
             };
             let written = loop {
                 // Releases the connection after each transaction, so that other threads get a turn.
-                let written = self.write_some(&mut self.connection());
+                let written = self.write_batch(&mut self.connection());
                 if !matches!(written, Ok(true)) {
                     break written;
                 }
@@ -141,10 +141,10 @@ impl Queue {
     }
 
     /// Writes one batch in a transaction, and requeues it on failure. Returns `false` if nothing was pending.
-    fn write_some(&self, connection: &mut Connection) -> Result<bool, StoreError> {
+    fn write_batch(&self, connection: &mut Connection) -> Result<bool, StoreError> {
         let (jobs, list) = {
             let mut waiting = lock(&self.waiting);
-            let count = waiting.jobs.len().min(TOGETHER_MAX);
+            let count = waiting.jobs.len().min(BATCH_MAX);
             let jobs: Vec<Job> = waiting.jobs.drain(..count).collect();
             (jobs, waiting.list.take())
         };
@@ -165,7 +165,7 @@ impl Queue {
     /// Flushes the queue, and then runs `work` on the connection.
     pub fn with<T>(&self, work: impl FnOnce(&Connection) -> Result<T, StoreError>) -> Result<T, StoreError> {
         let mut connection = self.connection();
-        while self.write_some(&mut connection)? {}
+        while self.write_batch(&mut connection)? {}
         work(&connection)
     }
 
@@ -186,11 +186,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Writes jobs and the channel list in one transaction.
 fn write(connection: &mut Connection, jobs: &[Job], list: Option<&ChannelList>) -> Result<(), StoreError> {
     // A deferred transaction that starts with a read would fail with `SQLITE_BUSY` instead of waiting for another process.
-    let together = connection.transaction_with_behavior(TransactionBehavior::Immediate);
-    let together = together.map_err(failed)?;
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate);
+    let transaction = transaction.map_err(failed)?;
     for job in jobs {
-        channels::write(&together, job)?;
+        channels::write(&transaction, job)?;
     }
-    list.map_or(Ok(()), |list| schema::save_list(&together, list))?;
-    together.commit().map_err(failed)
+    list.map_or(Ok(()), |list| schema::save_list(&transaction, list))?;
+    transaction.commit().map_err(failed)
 }

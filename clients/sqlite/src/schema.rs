@@ -23,7 +23,7 @@ use crate::failed;
 const FORMAT: i64 = 1;
 
 /// How long to wait for another process's write lock. A push notification may be handled in a separate process.
-const BUSY: Duration = Duration::from_secs(1);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 
 const TABLES: &str = "
     CREATE TABLE about (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
@@ -52,7 +52,7 @@ const TABLES: &str = "
 pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
     let at = |error: rusqlite::Error| StoreError(format!("{}: {error}", path.display()));
     let mut connection = Connection::open(path).map_err(at)?;
-    connection.busy_timeout(BUSY).map_err(at)?;
+    connection.busy_timeout(BUSY_TIMEOUT).map_err(at)?;
     // Commits survive a process crash. A power cut may lose the last ones, including an unacknowledged message; an fsync per commit
     // would stall the client.
     connection
@@ -65,16 +65,16 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
     connection
         .pragma_update(None, "secure_delete", "ON")
         .map_err(at)?;
-    let begun = connection.transaction_with_behavior(rusqlite::TransactionBehavior::Immediate);
-    let begun = begun.map_err(at)?;
-    let format: i64 = begun
+    let transaction = connection.transaction_with_behavior(rusqlite::TransactionBehavior::Immediate);
+    let transaction = transaction.map_err(at)?;
+    let format: i64 = transaction
         .query_row("PRAGMA user_version", [], |row| row.get(0))
         .map_err(at)?;
     match format {
         0 => {
-            begun.execute_batch(TABLES).map_err(at)?;
-            begun.pragma_update(None, "user_version", FORMAT).map_err(at)?;
-            begun
+            transaction.execute_batch(TABLES).map_err(at)?;
+            transaction.pragma_update(None, "user_version", FORMAT).map_err(at)?;
+            transaction
                 .execute("INSERT INTO about VALUES ('user', ?1)", [user.as_str()])
                 .map_err(at)?;
         }
@@ -87,7 +87,7 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
             return Err(StoreError(text));
         }
     }
-    let owner: String = begun
+    let owner: String = transaction
         .query_row("SELECT value FROM about WHERE name = 'user'", [], |row| {
             row.get(0)
         })
@@ -99,7 +99,7 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
         );
         return Err(StoreError(text));
     }
-    begun.commit().map_err(at)?;
+    transaction.commit().map_err(at)?;
     Ok(connection)
 }
 

@@ -180,11 +180,11 @@ fn compare(kept: &Timeline, shown: &Timeline, log: &Log, at: &str) {
 fn a_stored_timeline_matches_the_in_memory_one() {
     let seed = std::env::var("THRONG_SEED").map_or(1, |seed| seed.parse().expect("a number"));
     for seed in seed..seed + 12 {
-        let (folder, mut random) = (
-            tempfile::tempdir().expect("a folder"),
+        let (dir, mut random) = (
+            tempfile::tempdir().expect("a temporary directory"),
             StdRng::seed_from_u64(seed),
         );
-        let (path, (group, channel)) = (folder.path().join("ann.db"), place());
+        let (path, (group, channel)) = (dir.path().join("ann.db"), place());
         let (mut log, mut shown, mut store) = (Log::default(), Timeline::default(), open(&path));
         let mut delivered = 0;
         for step in 0..120 {
@@ -199,14 +199,14 @@ fn a_stored_timeline_matches_the_in_memory_one() {
                         ..log.page(delivered + 1, head)
                     };
                     shown.deliver(EPOCH, page.prev, &page.entries);
-                    store.save_page(&group, &channel, page.clone()).expect("kept");
+                    store.save_page(&group, &channel, page.clone()).expect("saved");
                     delivered = head;
                 }
                 4 | 5 if head > 0 => {
                     let from = random.random_range(1..=head);
                     let page = log.page(from, head.min(from + random.random_range(0..40)));
                     shown.page(EPOCH, page.prev, page.head, &page.entries);
-                    store.save_page(&group, &channel, page.clone()).expect("kept");
+                    store.save_page(&group, &channel, page.clone()).expect("saved");
                 }
                 6 => {
                     for stale in shown.stale(Seq(head)) {
@@ -214,7 +214,7 @@ fn a_stored_timeline_matches_the_in_memory_one() {
                         let changed = changed.filter(|message| message.version > stale.since).collect();
                         let page = page(stale.from.0 - 1, Seq(head), changed);
                         shown.changes(EPOCH, stale, Seq(head), &page.entries);
-                        store.save_changes(&group, &channel, stale, page).expect("kept");
+                        store.save_changes(&group, &channel, stale, page).expect("saved");
                     }
                 }
                 _ => {
@@ -230,14 +230,14 @@ fn a_stored_timeline_matches_the_in_memory_one() {
 
 #[test]
 fn an_older_page_does_not_claim_the_changes_that_came_after_it() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let ((group, channel), store) = (place(), open(&folder.path().join("ann.db")));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let ((group, channel), store) = (place(), open(&dir.path().join("ann.db")));
     let mut log = Log(vec![Write::Message; 2_000]);
     log.0[999] = Write::Modify(50);
     for from in (1..2_000).step_by(100) {
         let entries = (from..from + 100).map(|seq| log.entry(seq, seq)).collect();
         let page = page(from - 1, Seq(from + 99), entries);
-        store.save_page(&group, &channel, page.clone()).expect("kept");
+        store.save_page(&group, &channel, page.clone()).expect("saved");
     }
     let mut timeline = Timeline::default();
     for before in [0, 101] {
@@ -256,8 +256,8 @@ fn an_older_page_does_not_claim_the_changes_that_came_after_it() {
 
 #[test]
 fn unacknowledged_messages_and_positions_survive_a_restart_in_order() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (path, (group, channel)) = (folder.path().join("ann.db"), place());
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (path, (group, channel)) = (dir.path().join("ann.db"), place());
     let send = |id: u64, first_attempt_ms| StoredSend {
         group: group.clone(),
         channel: channel.clone(),
@@ -276,19 +276,19 @@ fn unacknowledged_messages_and_positions_survive_a_restart_in_order() {
     };
     let store = open(&path);
     for id in [u64::MAX, 1, 7] {
-        store.save_send(&send(id, None)).expect("kept");
+        store.save_send(&send(id, None)).expect("saved");
     }
-    store.save_send(&send(u64::MAX, Some(99))).expect("kept");
+    store.save_send(&send(u64::MAX, Some(99))).expect("saved");
     let too_long = StoredSend {
         draft: Draft::from(vec![b'x'; 1 << 20]),
         ..send(8, None)
     };
-    store.save_send(&too_long).expect_err("no cluster takes it");
+    store.save_send(&too_long).expect_err("it exceeds the size limit");
     store
         .remove_send(&group, &channel, ClientMessageId(1))
         .expect("removed");
-    store.save_send(&send(1, Some(5))).expect("it has had its answer");
-    store.save_position(&read).expect("kept");
+    store.save_send(&send(1, Some(5))).expect("a no-op after the removal");
+    store.save_position(&read).expect("saved");
     drop(store);
     let stored = open(&path).load().expect("read");
     assert_eq!(stored.sends, [send(u64::MAX, Some(99)), send(7, None)]);
@@ -297,8 +297,8 @@ fn unacknowledged_messages_and_positions_survive_a_restart_in_order() {
 
 #[test]
 fn a_position_saved_at_once_is_visible_to_another_process() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (path, (group, channel)) = (folder.path().join("ann.db"), place());
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (path, (group, channel)) = (dir.path().join("ann.db"), place());
     let at = |seq| Place {
         group: group.clone(),
         channel: channel.clone(),
@@ -306,71 +306,71 @@ fn a_position_saved_at_once_is_visible_to_another_process() {
         ts: Ts(0),
     };
     let store = open(&path);
-    store.save_position(&at(Seq(3))).expect("kept");
-    store.save_position_at_once(&at(Seq(5))).expect("kept");
+    store.save_position(&at(Seq(3))).expect("saved");
+    store.save_position_at_once(&at(Seq(5))).expect("saved");
     // A second connection sees the file as the next process would after a crash.
     assert_eq!(open(&path).load().expect("read").positions, [at(Seq(5))]);
 }
 
 #[test]
 fn a_channel_caches_only_its_newest_entries_of_the_current_epoch() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let ((group, channel), store) = (place(), open(&folder.path().join("ann.db")));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let ((group, channel), store) = (place(), open(&dir.path().join("ann.db")));
     let newest = u64::from(ENTRIES_MAX) + 1_024;
     for from in (1..newest).step_by(512) {
         let entries = (from..from + 512)
             .map(|seq| blank(seq, EntryKind::Message))
             .collect();
         let page = page(from - 1, Seq(from + 511), entries);
-        store.save_page(&group, &channel, page.clone()).expect("kept");
+        store.save_page(&group, &channel, page.clone()).expect("saved");
     }
     let kept = all(&store).messages().count() as u32;
     assert!((ENTRIES_MAX..ENTRIES_MAX + 512).contains(&kept), "{kept}");
     // A hidden set of another epoch, or an empty one, removes nothing.
     for (epoch, seqs) in [(Epoch(1), vec![Seq(5)]), (Epoch(0), Vec::new())] {
-        store.save_hidden(&group, &channel, epoch, &seqs).expect("kept");
+        store.save_hidden(&group, &channel, epoch, &seqs).expect("saved");
     }
     assert_eq!(all(&store).messages().count() as u32, kept);
     // Retention, and then a log that was rebuilt.
     let mut gone = page(newest, Seq(newest), Vec::new());
     gone.oldest = Seq(newest - 10);
-    store.save_page(&group, &channel, gone.clone()).expect("kept");
+    store.save_page(&group, &channel, gone.clone()).expect("saved");
     assert!(all(&store).messages().all(|message| message.seq >= gone.oldest));
     gone.epoch = Epoch(EPOCH.0 + 1);
-    store.save_page(&group, &channel, gone).expect("kept");
+    store.save_page(&group, &channel, gone).expect("saved");
     assert_eq!(all(&store).messages().count(), 0);
     store.forget(&group, &channel).expect("forgotten");
 }
 
 #[test]
 fn a_foreign_newer_or_invalid_file_is_refused_with_the_reason() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("ann.db");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("ann.db");
     drop(open(&path));
     let refused = |path: &Path, user: &str| {
         let opened = SqliteStore::open(path, &UserId::new(user).expect("a name"));
         opened.expect_err("refused").to_string()
     };
-    let said = refused(&path, "bob");
-    assert!(said.contains("the store of ann, and not of bob"), "{said}");
+    let reason = refused(&path, "bob");
+    assert!(reason.contains("the store of ann, and not of bob"), "{reason}");
     let mut bytes = std::fs::read(&path).expect("a file");
     // SQLite keeps `user_version` here.
     bytes[63] = 9;
     std::fs::write(&path, &bytes).expect("written");
-    let said = refused(&path, "ann");
-    assert!(said.contains("format 9") && said.contains("newer"), "{said}");
+    let reason = refused(&path, "ann");
+    assert!(reason.contains("format 9") && reason.contains("newer"), "{reason}");
     std::fs::write(&path, "no database, but long enough to look like one").expect("written");
-    let said = refused(&path, "ann");
+    let reason = refused(&path, "ann");
     assert!(
-        said.contains("ann.db") && said.contains("not a database"),
-        "{said}"
+        reason.contains("ann.db") && reason.contains("not a database"),
+        "{reason}"
     );
 }
 
 #[test]
 fn hidden_and_expired_messages_leave_the_file_with_their_edits_and_do_not_come_back() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (path, (group, channel)) = (folder.path().join("ann.db"), place());
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (path, (group, channel)) = (dir.path().join("ann.db"), place());
     let entry = |seq, kind, target, body: &'static str| Entry {
         target: Seq(target),
         body: body.into(),
@@ -394,25 +394,25 @@ fn hidden_and_expired_messages_leave_the_file_with_their_edits_and_do_not_come_b
     };
     open(&path)
         .save_page(&group, &channel, whole.clone())
-        .expect("kept");
+        .expect("saved");
     assert!(has("secret"));
 
     let store = open(&path);
     assert_eq!(store.epoch(&group, &channel), Ok(Some(EPOCH)));
     store
         .save_hidden(&group, &channel, EPOCH, &[Seq(2)])
-        .expect("kept");
+        .expect("saved");
     let expired = Page {
         oldest: Seq(2),
         ..page(1, Seq(6), Vec::new())
     };
-    store.save_page(&group, &channel, expired).expect("kept");
-    store.save_checkpoint(b"version").expect("kept");
+    store.save_page(&group, &channel, expired).expect("saved");
+    store.save_checkpoint(b"version").expect("saved");
     drop(store);
     assert!(!has("secret") && has("public"));
 
     // A page that was read before the removals arrives late.
-    open(&path).save_page(&group, &channel, whole).expect("kept");
+    open(&path).save_page(&group, &channel, whole).expect("saved");
     assert!(!has("secret"));
     let store = open(&path);
     let timeline = all(&store);
@@ -423,18 +423,18 @@ fn hidden_and_expired_messages_leave_the_file_with_their_edits_and_do_not_come_b
 
 #[test]
 fn a_channel_that_skips_keeps_a_bounded_number_of_ranges() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let ((group, channel), store) = (place(), open(&folder.path().join("ann.db")));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let ((group, channel), store) = (place(), open(&dir.path().join("ann.db")));
     for seq in (1..=260).map(|island| island * 10) {
         let island = page(seq - 1, Seq(seq), vec![blank(seq, EntryKind::Message)]);
-        store.save_page(&group, &channel, island).expect("kept");
+        store.save_page(&group, &channel, island).expect("saved");
     }
     // A refresh of an evicted range does not make it count as stored.
     let (from, to, since) = (Seq(40), Seq(49), Seq(49));
     let unchanged = page(39, Seq(2_600), Vec::new());
     store
         .save_changes(&group, &channel, Stale { from, to, since }, unchanged)
-        .expect("kept");
+        .expect("saved");
     let mut kept = Timeline::default();
     store.fill(&group, &channel, &mut kept, Seq(0)).expect("read");
     assert_eq!(kept.messages().count(), 256);
@@ -443,19 +443,19 @@ fn a_channel_that_skips_keeps_a_bounded_number_of_ranges() {
 
 #[test]
 fn changes_since_a_later_entry_do_not_make_a_stored_range_current() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let ((group, channel), store) = (place(), open(&folder.path().join("ann.db")));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let ((group, channel), store) = (place(), open(&dir.path().join("ann.db")));
     let mut log = Log(vec![Write::Message; 10]);
-    store.save_page(&group, &channel, log.page(1, 10)).expect("kept");
+    store.save_page(&group, &channel, log.page(1, 10)).expect("saved");
     // The recall is delivered between two skips, and the second one requires revalidation.
     log.0.resize(20, Write::Message);
     log.0.push(Write::Recall(3));
-    store.save_page(&group, &channel, log.page(21, 21)).expect("kept");
+    store.save_page(&group, &channel, log.page(21, 21)).expect("saved");
     let (from, to, since) = (Seq(1), Seq(10), Seq(21));
     let unchanged = page(0, Seq(40), Vec::new());
     store
         .save_changes(&group, &channel, Stale { from, to, since }, unchanged)
-        .expect("kept");
+        .expect("saved");
     let mut kept = Timeline::default();
     store.fill(&group, &channel, &mut kept, Seq(11)).expect("read");
     let since = Seq(10);
