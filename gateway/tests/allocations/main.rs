@@ -170,8 +170,8 @@ type Bind = fn(SocketAddr, &ServerTls, Limits) -> Result<ServerEndpoint, BindErr
 
 fn of_writes(bind: Bind, audience: usize) -> Counted {
     let runtime = runtime();
-    let folder = tempfile::tempdir().unwrap();
-    let files = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let files = DevCa::open(dir.path()).unwrap().server("edge", &[]).unwrap();
     let tls = ServerTls::load(&files.cert, &files.key).unwrap();
     let local = "127.0.0.1:0".parse().unwrap();
     let server = {
@@ -262,11 +262,11 @@ fn a_delivery_allocates_nothing_beyond_its_packets() {
     let carrier = Delivery::of(|audience| of_writes(ServerEndpoint::bind, audience));
     let quinn = Delivery::of(|audience| of_writes(ServerEndpoint::bind_quinn, audience));
     let found =
-        format!("allocations a delivery: edge {edge}, its carrier alone {carrier}, bare quinn {quinn}");
+        format!("allocations per delivery: edge {edge}, its carrier alone {carrier}, bare quinn {quinn}");
     eprintln!("{found}");
     assert!(
         carrier.received > 0.2 && carrier.own() > 0.25,
-        "a delivery is acknowledged, and what is sent is kept until it is: {found}"
+        "deliveries must cause acks, and be buffered until then: {found}"
     );
     assert!(edge.own() <= carrier.own() + NOISE, "{found}");
     assert!(edge.own() <= quinn.own(), "{found}");

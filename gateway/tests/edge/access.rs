@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use throng_protocol::cluster::{Change as Becomes, Qualities, Quote};
+use throng_protocol::cluster::{Change as ChangeKind, Qualities, Quote};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq};
 use throng_protocol::message::{
@@ -10,7 +10,7 @@ use throng_protocol::message::{
     ReadMessages, ReadVersions,
 };
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::frames::{self, expect_frame};
 use crate::stand_in::{EPOCH, Edge, at, channel, group, user};
 
@@ -49,7 +49,7 @@ fn writes(client: &mut Client, number: u64) -> Vec<Message> {
         client_message_id: ClientMessageId(2),
         first_attempt_ms: 1,
         target: at(1),
-        change: Becomes::Recall,
+        change: ChangeKind::Recall,
     };
     vec![said.into(), quoted.into(), change.into()]
 }
@@ -130,9 +130,9 @@ fn others(client: &mut Client, number: u64) -> Vec<Message> {
 }
 
 async fn refusal(client: &mut Client, request: Message) -> Error {
-    client.say(request.clone()).await;
+    client.write_frame(request.clone()).await;
     loop {
-        match client.hear().await {
+        match client.recv_frame().await {
             Message::Error(error) => return error,
             // A `Resume` gets a `Done` besides the response for each channel.
             Message::Done(_) => {}
@@ -151,11 +151,11 @@ async fn a_private_channel_is_indistinguishable_from_a_missing_one_in_every_requ
     let (private, none) = (requests(&mut bob, 1), requests(&mut bob, 2));
     assert_eq!(private.len(), 14);
     for (private, none) in private.into_iter().zip(none) {
-        let what = format!("{private:?}");
+        let request_text = format!("{private:?}");
         let (private, none) = (refusal(&mut bob, private).await, refusal(&mut bob, none).await);
-        assert_eq!(private.code, Code::ChannelUnknown.number(), "{what}");
-        let told = |error: Error| (error.code, error.class, error.message, error.retry_after_ms);
-        assert_eq!(told(private), told(none), "{what}");
+        assert_eq!(private.code, Code::ChannelUnknown.number(), "{request_text}");
+        let visible = |error: Error| (error.code, error.class, error.message, error.retry_after_ms);
+        assert_eq!(visible(private), visible(none), "{request_text}");
     }
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(1, Some(0)).await;
@@ -188,7 +188,7 @@ async fn messages_of_an_inaccessible_channel_are_no_permission_holes() {
     }
     assert_eq!(
         answers[0], answers[1],
-        "whether there is such a channel is not told"
+        "the channel's existence is not revealed"
     );
 }
 
@@ -220,19 +220,19 @@ async fn a_quote_is_authorized_by_current_access_and_not_by_an_earlier_lookup() 
     }
     let mut held = edge.core.hold_channel.arm();
     let quoting = send(&mut ann, 1, Some(2));
-    ann.say(quoting).await;
+    ann.write_frame(quoting).await;
     held.reached().await;
     edge.core.close(2, &["ann"]);
     let quoting = message::Send {
         client_message_id: ClientMessageId(77),
         ..send(&mut bob, 1, Some(2))
     };
-    bob.say(quoting).await;
+    bob.write_frame(quoting).await;
     // After the pong, Bob's send is waiting for the channel lookup in flight.
     bob.ping().await;
     held.release();
     bob.expect_refusal(Code::ChannelUnknown.number()).await;
-    assert!(matches!(ann.hear().await, Message::Ack(_)));
+    assert!(matches!(ann.recv_frame().await, Message::Ack(_)));
 }
 
 #[tokio::test]
@@ -249,12 +249,12 @@ async fn a_retry_whose_quote_cannot_be_resolved_any_more_is_answered_by_its_shar
             edge.core.delete(2);
         }
         let request = bob.next_request();
-        bob.say(message::Send {
+        bob.write_frame(message::Send {
             request,
             ..quoting.clone()
         })
         .await;
-        let again = expect_frame!(Ack, bob.hear().await);
+        let again = expect_frame!(Ack, bob.recv_frame().await);
         assert_eq!((again.seq, again.repeat), (stored.seq, true));
         let new = message::Send {
             request: bob.next_request(),
@@ -274,7 +274,7 @@ async fn new_access_applies_immediately_to_an_existing_session_and_grant() {
     edge.core.close(1, &["ann"]);
     let mut bob = Client::open(&edge, "bob").await;
     assert!(matches!(bob.send(1, 1, "x").await, Message::Error(error) if error.code == 301));
-    edge.core.let_in(1, "bob");
+    edge.core.give_access(1, "bob");
     let grants = edge.core.grants.load(Ordering::SeqCst);
     assert!(matches!(bob.send(1, 1, "x").await, Message::Ack(_)));
     bob.subscribe(1, Some(0)).await;
@@ -282,7 +282,7 @@ async fn new_access_applies_immediately_to_an_existing_session_and_grant() {
     assert_eq!(
         edge.core.grants.load(Ordering::SeqCst),
         grants,
-        "no grant was in the way"
+        "the cached grant sufficed"
     );
 }
 
@@ -300,7 +300,7 @@ async fn making_a_channel_private_ends_all_subscriptions_and_only_listed_users_r
     for client in [&mut ann, &mut bob] {
         let (ended, seqs) = client.take_to_end().await;
         assert_eq!(ended.position, at(20));
-        assert_eq!(ended.code, Code::Unavailable.number(), "it is asked again");
+        assert_eq!(ended.code, Code::Unavailable.number(), "the client must resubscribe");
         assert_eq!(seqs, (1..=20).collect::<Vec<_>>());
     }
     ann.subscribe(1, Some(20)).await;
@@ -308,7 +308,7 @@ async fn making_a_channel_private_ends_all_subscriptions_and_only_listed_users_r
     let again = subscribe(&mut bob, 1);
     assert_eq!(refusal(&mut bob, again).await.code, 301);
     // Then a single user loses access, after the edge has already authorized her subscription.
-    edge.core.put_out(1, "ann");
+    edge.core.revoke_access(1, "ann");
     edge.core.fill(1, 41..=50);
     let (ended, seqs) = ann.take_to_end().await;
     assert_eq!((ended.position, seqs), (at(40), vec![]));
@@ -324,7 +324,7 @@ async fn a_deleted_channel_ends_and_is_unknown_from_then_on() {
     edge.core.fill(1, 1..=3);
     ann.take(1, 0, 3).await;
     edge.core.delete(1);
-    let ended = tokio::time::timeout(PATIENCE, ann.take_to_end()).await;
+    let ended = tokio::time::timeout(WAIT_MAX, ann.take_to_end()).await;
     let (ended, _) = ended.expect("it ends in time");
     assert_eq!((ended.position, ended.code), (at(3), Code::Unavailable.number()));
     for request in requests(&mut ann, 1) {

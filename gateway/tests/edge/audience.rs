@@ -24,14 +24,14 @@ async fn subscriber(edge: &Edge, name: &str, audience: bool) -> Client {
     client
 }
 
-async fn say_typing(client: &mut Client) {
+async fn send_typing(client: &mut Client) {
     let signal = frames::signal(client.next_request(), HALL, "typing");
-    client.say(signal).await;
+    client.write_frame(signal).await;
 }
 
 /// The next response: `None` for `Done`, or the error's code.
 async fn verdict(client: &mut Client) -> Option<u16> {
-    match client.hear().await {
+    match client.recv_frame().await {
         Message::Done(_) => None,
         Message::Error(error) => Some(error.code),
         other => panic!("{other:?}"),
@@ -39,7 +39,7 @@ async fn verdict(client: &mut Client) -> Option<u16> {
 }
 
 async fn types(client: &mut Client) -> Option<u16> {
-    say_typing(client).await;
+    send_typing(client).await;
     verdict(client).await
 }
 
@@ -181,7 +181,7 @@ async fn a_typing_flood_is_refused_and_leaves_other_signals_alone() {
     let mut ann = subscriber(&edge, "ann", false).await;
     let bob = subscriber(&edge, "bob", false).await;
     for _ in 0..100 {
-        say_typing(&mut ann).await;
+        send_typing(&mut ann).await;
     }
     let mut refused = 0;
     for _ in 0..100 {

@@ -70,10 +70,10 @@ async fn an_unknown_skippable_frame_is_skipped() {
 async fn a_frame_before_hello_or_before_welcome_closes_with_102() {
     let edge = Edge::start().await;
     let mut client = Client::connect(&edge).await;
-    client.say(Ping { nonce: 1 }).await;
+    client.write_frame(Ping { nonce: 1 }).await;
     client.expect_close(102).await;
     let mut client = Client::greet(&edge).await;
-    client.say(frames::join(1)).await;
+    client.write_frame(frames::join(1)).await;
     client.expect_close(102).await;
 }
 
@@ -82,7 +82,7 @@ async fn a_hello_without_a_supported_version_closes_with_104() {
     let edge = Edge::start().await;
     let mut client = Client::connect(&edge).await;
     client
-        .say(throng_protocol::message::Hello {
+        .write_frame(throng_protocol::message::Hello {
             versions: vec![9],
             client: String::new(),
         })
@@ -94,8 +94,8 @@ async fn a_hello_without_a_supported_version_closes_with_104() {
 async fn a_field_out_of_range_is_refused_and_the_session_stays_open() {
     let edge = Edge::start().await;
     let mut client = Client::open(&edge, "ann").await;
-    let heard = client.ask(frames::join(0)).await;
-    assert!(matches!(heard, Message::Error(error) if error.code == 105 && error.request == 0));
+    let received = client.ask(frames::join(0)).await;
+    assert!(matches!(received, Message::Error(error) if error.code == 105 && error.request == 0));
     client.ping().await;
 }
 
@@ -119,7 +119,7 @@ async fn a_frame_split_at_any_byte_is_reassembled() {
         client.bytes(whole.slice(..cut)).await;
         client.bytes(whole.slice(cut..)).await;
         assert!(
-            matches!(client.hear().await, Message::Pong(pong) if pong.nonce == 77),
+            matches!(client.recv_frame().await, Message::Pong(pong) if pong.nonce == 77),
             "cut at {cut}"
         );
     }

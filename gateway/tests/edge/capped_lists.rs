@@ -98,7 +98,7 @@ impl Seller {
     }
 
     async fn until_notified(&mut self) {
-        let message = self.client.hear().await;
+        let message = self.client.recv_frame().await;
         assert!(matches!(message, Message::ListChanged(_)), "{message:?}");
     }
 

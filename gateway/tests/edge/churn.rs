@@ -10,9 +10,9 @@ use throng_protocol::message::{Message, Ping};
 use throng_transport::{ClientEndpoint, ConnectError, LinkClosed, Trust};
 use tokio::time::{Instant, timeout};
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::frames;
-use crate::metrics::figure;
+use crate::metrics::metric;
 use crate::stand_in::Edge;
 
 /// The maximum latency of a well-behaved client's ping during a flood.
@@ -50,7 +50,7 @@ async fn resetting_streams_earns_no_new_stream_credit() {
             opened += 1;
         }
     };
-    let opened = timeout(PATIENCE, churn).await.unwrap();
+    let opened = timeout(WAIT_MAX, churn).await.unwrap();
     // A client may open four bidirectional streams, one of which is its control stream, and three unidirectional ones.
     assert!((1..=6).contains(&opened), "{opened} streams");
     client.ping().await;
@@ -91,7 +91,7 @@ async fn a_client_that_stops_its_lanes_ends_only_its_own_session() {
         let mut client = Client::silent(&edge, "ann").await;
         client.subscribe(1, None).await;
         append();
-        let mut lane = timeout(PATIENCE, client.link.accept_uni())
+        let mut lane = timeout(WAIT_MAX, client.link.accept_uni())
             .await
             .unwrap()
             .unwrap();
@@ -107,7 +107,7 @@ async fn a_client_that_stops_its_lanes_ends_only_its_own_session() {
                 }
             }
         };
-        timeout(PATIENCE, ended).await.expect("ended");
+        timeout(WAIT_MAX, ended).await.expect("ended");
         served(&mut bystander).await;
     }
     bystander.take(1, 0, last.0).await;
@@ -157,7 +157,7 @@ async fn a_flood_of_pings_is_answered_at_a_bounded_rate() {
         "{count} pongs in {:?}",
         begun.elapsed()
     );
-    assert!(figure(&edge.metrics().await, "throng_gateway_sessions_held_back_total") > 0.0);
+    assert!(metric(&edge.metrics().await, "throng_gateway_sessions_held_back_total") > 0.0);
 }
 
 #[tokio::test]
@@ -171,9 +171,9 @@ async fn a_flood_of_subscriptions_is_throttled() {
     for _ in 0..resumes {
         let request = client.next_request();
         client
-            .say(frames::resume(request, vec![place.clone(); RESUME_POSITIONS_MAX]))
+            .write_frame(frames::resume(request, vec![place.clone(); RESUME_POSITIONS_MAX]))
             .await;
-        while !matches!(client.hear().await, Message::Done(_)) {}
+        while !matches!(client.recv_frame().await, Message::Done(_)) {}
     }
     // 4,500 positions are 500 above the burst of 4,000, which refills at 200 per second.
     let ((), ()) = tokio::join!(client.ping(), served(&mut bystander));
@@ -183,7 +183,7 @@ async fn a_flood_of_subscriptions_is_throttled() {
         begun.elapsed()
     );
     assert_eq!(
-        figure(&edge.metrics().await, "throng_gateway_sessions_held_back_total"),
+        metric(&edge.metrics().await, "throng_gateway_sessions_held_back_total"),
         1.0
     );
 }
@@ -227,7 +227,7 @@ async fn a_network_above_its_rate_of_handshakes_is_refused_and_counted() {
     served(&mut early).await;
     let metrics = edge.metrics().await;
     let series = |done| format!("throng_gateway_first_packets_total{{done=\"{done}\"}}");
-    let [refused, retried] = ["refused_network", "retried"].map(|done| figure(&metrics, &series(done)));
+    let [refused, retried] = ["refused_network", "retried"].map(|done| metric(&metrics, &series(done)));
     assert!(
         refused >= 1.0 && retried >= 1.0,
         "{refused} refused, {retried} retried"

@@ -23,20 +23,20 @@ use crate::stand_in::{EPOCH, Edge, SECRET, at};
 use crate::virtual_time;
 
 /// The timeout of waits, far above any expected duration, so that a test fails instead of hanging.
-pub const PATIENCE: Duration = Duration::from_secs(10);
+pub const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// [`PATIENCE`] in virtual time, and more in real time, where the machine's speed counts.
-pub fn patience() -> Duration {
+/// [`WAIT_MAX`] in virtual time, and more in real time, where the machine's speed counts.
+pub fn wait_max() -> Duration {
     if virtual_time::is_on() {
-        PATIENCE
+        WAIT_MAX
     } else {
-        PATIENCE * 6
+        WAIT_MAX * 6
     }
 }
 
-/// Awaits an event, and fails if it takes longer than [`patience`].
+/// Awaits an event, and fails if it takes longer than [`wait_max`].
 pub async fn in_time<T>(name: &str, event: impl Future<Output = T>) -> T {
-    let result = tokio::time::timeout(patience(), event).await;
+    let result = tokio::time::timeout(wait_max(), event).await;
     result.unwrap_or_else(|_| panic!("timed out waiting for {name}"))
 }
 
@@ -109,12 +109,12 @@ impl Client {
     }
 
     async fn hello(&mut self) {
-        self.say(Hello {
+        self.write_frame(Hello {
             versions: vec![1],
             client: "test".to_owned(),
         })
         .await;
-        assert!(matches!(self.hear().await, Message::HelloOk(ok) if ok.edge == "the edge"));
+        assert!(matches!(self.recv_frame().await, Message::HelloOk(ok) if ok.edge == "the edge"));
     }
 
     /// Logs in as `user`, and reads the delivery streams in the background.
@@ -165,7 +165,7 @@ impl Client {
         self.ask(authenticate).await
     }
 
-    pub fn say(&mut self, message: impl Into<Message>) -> impl Future<Output = ()> {
+    pub fn write_frame(&mut self, message: impl Into<Message>) -> impl Future<Output = ()> {
         self.bytes(message.into().encode())
     }
 
@@ -176,14 +176,14 @@ impl Client {
 
     async fn exchange(&mut self, message: Message) -> Message {
         self.bytes(message.encode()).await;
-        self.hear().await
+        self.recv_frame().await
     }
 
     /// [`Self::ask`], but skips `ListChanged`: the list that follows is newer.
     pub async fn ask_past_list_changes(&mut self, message: Message) -> Message {
         let mut response = self.ask(message).await;
         while matches!(response, Message::ListChanged(_)) {
-            response = self.hear().await;
+            response = self.recv_frame().await;
         }
         response
     }
@@ -206,7 +206,7 @@ impl Client {
     }
 
     /// Receives the next frame on the control stream, and sets `Service` frames aside.
-    pub async fn hear(&mut self) -> Message {
+    pub async fn recv_frame(&mut self) -> Message {
         loop {
             match self.next().await {
                 Message::Service(service) => self.services.push_back(service),
@@ -216,10 +216,10 @@ impl Client {
     }
 
     async fn next(&mut self) -> Message {
-        let frame = tokio::time::timeout(patience(), self.reader.next())
+        let frame = tokio::time::timeout(wait_max(), self.reader.next())
             .await
             .expect("an answer in time");
-        decoded(&frame.unwrap().expect("the stream goes on"))
+        decoded(&frame.unwrap().expect("the stream is open"))
     }
 
     /// Receives the next `Service` frame.
@@ -231,7 +231,7 @@ impl Client {
     }
 
     /// Whether no `Service` frame has been set aside.
-    pub fn takes_service_for_granted(&self) -> bool {
+    pub fn has_no_service_notice(&self) -> bool {
         self.services.is_empty()
     }
 
@@ -279,27 +279,27 @@ impl Client {
     }
 
     /// Stops reading deliveries, but keeps their streams open.
-    pub fn deafen(&mut self) {
+    pub fn stop_reading(&mut self) {
         self.lanes = None;
     }
 
-    async fn heard(&mut self) -> (u8, Lane) {
+    async fn recv_lane_frame(&mut self) -> (u8, Lane) {
         let lanes = self.lanes.as_mut().expect("listens");
-        tokio::time::timeout(patience(), lanes.recv())
+        tokio::time::timeout(wait_max(), lanes.recv())
             .await
             .expect("a delivery in time")
-            .expect("the lanes go on")
+            .expect("the lanes are open")
     }
 
     pub async fn delivery(&mut self) -> (u8, Deliver) {
-        match self.heard().await {
+        match self.recv_lane_frame().await {
             (kind, Lane::Deliver(deliver)) => (kind, deliver),
             (_, other) => panic!("no delivery: {other:?}"),
         }
     }
 
     pub async fn audience(&mut self) -> Audience {
-        match self.heard().await {
+        match self.recv_lane_frame().await {
             (STREAM_LIVE, Lane::Audience(audience)) => audience,
             other => panic!("no audience on a live lane: {other:?}"),
         }
@@ -307,7 +307,7 @@ impl Client {
 
     /// The next signal on a stream.
     pub async fn signalled(&mut self) -> (u8, Signalled) {
-        match self.heard().await {
+        match self.recv_lane_frame().await {
             (kind, Lane::Signalled(signal)) => (kind, signal),
             (_, other) => panic!("no signal: {other:?}"),
         }
@@ -315,7 +315,7 @@ impl Client {
 
     /// The next signal in a datagram.
     pub async fn datagram(&self) -> Signalled {
-        let datagram = tokio::time::timeout(patience(), self.link.recv_datagram()).await;
+        let datagram = tokio::time::timeout(wait_max(), self.link.recv_datagram()).await;
         let datagram = datagram.expect("a datagram in time").unwrap();
         let frame = frame::decode(&mut BytesMut::from(&datagram[..])).unwrap();
         expect_frame!(Signalled, decoded(&frame.expect("a whole frame")))
@@ -326,7 +326,7 @@ impl Client {
     pub async fn take_to_end(&mut self) -> (Ended, Vec<u64>) {
         let (mut seqs, mut waiting) = (Vec::new(), None);
         loop {
-            match self.heard().await {
+            match self.recv_lane_frame().await {
                 (_, Lane::Deliver(deliver)) => seqs.extend(deliver.entries.iter().map(|entry| entry.seq.0)),
                 (kind, Lane::Ended(ended)) => {
                     assert_eq!(kind, STREAM_LIVE);
@@ -377,19 +377,19 @@ impl Client {
 
     /// Expects a connection-level `Error` frame, and then a close with the same code.
     pub async fn expect_close(mut self, code: u16) {
-        let told = loop {
-            match self.hear().await {
+        let refusal = loop {
+            match self.recv_frame().await {
                 Message::Error(error) => break error,
                 Message::Pong(_) | Message::Drain(_) => {}
-                other => panic!("expected an error, heard {other:?}"),
+                other => panic!("expected an error, got {other:?}"),
             }
         };
-        assert_eq!((told.request, told.code), (0, code), "{}", told.message);
+        assert_eq!((refusal.request, refusal.code), (0, code), "{}", refusal.message);
         self.expect_closed(code).await;
     }
 
     pub async fn expect_closed(&self, code: u16) {
-        let closed = tokio::time::timeout(patience(), self.link.closed())
+        let closed = tokio::time::timeout(wait_max(), self.link.closed())
             .await
             .expect("closed in time");
         assert!(
@@ -400,7 +400,7 @@ impl Client {
 
     /// Expects the last request to be refused with `code`, and the session to stay open.
     pub async fn expect_refusal(&mut self, code: u16) {
-        match self.hear().await {
+        match self.recv_frame().await {
             Message::Error(error) => {
                 assert_eq!(
                     (error.request, error.code),
@@ -409,7 +409,7 @@ impl Client {
                     error.message
                 );
             }
-            other => panic!("expected error {code}, heard {other:?}"),
+            other => panic!("expected error {code}, got {other:?}"),
         }
         self.ping().await;
     }

@@ -133,9 +133,9 @@ async fn a_client_that_stops_reading_does_not_block_other_subscribers() {
         ..GatewayLimits::default()
     };
     let edge = Edge::threaded_with(limits).await;
-    let mut deaf = Client::open(&edge, "deaf").await;
-    deaf.subscribe(1, None).await;
-    deaf.deafen();
+    let mut stalled = Client::open(&edge, "deaf").await;
+    stalled.subscribe(1, None).await;
+    stalled.stop_reading();
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
     // Many times the capacity of the flow-control windows and the ring.
@@ -143,7 +143,7 @@ async fn a_client_that_stops_reading_does_not_block_other_subscribers() {
         edge.core.append(1, key, body(4 * 1024));
     }
     client.take(1, 0, 2_000).await;
-    deaf.ping().await;
+    stalled.ping().await;
 }
 
 #[tokio::test]
@@ -170,10 +170,10 @@ async fn a_resume_gets_a_response_per_channel_and_then_done() {
     let mut places: Vec<Place> = (1..=40).map(|number| frames::place(number, at(0))).collect();
     places[9].channel = throng_protocol::ids::ChannelId::new("nothing").unwrap();
     let request = client.next_request();
-    client.say(frames::resume(request, places)).await;
+    client.write_frame(frames::resume(request, places)).await;
     let (mut subscribed, mut refused) = (0, 0);
     loop {
-        match client.hear().await {
+        match client.recv_frame().await {
             Message::Subscribed(at) => subscribed += usize::from(at.request == request),
             Message::Error(error) => refused += usize::from(error.request == request && error.code == 301),
             Message::Done(done) => break assert_eq!(done.request, request),
@@ -220,14 +220,14 @@ async fn an_ack_is_never_answered_and_an_unsubscribed_channel_is_silent() {
     client.take(1, 0, 1).await;
     for position in [at(1), at(0), at(99)] {
         client
-            .say(ClientAck {
+            .write_frame(ClientAck {
                 channel: number,
                 position,
             })
             .await;
     }
     client
-        .say(ClientAck {
+        .write_frame(ClientAck {
             channel: throng_protocol::ids::ChannelNumber(99),
             position: at(1),
         })
@@ -235,12 +235,12 @@ async fn an_ack_is_never_answered_and_an_unsubscribed_channel_is_silent() {
     client.ping().await;
     let request = client.next_request();
     client
-        .say(Unsubscribe {
+        .write_frame(Unsubscribe {
             request,
             channel: number,
         })
         .await;
-    assert!(matches!(client.hear().await, Message::Done(_)));
+    assert!(matches!(client.recv_frame().await, Message::Done(_)));
     edge.core.append(1, 2, body(1));
     edge.core.append(2, 1, body(1));
     client.take(2, 0, 1).await;

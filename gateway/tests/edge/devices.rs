@@ -7,7 +7,7 @@ use throng_protocol::ids::UserId;
 use throng_protocol::message::{Message, SetActivity};
 use tokio::time::timeout;
 
-use crate::client::{Algorithm, Client, PATIENCE, claims, sign};
+use crate::client::{Algorithm, Client, WAIT_MAX, claims, sign};
 use crate::frames::expect_frame;
 use crate::notifications::OLDER_WIRE;
 use crate::presence::{expect_online, numbers};
@@ -56,7 +56,7 @@ async fn lose_leader(edge: &Edge) {
 async fn expect_active(edge: &Edge, names: &[&str]) {
     let expected = numbers(edge, names);
     let mut active = edge.core.presence.active.subscribe();
-    let reported = timeout(PATIENCE, active.wait_for(|active| *active == expected)).await;
+    let reported = timeout(WAIT_MAX, active.wait_for(|active| *active == expected)).await;
     assert!(reported.is_ok(), "{names:?} are not the active users");
 }
 

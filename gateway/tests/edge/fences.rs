@@ -7,7 +7,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::Position;
 use throng_protocol::message::{Direction, Kick, Leave, Message, Mute, Start, Unsubscribe};
 
-use crate::client::{Client, in_time, patience};
+use crate::client::{Client, in_time, wait_max};
 use crate::frames::{self, expect_frame};
 use crate::stand_in::{Edge, at, channel, group, ring_of, user};
 
@@ -54,7 +54,7 @@ async fn kicking_or_muting_an_unknown_user_is_refused_and_assigns_no_number() {
     let mut bob = Client::open(&edge, "bob").await;
     assert_eq!(code(&kick(&mut ann, "bbo").await), 302);
     assert_eq!(code(&mute(&mut ann, "bbo", DONE).await), 302);
-    assert_eq!(code(&kick(&mut bob, "bbo").await), 303, "bob may kick nobody");
+    assert_eq!(code(&kick(&mut bob, "bbo").await), 303, "bob lacks the permission");
     assert_eq!(edge.core.known(&user("bbo")), None);
     assert!(edge.core.known(&user("bob")).is_some());
 }
@@ -67,14 +67,14 @@ async fn a_reopened_feed_names_the_fences_held_and_brings_a_kick_that_the_edge_m
     let held = edge.core.kick("cat");
     edge.core.fill(7, 1..=2);
     bob.take(7, 0, 2).await;
-    edge.core.hush.send_replace(true);
+    edge.core.pause_feeds.send_replace(true);
     edge.core.kick("bob");
     edge.core.fill(7, 3..=4);
     let mut follows = edge.core.fences_held.subscribe();
     edge.core.cut_feeds.send_modify(|cuts| *cuts += 1);
     in_time("a follow", follows.changed()).await.unwrap();
     assert_eq!(*follows.borrow(), held);
-    edge.core.hush.send_replace(false);
+    edge.core.pause_feeds.send_replace(false);
     let (ended, seqs) = bob.take_to_end().await;
     assert_eq!((ended.position, seqs), (at(2), vec![]));
 }
@@ -148,14 +148,14 @@ async fn a_catch_up_stops_at_the_fence_even_if_pages_are_ahead_of_the_feed() {
     // Makes the edge cache Bob's grant.
     assert!(matches!(bob.send(9, 1, "x").await, Message::Ack(_)));
     // With the feed paused, pages contain entries after a fence that the edge has not received.
-    edge.core.hush.send_replace(true);
+    edge.core.pause_feeds.send_replace(true);
     edge.core.kick("bob");
     edge.core.fill(1, 401..=800);
     let subscribed = expect_frame!(Subscribed, ask(&mut bob, 1, at(0)).await);
     assert_eq!(subscribed.position, at(0));
     // Revalidations of cached pages count as reads too.
     let read = || {
-        let counts = [&edge.core.pages, &edge.core.place_questions];
+        let counts = [&edge.core.pages, &edge.core.revalidations];
         counts
             .map(|count| count.load(Ordering::SeqCst))
             .iter()
@@ -167,10 +167,10 @@ async fn a_catch_up_stops_at_the_fence_even_if_pages_are_ahead_of_the_feed() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(patience(), pages)
+    tokio::time::timeout(wait_max(), pages)
         .await
         .expect("pages are read");
-    edge.core.hush.send_replace(false);
+    edge.core.pause_feeds.send_replace(false);
     let (ended, seqs) = bob.take_to_end().await;
     assert_eq!(ended.position, at(400));
     assert_eq!(seqs, (1..=400).collect::<Vec<_>>());
@@ -229,7 +229,7 @@ async fn a_rejoined_user_cannot_subscribe_until_the_feed_delivers_the_fence() {
     bob.subscribe(1, None).await;
     edge.core.fill(1, 1..=3);
     bob.take(1, 0, 3).await;
-    edge.core.hush.send_replace(true);
+    edge.core.pause_feeds.send_replace(true);
     edge.core.kick("bob");
     edge.core.readmit(&user("bob"));
     let mut again = Client::open(&edge, "bob").await;
@@ -238,9 +238,9 @@ async fn a_rejoined_user_cannot_subscribe_until_the_feed_delivers_the_fence() {
     assert_eq!(
         code(&ask(&mut again, 1, at(3)).await),
         500,
-        "not before the fence is told"
+        "not before the feed delivers the fence"
     );
-    edge.core.hush.send_replace(false);
+    edge.core.pause_feeds.send_replace(false);
     let subscribed = expect_frame!(Subscribed, ask(&mut again, 1, at(3)).await);
     assert_eq!(subscribed.position, at(3));
     assert_eq!(bob.take_to_end().await.0.position, at(3), "the old one is over");
@@ -338,12 +338,12 @@ async fn leaving_ends_the_subscriptions_of_all_devices_exactly_at_the_fence() {
     tablet.take(1, 0, 3).await;
     let request = phone.next_request();
     phone
-        .say(Leave {
+        .write_frame(Leave {
             request,
             group: group(),
         })
         .await;
-    assert!(matches!(phone.hear().await, Message::Done(_)));
+    assert!(matches!(phone.recv_frame().await, Message::Done(_)));
     edge.core.fill(1, 4..=5);
     let (ended, seqs) = tablet.take_to_end().await;
     assert_eq!((ended.position, ended.code, seqs), (at(3), 302, vec![]));
@@ -395,10 +395,10 @@ impl Client {
 
     async fn expect_refused_pages(&mut self, number: u64, code: u16) {
         let history = frames::history(self.next_request(), number, 0, Direction::Before, 0);
-        self.say(history).await;
+        self.write_frame(history).await;
         self.expect_refusal(code).await;
         let sync = frames::sync(self.next_request(), number, at(0), 0);
-        self.say(sync).await;
+        self.write_frame(sync).await;
         self.expect_refusal(code).await;
     }
 }

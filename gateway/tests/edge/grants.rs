@@ -91,7 +91,7 @@ async fn known_members_continue_without_management_and_the_rest_fails_fast() {
     bob.subscribe(1, Some(1)).await;
     acked(&mut bob, 5).await;
     bob.take(1, 1, 6).await;
-    assert!(ann.takes_service_for_granted() && bob.takes_service_for_granted());
+    assert!(ann.has_no_service_notice() && bob.has_no_service_notice());
     assert_eq!(edge.gateway().missing(), None);
 }
 
@@ -113,7 +113,7 @@ async fn a_grant_that_management_has_refused_to_renew_is_not_used_in_an_outage()
     let edge = edge().await;
     let mut bob = Client::open(&edge, "bob").await;
     acked(&mut bob, 1).await;
-    edge.core.strangers.lock().push(user("bob"));
+    edge.core.non_members.lock().push(user("bob"));
     let rights = |request| ReadRights {
         request,
         group: group(),
@@ -137,7 +137,7 @@ async fn an_idle_members_grant_is_renewed_and_an_undelivered_kick_takes_effect_w
     let renewed = Instant::now();
     sleep(Duration::from_secs(5)).await;
     // Committed, but without a fence.
-    edge.core.strangers.lock().push(user("bob"));
+    edge.core.non_members.lock().push(user("bob"));
     edge.core.no_management.store(true, Ordering::SeqCst);
     sleep(RENEWAL_DUE).await;
     // His first grant has expired by now.

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::{ChannelRequest, GroupRequest, MetaRequest, Request, UserRequest};
 use tokio::sync::{Notify, oneshot};
 
-use crate::client::{PATIENCE, in_time};
+use crate::client::{WAIT_MAX, in_time};
 
 /// Holds back one answer, after the stand-in has computed it.
 #[derive(Debug, Default)]
@@ -126,9 +126,9 @@ impl Rounds {
                 self.came.notified().await;
             }
         };
-        let names = tokio::time::timeout(PATIENCE, come).await;
+        let names = tokio::time::timeout(WAIT_MAX, come).await;
         let names =
-            names.unwrap_or_else(|_| panic!("{expected:?} are not asked for at once: {:?}", self.held));
+            names.unwrap_or_else(|_| panic!("{expected:?} are not requested concurrently: {:?}", self.held));
         assert_eq!(names, expected);
         self.held.lock().drain(..).for_each(|(_, go)| {
             let _ = go.send(());

@@ -11,7 +11,7 @@ use crate::stand_in::{EPOCH, Edge, channel, group};
 impl Client {
     async fn ask_to_hide(&mut self, epoch: Epoch, seqs: &[u64]) {
         let request = self.next_request();
-        self.say(Hide {
+        self.write_frame(Hide {
             request,
             group: group(),
             channel: channel(1),
@@ -23,13 +23,13 @@ impl Client {
 
     async fn hide(&mut self, seqs: &[u64]) {
         self.ask_to_hide(EPOCH, seqs).await;
-        let heard = self.hear().await;
-        assert!(matches!(heard, Message::Done(_)), "{heard:?}");
+        let received = self.recv_frame().await;
+        assert!(matches!(received, Message::Done(_)), "{received:?}");
     }
 
     async fn ask_hidden(&mut self, after: u64) {
         let request = self.next_request();
-        self.say(ReadHidden {
+        self.write_frame(ReadHidden {
             request,
             group: group(),
             channel: channel(1),
@@ -40,7 +40,7 @@ impl Client {
 
     async fn hidden(&mut self, after: u64) -> Vec<u64> {
         self.ask_hidden(after).await;
-        match self.hear().await {
+        match self.recv_frame().await {
             Message::Hidden(Hidden {
                 channel: ChannelNumber(1),
                 epoch: EPOCH,
@@ -48,7 +48,7 @@ impl Client {
                 more: false,
                 ..
             }) => seqs.into_iter().map(|seq| seq.0).collect(),
-            other => panic!("expected what is hidden, heard {other:?}"),
+            other => panic!("expected hidden messages, got {other:?}"),
         }
     }
 }

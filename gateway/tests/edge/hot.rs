@@ -11,7 +11,7 @@ use tokio::time::{Duration, advance, sleep};
 
 use crate::client::{Client, in_time};
 use crate::frames::expect_frame;
-use crate::metrics::figure;
+use crate::metrics::metric;
 use crate::stand_in::{EPOCH, Edge, group};
 
 const CHANNEL: u64 = 1;
@@ -117,7 +117,7 @@ async fn a_screen_gets_notices_while_a_released_client_gets_every_entry() {
         (&format!("busy_channel_subscribers{labels}"), 2.0),
     ] {
         assert_eq!(
-            figure(&metrics, &format!("throng_gateway_{name}")),
+            metric(&metrics, &format!("throng_gateway_{name}")),
             value,
             "{name}"
         );
@@ -143,7 +143,7 @@ async fn a_large_audience_gets_every_entry_in_batches() {
         }
     }
     let coalesced = r#"throng_gateway_deliveries_by_mode_total{mode="coalesced"}"#;
-    assert_eq!(figure(&edge.metrics().await, coalesced), 2.0 * 104.0);
+    assert_eq!(metric(&edge.metrics().await, coalesced), 2.0 * 104.0);
 }
 
 #[tokio::test]
@@ -237,10 +237,10 @@ async fn a_screen_that_stops_reading_is_moved_to_the_head_without_pages() {
     assert_eq!(screen.read(16, 17).await, []);
     let metrics = edge.metrics().await;
     assert_eq!(
-        figure(&metrics, r#"throng_gateway_skips_total{reason="slow"}"#),
+        metric(&metrics, r#"throng_gateway_skips_total{reason="slow"}"#),
         1.0
     );
-    assert_eq!(figure(&metrics, "throng_gateway_catch_up_pages_total"), 0.0);
+    assert_eq!(metric(&metrics, "throng_gateway_catch_up_pages_total"), 0.0);
 }
 
 #[tokio::test]

@@ -5,9 +5,9 @@ use std::time::Duration;
 use throng_protocol::code::Code;
 use throng_protocol::message::Message;
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::frames;
-use crate::metrics::figure;
+use crate::metrics::metric;
 use crate::stand_in::Edge;
 
 async fn request_list(client: &mut Client) -> Message {
@@ -59,7 +59,7 @@ async fn a_list_request_above_the_budget_is_refused_with_a_time_to_retry() {
         ),
         ("throng_gateway_list_reads_refused_total", 1.0),
     ] {
-        assert_eq!(figure(&metrics, name), count, "{name}");
+        assert_eq!(metric(&metrics, name), count, "{name}");
     }
 }
 
@@ -67,6 +67,6 @@ async fn a_list_request_above_the_budget_is_refused_with_a_time_to_retry() {
 async fn an_edge_without_live_lists_still_advances_its_update_cursor() {
     let edge = Edge::start().await;
     let mut since = edge.core.polled_since.subscribe();
-    let advanced = tokio::time::timeout(PATIENCE, since.wait_for(|since| *since > 0));
+    let advanced = tokio::time::timeout(WAIT_MAX, since.wait_for(|since| *since > 0));
     assert!(advanced.await.is_ok());
 }

@@ -39,7 +39,7 @@ impl Edge {
 impl Client {
     async fn ask_mentions(&mut self, since: &str, newer: bool, limit: u32) {
         let request = self.next_request();
-        self.say(ReadMentions {
+        self.write_frame(ReadMentions {
             request,
             group: group(),
             since: since.to_owned(),
@@ -51,7 +51,7 @@ impl Client {
 
     async fn mentions(&mut self, since: &str, newer: bool, limit: u32) -> Mentioned {
         self.ask_mentions(since, newer, limit).await;
-        expect_frame!(Mentioned, self.hear().await)
+        expect_frame!(Mentioned, self.recv_frame().await)
     }
 }
 
@@ -82,11 +82,11 @@ async fn a_shard_that_does_not_answer_is_missing_and_its_mentions_come_later() {
     let edge = Edge::start().await;
     edge.mention(LOGS, 1);
     edge.mention(INBOXES, 2);
-    *edge.core.mentions_away.lock() = Some(INBOXES);
+    *edge.core.mentions_down.lock() = Some(INBOXES);
     let mut ann = Client::open(&edge, "ann").await;
     let first = ann.mentions("", false, 0).await;
     assert_eq!((seqs(&first), first.more, first.missing), (vec![1], true, 1));
-    *edge.core.mentions_away.lock() = None;
+    *edge.core.mentions_down.lock() = None;
     let second = ann.mentions(&first.next, false, 0).await;
     assert_eq!((seqs(&second), second.more, second.missing), (vec![2], false, 0));
 }
@@ -129,7 +129,7 @@ async fn a_message_with_mentions_carries_the_current_group_version() {
             ..frames::send(ann.next_request(), 1, key)
         };
         assert!(matches!(ann.ask(send).await, Message::Ack(_)));
-        edge.core.said.lock().take().unwrap().found.as_of
+        edge.core.last_options.lock().take().unwrap().found.as_of
     };
     assert_eq!(as_of(2).await, 1);
     // If management is unavailable, the message is still sent, with version 0.

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use throng_protocol::message::Message;
 use tokio::time::{Instant, timeout};
 
-use crate::client::{Client, patience};
+use crate::client::{Client, wait_max};
 use crate::stand_in::Edge;
 
 const CHANNEL: u64 = 7;
 const MESSAGES: u64 = 20;
 
-pub fn figure(metrics: &str, name: &str) -> f64 {
+pub fn metric(metrics: &str, name: &str) -> f64 {
     let line = metrics
         .lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -35,14 +35,14 @@ async fn each_message_is_timed_once_however_many_clients_and_workers_write_it() 
             client.take(CHANNEL, key - 1, key).await;
         }
     }
-    let deadline = Instant::now() + patience();
+    let deadline = Instant::now() + wait_max();
     loop {
         let metrics = edge.metrics().await;
         assert_eq!(
-            figure(&metrics, "throng_gateway_ack_seconds_count"),
+            metric(&metrics, "throng_gateway_ack_seconds_count"),
             MESSAGES as f64
         );
-        let timed = figure(&metrics, "throng_gateway_delivery_seconds_count");
+        let timed = metric(&metrics, "throng_gateway_delivery_seconds_count");
         assert!(timed <= MESSAGES as f64, "{timed} of {MESSAGES}");
         // A client may receive a message before the worker has recorded its latency.
         if timed == MESSAGES as f64 {
@@ -60,14 +60,14 @@ async fn messages_replayed_to_a_later_subscriber_are_not_timed() {
     ann.link.close(0, "");
     // The edge keeps following the channel for a while.
     let mut bob = Client::open(&edge, "bob").await;
-    let deadline = Instant::now() + patience();
-    while figure(&edge.metrics().await, "throng_gateway_subscriptions") > 0.0 {
+    let deadline = Instant::now() + wait_max();
+    while metric(&edge.metrics().await, "throng_gateway_subscriptions") > 0.0 {
         assert!(Instant::now() < deadline, "ann is still there");
     }
     for key in 1..=3 {
         edge.core.append(CHANNEL, key, Bytes::from_static(b"unheard"));
     }
-    while figure(&edge.metrics().await, "throng_gateway_encodes_total") < 3.0 {
+    while metric(&edge.metrics().await, "throng_gateway_encodes_total") < 3.0 {
         assert!(Instant::now() < deadline, "the feed does not bring them");
     }
     bob.subscribe(CHANNEL, Some(0)).await;
@@ -75,7 +75,7 @@ async fn messages_replayed_to_a_later_subscriber_are_not_timed() {
     edge.core.append(CHANNEL, 4, Bytes::from_static(b"heard"));
     bob.take(CHANNEL, 3, 4).await;
     let timed = loop {
-        let timed = figure(&edge.metrics().await, "throng_gateway_delivery_seconds_count");
+        let timed = metric(&edge.metrics().await, "throng_gateway_delivery_seconds_count");
         if timed > 0.0 {
             break timed;
         }
@@ -94,25 +94,25 @@ async fn an_edge_reports_its_region_and_its_link_to_each_core_node() {
     edge.ready().await;
     let _ann = Client::open(&edge, "ann").await;
     let mut place = edge.core.presence.place.subscribe();
-    let told = timeout(patience(), place.wait_for(Option::is_some)).await;
-    let told = told.expect("it says where it is").unwrap().clone().unwrap();
-    assert_eq!(told.region.map(String::from).as_deref(), Some("europe"));
-    assert_eq!(told.address, Some(edge.addr.to_string()));
+    let reported = timeout(wait_max(), place.wait_for(Option::is_some)).await;
+    let reported = reported.expect("the edge reports its location").unwrap().clone().unwrap();
+    assert_eq!(reported.region.map(String::from).as_deref(), Some("europe"));
+    assert_eq!(reported.address, Some(edge.addr.to_string()));
     let metrics = edge.metrics().await;
     let info = format!(
         "throng_gateway_info{{edge=\"edge-1\",region=\"europe\",version=\"{}\"}}",
         env!("CARGO_PKG_VERSION")
     );
-    assert_eq!(figure(&metrics, &info), 1.0);
+    assert_eq!(metric(&metrics, &info), 1.0);
     let of = |name: &str, core: u64| format!("throng_gateway_core_{name}{{core=\"core-{core}\"}}");
-    assert_eq!(figure(&metrics, &of("reached", 1)), 1.0);
-    assert_eq!(figure(&metrics, &of("reached", 2)), 0.0);
-    let round_trip = figure(&metrics, &of("round_trip_seconds", 1));
+    assert_eq!(metric(&metrics, &of("reached", 1)), 1.0);
+    assert_eq!(metric(&metrics, &of("reached", 2)), 0.0);
+    let round_trip = metric(&metrics, &of("round_trip_seconds", 1));
     assert!(
-        round_trip > 0.0 && round_trip < patience().as_secs_f64(),
+        round_trip > 0.0 && round_trip < wait_max().as_secs_f64(),
         "{round_trip}"
     );
     assert!(!metrics.contains(&of("round_trip_seconds", 2)));
-    assert!(figure(&metrics, &of("sent_bytes_total", 1)) > 1_000.0);
-    assert!(figure(&metrics, &of("received_bytes_total", 1)) > 1_000.0);
+    assert!(metric(&metrics, &of("sent_bytes_total", 1)) > 1_000.0);
+    assert!(metric(&metrics, &of("received_bytes_total", 1)) > 1_000.0);
 }

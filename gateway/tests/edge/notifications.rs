@@ -27,7 +27,7 @@ impl Client {
     /// Reads a list again at each `ListChanged`, until its group has a level.
     async fn follow_until(&mut self, mut list: List, level: EffectiveLevel) -> List {
         while list.groups.first().is_none_or(|group| group.level != level) {
-            assert!(matches!(self.hear().await, Message::ListChanged(_)));
+            assert!(matches!(self.recv_frame().await, Message::ListChanged(_)));
             list = self.list(list.version, true, true).await;
         }
         assert!(list.groups[0].whole);
@@ -102,7 +102,7 @@ async fn an_older_core_serves_lists_and_new_requests_are_not_supported() {
     ];
     for request in requests {
         let request = request(ann.next_request());
-        ann.say(request).await;
+        ann.write_frame(request).await;
         ann.expect_refusal(Code::NotSupported.number()).await;
     }
 }

@@ -54,7 +54,7 @@ impl Presence {
         let (mut sent, mut cut) = (self.sent.subscribe(), self.cut.subscribe());
         let (mut killed, mut beats) = (self.killed.subscribe(), interval(PRESENCE_BEAT));
         let mut signed_out = self.signed_out.subscribe();
-        let mut told = self.signals.lock().len();
+        let mut forwarded = self.signals.lock().len();
         let mut events = vec![PresenceEvent::Opened];
         self.opened.send_modify(|opened| *opened += 1);
         loop {
@@ -70,7 +70,7 @@ impl Presence {
                 },
                 _ = sent.changed() => {
                     let signals = self.signals.lock();
-                    let new = signals.iter().skip(std::mem::replace(&mut told, signals.len()));
+                    let new = signals.iter().skip(std::mem::replace(&mut forwarded, signals.len()));
                     events.extend(new.map(|signal| event(signal.clone())));
                 }
                 _ = signed_out.changed() => events.extend(self.sign_outs(|user| self.online.borrow().contains(user))),

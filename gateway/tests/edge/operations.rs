@@ -10,7 +10,7 @@ use throng_transport::LinkClosed;
 use throng_transport::dev_ca::DevCa;
 use tokio::time::Instant;
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::frames::{self, expect_frame};
 use crate::stand_in::{CLUSTER, Edge};
 
@@ -21,7 +21,7 @@ async fn a_drain_names_other_edges_and_ends_when_the_clients_have_left() {
     let gateway = edge.gateway.take().unwrap();
     let started = Instant::now();
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(9)));
-    let drain = expect_frame!(Drain, client.hear().await);
+    let drain = expect_frame!(Drain, client.recv_frame().await);
     assert_eq!(drain.edges, vec!["other:7443".to_owned()]);
     assert!(
         (8_000..=9_000).contains(&drain.deadline_ms),
@@ -54,12 +54,12 @@ async fn a_client_that_reads_no_responses_is_still_closed_at_the_drain_deadline(
     // The responses are many times the stream's flow-control window.
     for _ in 0..40 {
         let history = frames::history(client.next_request(), 1, 0, Direction::Before, 4);
-        client.say(history).await;
+        client.write_frame(history).await;
     }
     let gateway = edge.gateway.take().unwrap();
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(3)));
     // The reason shows that its session closed it, and not the shutdown of the whole endpoint.
-    let closed = tokio::time::timeout(PATIENCE, client.link.closed()).await;
+    let closed = tokio::time::timeout(WAIT_MAX, client.link.closed()).await;
     assert!(
         matches!(&closed, Ok(LinkClosed::Peer { code: 502, reason }) if reason == "the edge is draining"),
         "{closed:?}"
@@ -128,10 +128,10 @@ async fn startup_errors_name_their_cause() {
             found: PeerId::Edge(EdgeId(1))
         }
     ));
-    let nobody = with(&|config| config.cores.clear()).await.unwrap_err();
-    assert!(matches!(nobody, GatewayError::Config(_)));
-    let folder = edge.ca.parent().unwrap();
-    let core = DevCa::open(folder)
+    let no_cores = with(&|config| config.cores.clear()).await.unwrap_err();
+    assert!(matches!(no_cores, GatewayError::Config(_)));
+    let dir = edge.ca.parent().unwrap();
+    let core = DevCa::open(dir)
         .unwrap()
         .node(PeerId::Core(NodeId(5)), CLUSTER)
         .unwrap();

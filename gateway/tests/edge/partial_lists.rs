@@ -35,7 +35,7 @@ async fn edge() -> Edge {
     let nodes = core.map.lock().nodes.clone();
     *core.map.lock() = ClusterMap::initial(nodes, (2, 3, 1), 1);
     core.reports_leads.store(true, Ordering::SeqCst);
-    core.lists.lock().homes.insert(ChannelNumber(2), SECOND);
+    core.lists.lock().channel_shards.insert(ChannelNumber(2), SECOND);
     core.lists.lock().is_idle = true;
     for number in [1, 2] {
         core.append(number, number, Bytes::from_static(b"x"));
@@ -105,7 +105,7 @@ impl Device {
     }
 
     async fn sync_when_notified(&mut self) {
-        let message = self.client.hear().await;
+        let message = self.client.recv_frame().await;
         assert!(
             matches!(&message, Message::ListChanged(changed) if changed.channels.is_empty()),
             "{message:?}"
@@ -114,14 +114,14 @@ impl Device {
     }
 
     async fn expect_silence(&mut self) {
-        let message = timeout(QUIET, self.client.hear()).await;
+        let message = timeout(QUIET, self.client.recv_frame()).await;
         assert!(message.is_err(), "{message:?}");
     }
 
     /// Has a channel's shard report an update, which must be the next frame.
     async fn expect_update(&mut self, edge: &Edge, shard: ShardId, number: u64) {
         report_update(edge, shard, number);
-        let message = timeout(QUIET, self.client.hear()).await;
+        let message = timeout(QUIET, self.client.recv_frame()).await;
         assert!(matches!(message, Ok(Message::ListNews(_))), "{message:?}");
     }
 

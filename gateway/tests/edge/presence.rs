@@ -9,7 +9,7 @@ use throng_protocol::message::{Message, ReadOnline};
 use throng_protocol::model::OnlineState;
 use tokio::time::timeout;
 
-use crate::client::{Client, patience};
+use crate::client::{Client, wait_max};
 use crate::online::Presence;
 use crate::stand_in::{Edge, group, user};
 
@@ -22,8 +22,8 @@ pub fn numbers(edge: &Edge, names: &[&str]) -> BTreeSet<UserNumber> {
 pub async fn expect_online(edge: &Edge, names: &[&str]) {
     let expected = numbers(edge, names);
     let mut online = edge.core.presence.online.subscribe();
-    let told = timeout(patience(), online.wait_for(|online| *online == expected)).await;
-    assert!(told.is_ok(), "{expected:?} are not what is online");
+    let reported = timeout(wait_max(), online.wait_for(|online| *online == expected)).await;
+    assert!(reported.is_ok(), "{expected:?} are not the online users");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -35,8 +35,8 @@ async fn a_signal_to_users_reaches_all_their_sessions_without_subscriptions() {
     expect_online(&edge, &["ann", "bob", "eve"]).await;
     ann.signal(None, &["bob", "nobody"], "calling").await;
     for session in [&phone, &laptop] {
-        let heard = session.datagram().await;
-        assert_eq!((heard.channel, &heard.content_type[..]), (None, "calling"));
+        let received = session.datagram().await;
+        assert_eq!((received.channel, &received.content_type[..]), (None, "calling"));
     }
     // Eve did not get the first signal, and a signal to oneself reaches one's other sessions.
     let other = Client::open(&edge, "ann").await;
@@ -51,7 +51,7 @@ async fn a_non_member_receives_no_signal_to_users() {
     let mut ann = Client::open(&edge, "ann").await;
     let bob = Client::open(&edge, "bob").await;
     expect_online(&edge, &["ann", "bob"]).await;
-    edge.core.strangers.lock().push(user("bob"));
+    edge.core.non_members.lock().push(user("bob"));
     ann.signal(None, &["bob"], "gone?").await;
     edge.core.readmit(&user("bob"));
     ann.signal(None, &["bob"], "back!").await;
@@ -60,16 +60,16 @@ async fn a_non_member_receives_no_signal_to_users() {
 
 #[tokio::test]
 async fn online_users_are_reported_again_after_the_lane_ends() {
-    said_anew(|presence| presence.cut.send_modify(|cut| *cut += 1)).await;
+    expect_new_report(|presence| presence.cut.send_modify(|cut| *cut += 1)).await;
 }
 
 #[tokio::test]
 async fn online_users_are_reported_again_after_a_node_dies() {
-    said_anew(|presence| presence.killed.send_modify(|killed| *killed += 1)).await;
+    expect_new_report(|presence| presence.killed.send_modify(|killed| *killed += 1)).await;
 }
 
 /// Expects the edge to open a new lane and report its users again, after `lose` has broken the first.
-async fn said_anew(lose: impl FnOnce(&Presence)) {
+async fn expect_new_report(lose: impl FnOnce(&Presence)) {
     let edge = Edge::with_follower().await;
     let mut ann = Client::open(&edge, "ann").await;
     let bob = Client::open(&edge, "bob").await;
@@ -80,7 +80,7 @@ async fn said_anew(lose: impl FnOnce(&Presence)) {
     expect_online(&edge, &["ann", "bob"]).await;
     lose(presence);
     let mut opened = presence.opened.subscribe();
-    let again = timeout(patience(), opened.wait_for(|opened| *opened == 2)).await;
+    let again = timeout(wait_max(), opened.wait_for(|opened| *opened == 2)).await;
     assert!(again.is_ok(), "no other lane is opened");
     expect_online(&edge, &["ann", "bob"]).await;
     ann.signal(None, &["bob"], "still there?").await;
@@ -110,13 +110,13 @@ async fn read_online(client: &mut Client, names: &[&str]) -> Result<Vec<OnlineSt
     let users = names.iter().map(|name| user(name)).collect();
     let group = group();
     client
-        .say(ReadOnline {
+        .write_frame(ReadOnline {
             request,
             group,
             users,
         })
         .await;
-    match client.hear().await {
+    match client.recv_frame().await {
         Message::Online(online) => Ok(online.states),
         Message::Error(error) => Err(error.code),
         other => panic!("unexpected: {other:?}"),
@@ -130,7 +130,7 @@ async fn presence_is_unknown_for_non_members_and_while_the_session_shard_has_no_
     let mut ann = Client::open(&edge, "ann").await;
     let _eve = Client::open(&edge, "eve").await;
     expect_online(&edge, &["ann", "eve"]).await;
-    edge.core.strangers.lock().push(user("eve"));
+    edge.core.non_members.lock().push(user("eve"));
     let states = read_online(&mut ann, &["eve", "ann", "zoe", "ann"]).await;
     assert_eq!(states, Ok(vec![Unknown, Online, Unknown, Online]));
     assert_eq!(edge.core.known(&user("zoe")), None);

@@ -8,7 +8,7 @@ use throng_protocol::message::{self, Message};
 use throng_protocol::rate_limit::{Kind, Limit, Rule, Scope, Target};
 use tokio::time::Instant;
 
-use crate::client::{Client, PATIENCE, token};
+use crate::client::{Client, WAIT_MAX, token};
 use crate::frames::expect_frame;
 use crate::stand_in::Edge;
 
@@ -66,7 +66,7 @@ async fn a_connection_over_the_cap_is_refused_until_another_one_closes() {
     Client::open(&edge, "bob").await;
 
     first.link.close(0, "");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_MAX;
     let _third = loop {
         let mut client = Client::greet(&edge).await;
         if matches!(client.authenticate(token("ann")).await, Message::Welcome(_)) {

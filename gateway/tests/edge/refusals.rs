@@ -27,7 +27,7 @@ fn refusal(code: Code) -> Refusal {
 #[tokio::test]
 async fn a_non_member_an_unknown_group_and_an_unknown_channel_get_distinct_codes() {
     let edge = Edge::start().await;
-    edge.core.strangers.lock().push(user("eve"));
+    edge.core.non_members.lock().push(user("eve"));
     let mut eve = Client::open(&edge, "eve").await;
     let request = eve.next_request();
     let ask = |request, group, channel| Subscribe {
@@ -38,15 +38,15 @@ async fn a_non_member_an_unknown_group_and_an_unknown_channel_get_distinct_codes
         ts: Ts(0),
         options: Default::default(),
     };
-    eve.say(ask(request, group(), channel(1))).await;
+    eve.write_frame(ask(request, group(), channel(1))).await;
     eve.expect_refusal(302).await;
     let mut ann = Client::open(&edge, "ann").await;
     let request = ann.next_request();
-    ann.say(ask(request, GroupId::new("nowhere").unwrap(), channel(1)))
+    ann.write_frame(ask(request, GroupId::new("nowhere").unwrap(), channel(1)))
         .await;
     ann.expect_refusal(300).await;
     let request = ann.next_request();
-    ann.say(ask(
+    ann.write_frame(ask(
         request,
         group(),
         throng_protocol::ids::ChannelId::new("nothing").unwrap(),
@@ -54,7 +54,7 @@ async fn a_non_member_an_unknown_group_and_an_unknown_channel_get_distinct_codes
     .await;
     ann.expect_refusal(301).await;
     let request = ann.next_request();
-    ann.say(Unsubscribe {
+    ann.write_frame(Unsubscribe {
         request,
         channel: ChannelNumber(1),
     })
@@ -182,10 +182,10 @@ async fn pipelined_sends_to_one_channel_keep_their_order() {
     edge.core.refuse_appends.lock().extend(vec![no_leader; 2]);
     for key in 1..=20 {
         let request = client.next_request();
-        client.say(frames::send(request, 1, key)).await;
+        client.write_frame(frames::send(request, 1, key)).await;
     }
     for key in 1..=20 {
-        let ack = expect_frame!(Ack, client.hear().await);
+        let ack = expect_frame!(Ack, client.recv_frame().await);
         assert_eq!((ack.request, ack.seq.0), (key, key));
     }
 }
@@ -226,21 +226,21 @@ async fn a_forbidden_send_is_retried_only_if_the_group_version_has_changed() {
 #[tokio::test]
 async fn a_send_after_a_join_elsewhere_does_not_share_an_earlier_grant_refusal() {
     let edge = Edge::start().await;
-    edge.core.strangers.lock().push(user("eve"));
+    edge.core.non_members.lock().push(user("eve"));
     let mut early = Client::open(&edge, "eve").await;
     let mut late = Client::open(&edge, "eve").await;
     let mut held = edge.core.hold_grant.arm();
     let request = early.next_request();
-    early.say(frames::send(request, 1, 1)).await;
+    early.write_frame(frames::send(request, 1, 1)).await;
     held.reached().await;
     // The user joins through another edge, without this one being notified.
-    edge.core.strangers.lock().clear();
+    edge.core.non_members.lock().clear();
     let request = late.next_request();
-    late.say(frames::send(request, 1, 2)).await;
+    late.write_frame(frames::send(request, 1, 2)).await;
     // After the pong, the second send is waiting for the grant request in flight.
     late.ping().await;
     held.release();
-    assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
+    assert!(matches!(late.recv_frame().await, Message::Ack(ack) if ack.request == request));
     early.expect_refusal(302).await;
 }
 
@@ -252,15 +252,15 @@ async fn a_send_to_a_new_channel_does_not_share_an_earlier_failed_lookup() {
     let mut late = Client::open(&edge, "bob").await;
     let mut held = edge.core.hold_channel.arm();
     let request = early.next_request();
-    early.say(frames::send(request, 1, 1)).await;
+    early.write_frame(frames::send(request, 1, 1)).await;
     held.reached().await;
     edge.core.restore(1);
     let request = late.next_request();
-    late.say(frames::send(request, 1, 2)).await;
+    late.write_frame(frames::send(request, 1, 2)).await;
     // After the pong, the second send is waiting for the channel lookup in flight.
     late.ping().await;
     held.release();
-    assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
+    assert!(matches!(late.recv_frame().await, Message::Ack(ack) if ack.request == request));
     early.expect_refusal(301).await;
 }
 
@@ -274,13 +274,13 @@ async fn a_refusal_is_not_confirmed_by_a_grant_requested_before_the_permission_w
     let mut held = edge.core.hold_grant.arm();
     forbid();
     let request = early.next_request();
-    early.say(frames::send(request, 1, 2)).await;
+    early.write_frame(frames::send(request, 1, 2)).await;
     held.reached().await;
     // The user gains the permission, modelled as a new group version. The cached grant is refused once more, so the edge refetches it.
     edge.core.fence(&user("eve"), FenceKind::Mute);
     forbid();
     let request = late.next_request();
-    late.say(frames::send(request, 1, 3)).await;
+    late.write_frame(frames::send(request, 1, 3)).await;
     while edge.core.appends.load(Ordering::SeqCst) < 3 {
         tokio::task::yield_now().await;
     }
@@ -289,7 +289,7 @@ async fn a_refusal_is_not_confirmed_by_a_grant_requested_before_the_permission_w
         late.ping().await;
     }
     held.release();
-    assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
+    assert!(matches!(late.recv_frame().await, Message::Ack(ack) if ack.request == request));
     early.expect_refusal(303).await;
 }
 
@@ -307,11 +307,11 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
         ts: Ts(ts_of(Seq(1)).0 - 1),
         ..frames::subscribe(client.next_request(), 1, Position::default())
     };
-    client.say(by_time).await;
+    client.write_frame(by_time).await;
     in_time("the held page", edge.core.page_held.notified()).await;
     client.subscribe(1, None).await;
     edge.core.hold_pages.send_replace(false);
-    let refused = client.hear().await;
+    let refused = client.recv_frame().await;
     let invalid = Code::InvalidField.number();
     assert!(
         matches!(&refused, Message::Error(error) if error.code == invalid),
@@ -324,20 +324,20 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
 #[tokio::test]
 async fn a_send_after_a_join_does_not_wait_for_an_earlier_grant_request() {
     let edge = Edge::start().await;
-    edge.core.strangers.lock().push(user("eve"));
+    edge.core.non_members.lock().push(user("eve"));
     let mut early = Client::open(&edge, "eve").await;
     let mut late = Client::open(&edge, "eve").await;
     let mut held = edge.core.hold_grant.arm();
     let subscribe = frames::subscribe(early.next_request(), 1, Position::default());
-    early.say(subscribe).await;
+    early.write_frame(subscribe).await;
     held.reached().await;
     let request = late.next_request();
     assert!(matches!(late.ask(frames::join(request)).await, Message::Done(_)));
-    edge.core.strangers.lock().clear();
+    edge.core.non_members.lock().clear();
     let request = late.next_request();
-    late.say(frames::send(request, 1, 1)).await;
+    late.write_frame(frames::send(request, 1, 1)).await;
     // The older request is still held, so this ack proves that the send has fetched its own grant.
-    assert!(matches!(late.hear().await, Message::Ack(ack) if ack.request == request));
+    assert!(matches!(late.recv_frame().await, Message::Ack(ack) if ack.request == request));
     held.release();
     early.expect_refusal(302).await;
 }
@@ -354,13 +354,13 @@ async fn queued_sends_are_bounded_in_bytes() {
             body: vec![0; BODY_BYTES_MAX].into(),
             ..frames::send(client.next_request(), 1, 1)
         };
-        client.say(large).await;
+        client.write_frame(large).await;
     }
-    let error = expect_frame!(Error, client.hear().await);
+    let error = expect_frame!(Error, client.recv_frame().await);
     assert_eq!((error.request, error.code), (count as u64, 503));
     edge.core.rounds.release();
     for _ in 1..count {
-        let heard = client.hear().await;
-        assert!(matches!(heard, Message::Ack(_)), "{heard:?}");
+        let received = client.recv_frame().await;
+        assert!(matches!(received, Message::Ack(_)), "{received:?}");
     }
 }

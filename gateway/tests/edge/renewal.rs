@@ -24,7 +24,7 @@ fn certificate(files: &LeafFiles) -> ClientTlsFiles {
 }
 
 /// Whether a client that trusts only `ca` can connect.
-async fn sees(edge: &Edge, ca: &std::path::Path) -> bool {
+async fn can_connect(edge: &Edge, ca: &std::path::Path) -> bool {
     let client = ClientEndpoint::new(&Trust::ca_file(ca).unwrap()).unwrap();
     match client.connect(edge.addr, "localhost").await {
         Ok(_) => true,
@@ -39,16 +39,16 @@ async fn a_renewed_certificate_keeps_sessions_and_is_served_to_new_connections()
     let gateway = edge.gateway();
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(CHANNEL, None).await;
-    let folder = tempfile::tempdir().unwrap();
-    let new = DevCa::open(folder.path()).unwrap().server("edge", &[]).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let new = DevCa::open(dir.path()).unwrap().server("edge", &[]).unwrap();
 
     // A mismatched key and a file that is no certificate are both refused, and change nothing.
     let mut mixed = certificate(&new);
     mixed.key.clone_from(&edge.config.tls.key);
     assert!(gateway.renew_certificate(&mixed).is_err());
-    mixed.cert = folder.path().join("ca.key");
+    mixed.cert = dir.path().join("ca.key");
     assert!(gateway.renew_certificate(&mixed).is_err());
-    assert!(sees(&edge, &edge.ca).await && !sees(&edge, &new.ca).await);
+    assert!(can_connect(&edge, &edge.ca).await && !can_connect(&edge, &new.ca).await);
     assert!(
         !gateway.renew_certificate(&edge.config.tls).unwrap(),
         "it is the same"
@@ -58,7 +58,7 @@ async fn a_renewed_certificate_keeps_sessions_and_is_served_to_new_connections()
     assert!(!gateway.renew_certificate(&certificate(&new)).unwrap());
     // Repeated, because connections land on any worker, and each must serve the new certificate.
     for _ in 0..8 {
-        assert!(!sees(&edge, &edge.ca).await && sees(&edge, &new.ca).await);
+        assert!(!can_connect(&edge, &edge.ca).await && can_connect(&edge, &new.ca).await);
     }
     edge.core.append(CHANNEL, 1, Bytes::from_static(b"hello"));
     ann.take(CHANNEL, 0, 1).await;
@@ -100,11 +100,11 @@ async fn reloaded_settings_apply_immediately() {
     let (cores, edges) = (|| edge.config.cores.clone(), || vec!["new:7443".to_owned()]);
     assert!(gateway.reconfigure(&limits(0), cores(), edges(), &[]).is_err());
     assert!(gateway.reconfigure(&limits(9), vec![], edges(), &[]).is_err());
-    assert!(sees(&edge, &edge.ca).await, "what cannot work is not taken");
+    assert!(can_connect(&edge, &edge.ca).await, "invalid settings are not applied");
     gateway.reconfigure(&limits(1), cores(), edges(), &[]).unwrap();
-    assert!(!sees(&edge, &edge.ca).await, "ann is the one client");
+    assert!(!can_connect(&edge, &edge.ca).await, "ann is the one client");
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(9)));
-    let drain = expect_frame!(Drain, ann.hear().await);
+    let drain = expect_frame!(Drain, ann.recv_frame().await);
     assert_eq!(drain.edges, ["new:7443"]);
     ann.link.close(0, "gone elsewhere");
     assert_eq!(draining.await.unwrap(), 0);

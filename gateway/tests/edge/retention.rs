@@ -68,7 +68,7 @@ async fn a_catch_up_over_removed_entries_reports_them_in_the_next_delivery() {
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
     // The paused feed does not announce the removal.
-    edge.core.hush.send_replace(true);
+    edge.core.pause_feeds.send_replace(true);
     edge.core.keep_from(1, 6);
     let subscribed = client.subscribe(1, Some(2)).await;
     assert_eq!((subscribed.position, subscribed.start), (at(2), Start::Resumed));
@@ -78,7 +78,7 @@ async fn a_catch_up_over_removed_entries_reports_them_in_the_next_delivery() {
         (STREAM_BULK, Seq(2), Seq(6))
     );
     assert_eq!(deliver.entries.len(), 4);
-    edge.core.hush.send_replace(false);
+    edge.core.pause_feeds.send_replace(false);
     edge.core.fill(1, 10..=10);
     assert_eq!(taken(&mut client, 10).await, [(9, 0, vec![10])]);
 }

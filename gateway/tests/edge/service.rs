@@ -11,9 +11,9 @@ use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_transport::{ConnectError, LinkClosed};
 use tokio::time::{Duration, Instant, timeout};
 
-use crate::client::{Client, PATIENCE, token};
+use crate::client::{Client, WAIT_MAX, token};
 use crate::stand_in::{Edge, silent_address, start_gateway};
-use crate::way::Link;
+use crate::wan_link::Link;
 
 /// The alternative edge that notices name.
 const OTHER: &str = "other:7443";
@@ -35,7 +35,7 @@ fn lost(edges: &[&str]) -> Service {
 }
 
 /// Whether the edge accepts a new connection.
-async fn takes_somebody(edge: &Edge) -> bool {
+async fn accepts_connections(edge: &Edge) -> bool {
     let endpoint = edge.client_endpoint();
     match endpoint.connect(edge.addr, "localhost").await {
         Ok(_) => true,
@@ -59,7 +59,7 @@ async fn clients_are_notified_when_their_edge_loses_and_regains_the_core() {
         assert_eq!(client.service().await, lost(&[OTHER]));
     }
     assert!(begun.elapsed() < MOVED, "{:?}", begun.elapsed());
-    assert!(!takes_somebody(&edge).await);
+    assert!(!accepts_connections(&edge).await);
     // Sessions stay open, and requests get a response.
     ann.ping().await;
     let refused = ann.send(1, 2, "not now").await;
@@ -72,7 +72,7 @@ async fn clients_are_notified_when_their_edge_loses_and_regains_the_core() {
         let Service { serves, reason, .. } = client.service().await;
         assert_eq!((serves, reason.as_str()), (true, ""));
     }
-    assert!(takes_somebody(&edge).await);
+    assert!(accepts_connections(&edge).await);
     assert!(matches!(ann.send(1, 2, "now").await, Message::Ack(_)));
 }
 
@@ -112,7 +112,7 @@ async fn an_edge_is_not_ready_until_it_has_the_list_of_erased_users() {
     );
 
     edge.core.no_erasures.store(false, Ordering::SeqCst);
-    timeout(PATIENCE, gateway.ready()).await.expect("ready");
+    timeout(WAIT_MAX, gateway.ready()).await.expect("ready");
     assert_eq!(gateway.missing(), None);
     Client::open(&edge, "ann").await;
 }
@@ -151,7 +151,7 @@ async fn an_edge_whose_known_core_nodes_are_gone_falls_back_to_the_configured_on
     *edge.core.map.lock() = next;
     let begun = Instant::now();
     while !matches!(ann.send(1, 1, "x").await, Message::Ack(_)) {
-        assert!(begun.elapsed() < Duration::from_secs(30), "it serves nobody");
+        assert!(begun.elapsed() < Duration::from_secs(30), "the edge does not recover");
     }
 }
 
@@ -168,8 +168,8 @@ async fn an_outage_of_a_second_and_a_half_causes_no_service_notice() {
             break;
         }
     }
-    assert!(ann.takes_service_for_granted());
-    assert!(takes_somebody(&edge).await);
+    assert!(ann.has_no_service_notice());
+    assert!(accepts_connections(&edge).await);
 }
 
 #[tokio::test]

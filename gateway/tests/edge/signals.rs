@@ -8,9 +8,9 @@ use throng_protocol::session::STREAM_VOLATILE;
 use throng_transport::{ClientEndpoint, Trust};
 use tokio::time::Instant;
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::frames::expect_frame;
-use crate::metrics::figure;
+use crate::metrics::metric;
 use crate::stand_in::{Edge, State, channel, group, user};
 
 const HALL: u64 = 7;
@@ -38,12 +38,12 @@ impl Client {
 
     /// Expects the next datagram to be this signal.
     pub async fn expect_signal(&self, sender: &str, content_type: &str) {
-        let heard = self.datagram().await;
+        let received = self.datagram().await;
         assert_eq!(
-            (heard.sender.as_str(), &heard.content_type[..]),
+            (received.sender.as_str(), &received.content_type[..]),
             (sender, content_type)
         );
-        assert_eq!((heard.group, &heard.body[..]), (group(), &b"body"[..]));
+        assert_eq!((received.group, &received.body[..]), (group(), &b"body"[..]));
     }
 }
 
@@ -108,8 +108,8 @@ async fn a_signal_to_the_group_is_deduplicated() {
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let bob = member(&edge, "bob", &[HALL, ANNEX]).await;
     ann.signal(None, &[], "calling").await;
-    let heard = bob.datagram().await;
-    assert_eq!((heard.channel, &heard.content_type[..]), (None, "calling"));
+    let received = bob.datagram().await;
+    assert_eq!((received.channel, &received.content_type[..]), (None, "calling"));
     // Duplicates, as from two shards and from a retry after a lost response.
     for _ in 0..3 {
         edge.core.signal(None, fed(5, true));
@@ -129,9 +129,9 @@ async fn a_client_without_datagrams_receives_signals_on_the_volatile_lane() {
     let mut ann = member(&edge, "ann", &[HALL]).await;
     for content_type in ["typing", "typing still"] {
         ann.signal(Some(HALL), &[], content_type).await;
-        let (kind, heard) = bob.signalled().await;
-        assert_eq!((kind, &heard.content_type[..]), (STREAM_VOLATILE, content_type));
-        assert_eq!(heard.channel, Some(channel(HALL)));
+        let (kind, received) = bob.signalled().await;
+        assert_eq!((kind, &received.content_type[..]), (STREAM_VOLATILE, content_type));
+        assert_eq!(received.channel, Some(channel(HALL)));
     }
 }
 
@@ -159,7 +159,7 @@ async fn signals_are_refused_from_a_muted_user_and_above_their_rate() {
     let muted = expect_frame!(Error, bob.ask_signal(Some(HALL), &[], "typing").await);
     assert_eq!(muted.code, 307);
     let mut eve = member(&edge, "eve", &[HALL]).await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_MAX;
     let refused = loop {
         assert!(Instant::now() < deadline, "signals are never refused");
         if let Message::Error(error) = eve.ask_signal(None, &[], "calling").await {
@@ -183,13 +183,13 @@ async fn dropped_signals_are_counted() {
         .signal(Some(ChannelNumber(ANNEX)), fed(SIGNALS + 1, false));
     eve.expect_signal("ann", "401").await;
     let metrics = edge.metrics().await;
-    let count = |outcome| figure(&metrics, &format!("throng_gateway_signals_{outcome}_total")) as u64;
-    let (told, dropped) = (count("told"), count("dropped"));
+    let count = |outcome| metric(&metrics, &format!("throng_gateway_signals_{outcome}_total")) as u64;
+    let (delivered, dropped) = (count("told"), count("dropped"));
     // Eve may have received her signal before it was counted.
-    let all = told + dropped >= SIGNALS;
+    let all = delivered + dropped >= SIGNALS;
     assert!(
-        all && told >= 100 && dropped > 0,
-        "{told} told, {dropped} dropped"
+        all && delivered >= 100 && dropped > 0,
+        "{delivered} delivered, {dropped} dropped"
     );
 }
 

@@ -83,10 +83,10 @@ const FOLLOWER: NodeId = NodeId(2);
 
 /// The progress of one channel's feed.
 #[derive(Debug)]
-struct Fed {
+struct FeedCursor {
     sent: Seq,
     /// The number of the group's fences that were sent.
-    told: usize,
+    fences_sent: usize,
     /// The oldest retained entry, as last announced.
     oldest: Seq,
 }
@@ -99,7 +99,7 @@ pub struct State {
     /// Bumped on every change that feeds must send, to wake them.
     grown: watch::Sender<usize>,
     /// Users who are not members. All others are.
-    pub strangers: Mutex<Vec<UserId>>,
+    pub non_members: Mutex<Vec<UserId>>,
     /// Refusals for the next appends, popped from the end.
     pub refuse_appends: Mutex<Vec<Refusal>>,
     /// Appends refuse the first this many grants as `not_member`.
@@ -114,7 +114,7 @@ pub struct State {
     /// The number of reads that fill the edge's history cache.
     pub stretches: AtomicUsize,
     /// The number of requests that revalidate cached pages.
-    pub place_questions: AtomicUsize,
+    pub revalidations: AtomicUsize,
     /// The number of `MetaRequest::App` lookups.
     pub apps: AtomicUsize,
     /// The ids of every known app's token keys.
@@ -153,14 +153,14 @@ pub struct State {
     /// Events for the leader's feed to send next.
     injected: Mutex<Vec<FeedEvent>>,
     /// While set, open feeds send no further events.
-    pub hush: watch::Sender<bool>,
+    pub pause_feeds: watch::Sender<bool>,
     pub map: Mutex<ClusterMap>,
     /// The options of the last appended message.
-    pub said: Mutex<Option<Box<KeptQualities>>>,
+    pub last_options: Mutex<Option<Box<KeptQualities>>>,
     /// Each shard's mentions, with their ascending cursor positions.
     pub mentions: Mutex<BTreeMap<ShardId, Vec<(u64, Mention)>>>,
     /// A shard that refuses reads of mentions as if it had no leader.
-    pub mentions_away: Mutex<Option<ShardId>>,
+    pub mentions_down: Mutex<Option<ShardId>>,
     /// Read positions by user and channel; `read_commands` counts the requests that reported them.
     pub reads: Mutex<BTreeMap<(String, ChannelNumber), Position>>,
     pub read_commands: AtomicUsize,
@@ -351,11 +351,11 @@ impl State {
         self.first_attempt_ms
             .store(append.first_attempt_ms, Ordering::SeqCst);
         let By::Member(grant) = append.by else {
-            return Err(no(Code::Forbidden));
+            return Err(refusal_of(Code::Forbidden));
         };
-        self.judge(&grant, true)?;
+        self.check_grant(&grant, true)?;
         if (grant.key_id as usize) < self.grants_void_below.load(Ordering::SeqCst) {
-            return Err(no(Code::NotMember));
+            return Err(refusal_of(Code::NotMember));
         }
         if let Some(refusal) = self.refuse_appends.lock().pop() {
             return Err(refusal);
@@ -363,7 +363,7 @@ impl State {
         if quotes_nothing(append.qualities.as_deref().map(|kept| &kept.said)) {
             return self.repeat(append.channel, append.client_message_id);
         }
-        *self.said.lock() = append.qualities;
+        *self.last_options.lock() = append.qualities;
         let seq = self.append(append.channel.0, append.client_message_id.0, append.body);
         Ok(Reply::Appended {
             epoch: EPOCH,
@@ -384,7 +384,7 @@ impl State {
                 ts: *ts,
                 repeat: true,
             }),
-            None => Err(no(Code::TargetUnknown)),
+            None => Err(refusal_of(Code::TargetUnknown)),
         }
     }
 
@@ -392,15 +392,15 @@ impl State {
     fn member(&self, number: UserNumber) -> UserNumber {
         let users = self.users.lock();
         let named = users.iter().find(|(_, known)| **known == number);
-        let member = named.filter(|(user, _)| !self.strangers.lock().contains(user));
+        let member = named.filter(|(user, _)| !self.non_members.lock().contains(user));
         member.map_or(UserNumber(0), |_| number)
     }
 
     fn take_signal(&self, shard: ShardId, signal: cluster::Signal) -> Answer {
         let By::Member(grant) = signal.by else {
-            return Err(no(Code::Forbidden));
+            return Err(refusal_of(Code::Forbidden));
         };
-        self.judge(&grant, true)?;
+        self.check_grant(&grant, true)?;
         let claims = grant.read().unwrap();
         let fed = FedSignal {
             id: signal.id,
@@ -425,9 +425,9 @@ impl State {
     }
 
     /// The feed events for the `followed` channels from the signals after the cursor, which it advances.
-    fn signals_to(&self, followed: &BTreeMap<ChannelNumber, Fed>, told: &mut usize) -> Vec<FeedEvent> {
+    fn signals_to(&self, followed: &BTreeMap<ChannelNumber, FeedCursor>, cursor: &mut usize) -> Vec<FeedEvent> {
         let signals = self.signals.lock();
-        let new = signals.iter().skip(std::mem::replace(told, signals.len()));
+        let new = signals.iter().skip(std::mem::replace(cursor, signals.len()));
         let event = |(channel, signal): &(Option<ChannelNumber>, FedSignal)| {
             let gets = |number: &&ChannelNumber| channel.is_none_or(|channel| channel == **number);
             let channels: Vec<_> = followed.keys().filter(gets).copied().collect();
@@ -455,10 +455,10 @@ impl State {
 
     fn grant(&self, app: &AppId, group: &GroupId, user: &UserId) -> Answer {
         if group.as_str() != "group" {
-            return Err(no(Code::GroupUnknown));
+            return Err(refusal_of(Code::GroupUnknown));
         }
-        if self.strangers.lock().contains(user) {
-            return Err(no(Code::NotMember));
+        if self.non_members.lock().contains(user) {
+            return Err(refusal_of(Code::NotMember));
         }
         let made = self.grants.fetch_add(1, Ordering::SeqCst);
         Ok(Reply::Grant(Grant {
@@ -474,11 +474,11 @@ impl State {
     }
 
     /// The next events of a channel's feed: retention, a batch of entries up to the next fence, and that fence once it is reached.
-    fn go_on(&self, channel: ChannelNumber, fed: &mut Fed) -> Vec<FeedEvent> {
+    fn next_feed_events(&self, channel: ChannelNumber, fed: &mut FeedCursor) -> Vec<FeedEvent> {
         let mut page = self.page(channel, Anchor::Seq(fed.sent), Direction::After, 300);
         // Read the fences after the page: one that is added later then lies after the page's entries.
         let group = self.group.lock();
-        let next = group.fences.get(fed.told);
+        let next = group.fences.get(fed.fences_sent);
         let next = next.map(|fence| (fence.fence, fence.place(channel)));
         drop(group);
         page.entries
@@ -507,7 +507,7 @@ impl State {
             });
         }
         if let Some((fence, after)) = next.filter(|(_, after)| *after <= fed.sent) {
-            fed.told += 1;
+            fed.fences_sent += 1;
             events.push(FeedEvent::Fence {
                 channel,
                 after,
@@ -529,7 +529,7 @@ impl State {
     }
 
     /// Checks a grant as a shard does: staleness first, and then the mute if the request `sends`.
-    fn judge(&self, grant: &Grant, sends: bool) -> Result<(), Refusal> {
+    fn check_grant(&self, grant: &Grant, sends: bool) -> Result<(), Refusal> {
         let claims = grant.read().unwrap();
         let group = self.group.lock();
         let touches =
@@ -538,7 +538,7 @@ impl State {
             return Err(Refusal::GrantStale);
         }
         if sends && claims.muted_until > NOW_MS {
-            return Err(no(Code::Muted));
+            return Err(refusal_of(Code::Muted));
         }
         Ok(())
     }
@@ -560,11 +560,11 @@ impl State {
             .filter_map(|channel| Some((channel, self.number(channel)?)));
         let found: Vec<_> = found.collect();
         let group = self.group.lock();
-        let lets_in = |number: &ChannelNumber| {
+        let admits = |number: &ChannelNumber| {
             let listed = group.private.get(number);
             listed.is_none_or(|listed| listed.contains(&user))
         };
-        let open = found.into_iter().filter(|(_, number)| lets_in(number));
+        let open = found.into_iter().filter(|(_, number)| admits(number));
         open.map(|(channel, number)| info(of, channel, number)).collect()
     }
 
@@ -584,7 +584,7 @@ impl State {
     }
 
     /// Adds a user to a private channel's access list, which needs no fence.
-    pub fn let_in(&self, channel: u64, user: &str) {
+    pub fn give_access(&self, channel: u64, user: &str) {
         let number = self.number_of(&UserId::new(user).unwrap());
         let mut group = self.group.lock();
         let listed = group.private.get_mut(&ChannelNumber(channel)).unwrap();
@@ -593,7 +593,7 @@ impl State {
     }
 
     /// Removes a user from a private channel's access list, with a fence.
-    pub fn put_out(&self, channel: u64, user: &str) -> u64 {
+    pub fn revoke_access(&self, channel: u64, user: &str) -> u64 {
         let number = self.number_of(&UserId::new(user).unwrap());
         let mut group = self.group.lock();
         let listed = group.private.get_mut(&ChannelNumber(channel)).unwrap();
@@ -612,7 +612,7 @@ impl State {
         self.group.lock().deleted.remove(&ChannelNumber(channel));
     }
 
-    fn take_right(
+    fn kick_or_mute(
         &self,
         user: &UserId,
         number: UserNumber,
@@ -627,10 +627,10 @@ impl State {
             "the edge knows the user's number"
         );
         if by.is_some_and(|by| by != self.number_of(&UserId::new(CREATOR).unwrap())) {
-            return Err(no(Code::Forbidden));
+            return Err(refusal_of(Code::Forbidden));
         }
-        if known.is_none() || self.strangers.lock().contains(user) {
-            return Err(no(Code::NotMember));
+        if known.is_none() || self.non_members.lock().contains(user) {
+            return Err(refusal_of(Code::NotMember));
         }
         let version = if kind == FenceKind::Mute {
             self.mute(user, until_ms)
@@ -648,7 +648,7 @@ impl State {
     /// Fences a user at the heads, as if through another edge. A kind that ends reading also ends the membership.
     pub fn fence(&self, user: &UserId, kind: FenceKind) -> u64 {
         if kind.ends_reading() {
-            self.strangers.lock().push(user.clone());
+            self.non_members.lock().push(user.clone());
         }
         self.place(self.number_of(user), kind)
     }
@@ -695,7 +695,7 @@ impl State {
 
     /// Makes a user a member again.
     pub fn readmit(&self, user: &UserId) {
-        self.strangers.lock().retain(|stranger| stranger != user);
+        self.non_members.lock().retain(|stranger| stranger != user);
         self.group.lock().next_version();
     }
 
@@ -729,7 +729,7 @@ impl State {
             self.page_held.notify_one();
             let mut hold = self.hold_pages.subscribe();
             let _ = hold.wait_for(|hold| !hold).await;
-            return Err(no(Code::InvalidField));
+            return Err(refusal_of(Code::InvalidField));
         }
         let hold = match request {
             Request::Group {
@@ -762,15 +762,15 @@ impl State {
     async fn feed(&self, node: NodeId, version: u16, mut writer: LaneWriter, mut reader: LaneReader) {
         let mut grown = self.grown.subscribe();
         let mut cut = self.cut_feeds.subscribe();
-        let mut hush = self.hush.subscribe();
-        let mut feeds: BTreeMap<ChannelNumber, Fed> = BTreeMap::new();
+        let mut pause_feeds = self.pause_feeds.subscribe();
+        let mut feeds: BTreeMap<ChannelNumber, FeedCursor> = BTreeMap::new();
         let mut signals = self.signals.lock().len();
         loop {
             let mut events = Vec::new();
             tokio::select! {
                 Ok(()) = cut.changed() => return,
                 Ok(()) = grown.changed() => {}
-                Ok(()) = hush.changed() => {}
+                Ok(()) = pause_feeds.changed() => {}
                 frame = reader.next() => {
                     let Ok(Some(frame)) = frame else { return };
                     match cluster::decode_at(&frame, version).unwrap() {
@@ -779,13 +779,13 @@ impl State {
                             let channel = channel.number;
                             let head = self.page(channel, Anchor::Seq(Seq(0)), Direction::After, 0).head;
                             let from = if position.epoch == EPOCH { position.seq } else { head };
-                            let (mut fences, told) = self.group.lock().table(channel, from);
+                            let (mut fences, fences_sent) = self.group.lock().table(channel, from);
                             let oldest = self.oldest(channel);
                             fences.oldest = oldest;
                             fences.base = fenced.min(fences.last);
                             fences.fenced.retain(|fence| fence.version > fenced);
                             self.fences_held.send_replace(fenced);
-                            feeds.insert(channel, Fed { sent: from, told, oldest });
+                            feeds.insert(channel, FeedCursor { sent: from, fences_sent, oldest });
                             events.push(FeedEvent::Opened { channel, epoch: EPOCH, from, head, fences });
                         }
                         FeedRequest::Unfollow { channel } => drop(feeds.remove(&channel)),
@@ -793,16 +793,16 @@ impl State {
                     }
                 }
             }
-            if node == LEADER && !*hush.borrow_and_update() {
+            if node == LEADER && !*pause_feeds.borrow_and_update() {
                 let deleted = self.group.lock().deleted.clone();
                 for channel in deleted {
                     events.extend(feeds.remove(&channel).map(|_| FeedEvent::Refused {
                         channel,
-                        refusal: no(Code::ChannelUnknown),
+                        refusal: refusal_of(Code::ChannelUnknown),
                     }));
                 }
                 for (channel, fed) in &mut feeds {
-                    events.extend(self.go_on(*channel, fed));
+                    events.extend(self.next_feed_events(*channel, fed));
                 }
                 if events
                     .iter()
@@ -831,7 +831,7 @@ pub struct Edge {
     pub addr: SocketAddr,
     pub ca: PathBuf,
     pub config: GatewayConfig,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
     _watchdog: watchdog::Watchdog,
 }
 
@@ -975,8 +975,8 @@ impl Edge {
         if setup.workers.is_none() {
             virtual_time::start();
         }
-        let folder = tempfile::tempdir().unwrap();
-        let ca = DevCa::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(dir.path()).unwrap();
         let core = Arc::new(State::new());
         let start = |node: &NodeId| start_core(&ca, &core, *node, setup.versions);
         let mut nodes: Vec<NodeInfo> = setup.nodes.iter().map(start).collect();
@@ -1024,7 +1024,7 @@ impl Edge {
             core,
             ca: ca.ca_file(),
             config,
-            _folder: folder,
+            _dir: dir,
             _watchdog: watchdog,
         };
         if setup.workers.is_some() {
@@ -1093,7 +1093,7 @@ async fn serve(state: Arc<State>, node: NodeId, connection: ClusterConnection) {
     }
 }
 
-fn no(code: Code) -> Refusal {
+fn refusal_of(code: Code) -> Refusal {
     Refusal::Code {
         code,
         text: code.name().to_owned(),

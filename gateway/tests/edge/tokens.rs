@@ -73,9 +73,9 @@ async fn first_attempt_times_are_translated_to_the_core_clock() {
     for key in 1.. {
         let ack = client.send(1, key, "tried at 1").await;
         assert!(matches!(ack, Message::Ack(_)), "{ack:?}");
-        let told = edge.core.first_attempt_ms.load(Ordering::SeqCst);
-        if told != 1 {
-            assert!(told.abs_diff(3 * day_ms) < 60_000, "{told}");
+        let forwarded_ms = edge.core.first_attempt_ms.load(Ordering::SeqCst);
+        if forwarded_ms != 1 {
+            assert!(forwarded_ms.abs_diff(3 * day_ms) < 60_000, "{forwarded_ms}");
             break;
         }
     }

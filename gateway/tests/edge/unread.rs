@@ -17,14 +17,14 @@ use crate::stand_in::{EPOCH, Edge, channel, group};
 
 impl Client {
     async fn mark_read(&mut self, epoch: Epoch, seq: u64) -> Message {
-        self.say_read(epoch, seq).await;
-        self.hear().await
+        self.send_read(epoch, seq).await;
+        self.recv_frame().await
     }
 
-    async fn say_read(&mut self, epoch: Epoch, seq: u64) {
+    async fn send_read(&mut self, epoch: Epoch, seq: u64) {
         let request = self.next_request();
         let position = Position { epoch, seq: Seq(seq) };
-        self.say(MarkRead {
+        self.write_frame(MarkRead {
             request,
             group: group(),
             channel: channel(1),
@@ -39,27 +39,27 @@ impl Client {
 
     /// The unread count of channel 1.
     async fn unread(&mut self) -> u64 {
-        self.told(1).await.expect("the channel is told")
+        self.unread_in(1).await.expect("the channel is listed")
     }
 
     /// The unread count of a channel; `None` if the response does not list it.
-    async fn told(&mut self, number: u64) -> Option<u64> {
+    async fn unread_in(&mut self, number: u64) -> Option<u64> {
         let request = self.next_request();
-        self.say(ReadUnread {
+        self.write_frame(ReadUnread {
             request,
             group: group(),
             after: None,
         })
         .await;
-        match self.hear().await {
+        match self.recv_frame().await {
             Message::Unread(unread) => {
-                let told = unread
+                let row = unread
                     .channels
                     .iter()
-                    .find(|told| told.channel == channel(number));
-                told.map(|told| told.unread)
+                    .find(|row| row.channel == channel(number));
+                row.map(|row| row.unread)
             }
-            other => panic!("expected counts, heard {other:?}"),
+            other => panic!("expected counts, got {other:?}"),
         }
     }
 }
@@ -91,12 +91,12 @@ async fn the_edge_filters_the_rows_of_a_node_that_ignores_the_named_channels() {
     }
     let mut ann = Client::open(&edge, "ann").await;
     let request = ann.next_request();
-    ann.say(ReadList {
+    ann.write_frame(ReadList {
         only: vec![(group(), channel(2))],
         ..frames::read_list(request)
     })
     .await;
-    let list = expect_frame!(List, ann.hear().await);
+    let list = expect_frame!(List, ann.recv_frame().await);
     let rows = list.groups.iter().flat_map(|group| &group.rows);
     let rows: Vec<_> = rows.map(|row| (row.channel.clone(), row.unread)).collect();
     assert_eq!(rows, [(channel(2), 1)]);
@@ -108,14 +108,14 @@ async fn a_read_position_is_stored_although_the_client_closes_immediately() {
     edge.core.fill(1, 1..=5);
     for seq in 1..=5 {
         let mut phone = Client::open(&edge, "ann").await;
-        phone.say_read(EPOCH, seq).await;
+        phone.send_read(EPOCH, seq).await;
         // The last frame and the end of the stream arrive together.
         phone.writer.finish();
         phone.link.closed().await;
     }
     let mut laptop = Client::open(&edge, "ann").await;
-    let told = async { while laptop.unread().await > 0 {} };
-    tokio::time::timeout(Duration::from_secs(10), told)
+    let all_read = async { while laptop.unread().await > 0 {} };
+    tokio::time::timeout(Duration::from_secs(10), all_read)
         .await
         .expect("all was read");
 }
@@ -148,13 +148,13 @@ async fn unread_counts_follow_changes_of_channel_access_immediately() {
     }
     edge.core.close(2, &["ann"]);
     let mut bob = Client::open(&edge, "bob").await;
-    assert_eq!((bob.told(1).await, bob.told(2).await), (Some(1), None));
-    edge.core.let_in(2, "bob");
-    assert_eq!(bob.told(2).await, Some(1));
+    assert_eq!((bob.unread_in(1).await, bob.unread_in(2).await), (Some(1), None));
+    edge.core.give_access(2, "bob");
+    assert_eq!(bob.unread_in(2).await, Some(1));
     // A channel that is no longer accessible is omitted, and each request fetches a fresh grant.
-    edge.core.put_out(2, "bob");
-    assert_eq!(bob.told(2).await, None);
+    edge.core.revoke_access(2, "bob");
+    assert_eq!(bob.unread_in(2).await, None);
     let grants = edge.core.grants.load(Ordering::SeqCst);
-    assert_eq!(bob.told(2).await, None);
+    assert_eq!(bob.unread_in(2).await, None);
     assert!(edge.core.grants.load(Ordering::SeqCst) > grants);
 }

@@ -3,26 +3,26 @@
 use bytes::Bytes;
 use throng_protocol::message::Message;
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::stand_in::Edge;
 
 const CHANNEL: u64 = 7;
 const WORKERS: usize = 3;
 const CLIENTS: u64 = 18;
 
-fn figure(metrics: &str, name: &str) -> u64 {
-    crate::metrics::figure(metrics, name) as u64
+fn metric(metrics: &str, name: &str) -> u64 {
+    crate::metrics::metric(metrics, name) as u64
 }
 
 fn connections(metrics: &str) -> Vec<u64> {
     let name = |worker| format!("throng_gateway_worker_connections{{worker=\"{worker}\"}}");
     (0..WORKERS)
-        .map(|worker| figure(metrics, &name(worker)))
+        .map(|worker| metric(metrics, &name(worker)))
         .collect()
 }
 
 fn handed(metrics: &str, done: &str) -> u64 {
-    figure(
+    metric(
         metrics,
         &format!("throng_gateway_handed_datagrams_total{{done=\"{done}\"}}"),
     )
@@ -64,19 +64,19 @@ async fn clients_of_all_workers_receive_every_entry_once_across_migrations() {
         last += CLIENTS;
     }
     let metrics = edge.metrics().await;
-    assert_eq!(connections(&metrics), of_each, "nobody has changed its worker");
+    assert_eq!(connections(&metrics), of_each, "no connection has changed its worker");
     assert!(handed(&metrics, "handed") > 0);
     assert_eq!(handed(&metrics, "lost"), 0);
     assert_eq!(
-        figure(&metrics, "throng_gateway_deliveries_total"),
+        metric(&metrics, "throng_gateway_deliveries_total"),
         last * CLIENTS
     );
-    assert!(figure(&metrics, "throng_gateway_delivered_bytes_total") > last * CLIENTS);
+    assert!(metric(&metrics, "throng_gateway_delivered_bytes_total") > last * CLIENTS);
     // The clients of all workers receive the `Drain`, and the drain ends once they have left.
-    let draining = tokio::spawn(edge.gateway.take().unwrap().drain(PATIENCE));
+    let draining = tokio::spawn(edge.gateway.take().unwrap().drain(WAIT_MAX));
     for client in &mut clients {
-        assert!(matches!(client.hear().await, Message::Drain(_)));
+        assert!(matches!(client.recv_frame().await, Message::Drain(_)));
         client.link.close(0, "");
     }
-    assert_eq!(draining.await.unwrap(), 0, "nobody had to be closed");
+    assert_eq!(draining.await.unwrap(), 0, "no client had to be closed");
 }

@@ -8,7 +8,7 @@ use throng_protocol::session::STREAM_BULK;
 use tokio::time::Instant;
 
 use super::{counted, is_limited, limited, rule};
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::frames;
 use crate::stand_in::{EPOCH, Edge, at, channel, group};
 
@@ -37,16 +37,16 @@ async fn edge_with(scope: Scope, limit: Limit) -> Edge {
 
 async fn request_page(client: &mut Client, number: u64, entries: u32) {
     let history = frames::history(client.next_request(), number, 0, Direction::After, entries);
-    client.say(history).await;
+    client.write_frame(history).await;
 }
 
 async fn read(client: &mut Client, number: u64, entries: u32) -> Message {
     request_page(client, number, entries).await;
-    client.hear().await
+    client.recv_frame().await
 }
 
 async fn delayed(edge: &Edge, scope: Scope) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_MAX;
     while counted(edge, "delayed", scope, KIND).await == 0 {
         assert!(Instant::now() < deadline, "the catch-up is not delayed");
     }
@@ -66,7 +66,7 @@ async fn concurrent_reads_exceed_a_limit_by_at_most_one_page() {
         let mut bodies = 0;
         for client in &mut clients {
             for _ in 0..32 {
-                match client.hear().await {
+                match client.recv_frame().await {
                     Message::Page(page) => bodies += page.entries.len(),
                     other => drop(limited(other, scope, KIND)),
                 }
@@ -187,7 +187,7 @@ async fn reads_in_flight_do_not_use_up_the_burst_of_an_app() {
     ann.ping().await;
     edge.core.rounds.release();
     for _ in 0..16 {
-        let answer = ann.hear().await;
+        let answer = ann.recv_frame().await;
         assert!(matches!(answer, Message::Page(_)), "{answer:?}");
     }
 }
@@ -204,7 +204,7 @@ async fn abandoned_reads_are_refunded_to_the_app_but_not_to_the_user() {
         }
         ann.ping().await;
         ann.link.close(0, "");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_MAX;
         while !edge.metrics().await.contains("\nthrong_gateway_sessions 0\n") {
             assert!(Instant::now() < deadline, "the session does not end");
         }

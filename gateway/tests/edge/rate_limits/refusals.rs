@@ -10,7 +10,7 @@ use throng_protocol::rate_limit::{Kind, Limit, Limited, Scope, Subject};
 use tokio::time::Instant;
 
 use super::{counted, is_limited, limited};
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, WAIT_MAX};
 use crate::frames;
 use crate::stand_in::{Edge, at, channel, group, user};
 
@@ -113,7 +113,7 @@ async fn a_cached_refusal_expires() {
     });
     let signal = || frames::signal(1, 1, "cursor");
     limited(ann.ask(signal()).await, Scope::App, Kind::Signal);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_MAX;
     while !matches!(ann.ask(signal()).await, Message::Done(_)) {
         assert!(Instant::now() < deadline, "the refusal does not expire");
     }
@@ -216,7 +216,7 @@ async fn the_cache_does_not_reveal_a_channel_to_outsiders() {
     let edge = Edge::start().await;
     let mut ann = Client::open(&edge, "ann").await;
     let (mut bob, mut stranger) = (Client::open(&edge, "bob").await, Client::open(&edge, "eve").await);
-    edge.core.strangers.lock().push(user("eve"));
+    edge.core.non_members.lock().push(user("eve"));
     edge.core.close(2, &["ann"]);
     for number in [1, 2] {
         let subject = Subject::Channel(ChannelNumber(number));

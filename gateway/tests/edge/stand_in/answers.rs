@@ -13,7 +13,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId, UserNumber};
 use throng_protocol::placement::PlacementKey;
 
-use super::{EPOCH, SECRET, State, group, info, no};
+use super::{EPOCH, SECRET, State, group, info, refusal_of};
 
 fn needs_management(request: &Request) -> bool {
     match request {
@@ -57,7 +57,7 @@ impl State {
             Request::Shard { shard, request } => self.of_shard(shard, request),
             Request::User(request) => self.of_user(request),
             Request::Node(NodeRequest::Upgrade(_)) => Ok(Reply::Upgrade(UpgradeReply::Level(2))),
-            Request::Erasure(_) if self.no_erasures.load(Ordering::SeqCst) => Err(no(Code::Unavailable)),
+            Request::Erasure(_) if self.no_erasures.load(Ordering::SeqCst) => Err(refusal_of(Code::Unavailable)),
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
             Request::Node(NodeRequest::GrantLifetime) => Ok(Reply::GrantLifetime {
@@ -106,7 +106,7 @@ impl State {
                     info: info(of, &channel, number),
                     private: self.is_private(number),
                 }),
-                None => Err(no(Code::ChannelUnknown)),
+                None => Err(refusal_of(Code::ChannelUnknown)),
             },
             GroupRequest::Accessible { number, channels } => {
                 Ok(Reply::Accessible(self.accessible(of, number, &channels)))
@@ -120,7 +120,7 @@ impl State {
             GroupRequest::Delivery { channel } => {
                 let read = (channel, tokio::time::Instant::now());
                 self.policy_reads.send_modify(|reads| reads.push(read));
-                let effective = self.delivery.lock().ok_or_else(|| no(Code::StoreFailed))?;
+                let effective = self.delivery.lock().ok_or_else(|| refusal_of(Code::StoreFailed))?;
                 let own = DeliverySettings::default();
                 Ok(Reply::Delivery { own, effective })
             }
@@ -143,7 +143,7 @@ impl State {
                 Ok(Reply::Done)
             }
             GroupRequest::Extent { .. } if self.no_extent.load(Ordering::SeqCst) => {
-                Err(no(Code::Unavailable))
+                Err(refusal_of(Code::Unavailable))
             }
             GroupRequest::Extent { user } => Ok(Reply::Extent {
                 version: self.group.lock().version(),
@@ -159,20 +159,20 @@ impl State {
     fn of_fence(&self, request: FenceRequest) -> Answer {
         match request {
             FenceRequest::Kick { user, number, by, .. } => {
-                self.take_right(&user, number, by, FenceKind::Kick, 0)
+                self.kick_or_mute(&user, number, by, FenceKind::Kick, 0)
             }
             FenceRequest::Mute {
                 user,
                 number,
                 until_ms,
                 by,
-            } => self.take_right(&user, number, by, FenceKind::Mute, until_ms),
+            } => self.kick_or_mute(&user, number, by, FenceKind::Mute, until_ms),
             _ => Ok(Reply::Done),
         }
     }
 
     fn of_channel(&self, channel: ChannelNumber, request: ChannelRequest) -> Answer {
-        self.lets_in(channel, reader(&request))?;
+        self.check_access(channel, reader(&request))?;
         if let ChannelRequest::Stretch { from, to, .. } = request {
             return self.stretch(channel, from, to);
         }
@@ -188,7 +188,7 @@ impl State {
         };
         self.pages.fetch_add(1, Ordering::SeqCst);
         if let Some(grant) = &grant {
-            self.judge(grant, false)?;
+            self.check_grant(grant, false)?;
         }
         Ok(Reply::Page(self.page(channel, anchor, direction, limit as usize)))
     }
@@ -196,15 +196,15 @@ impl State {
     fn of_shard(&self, shard: ShardId, request: ShardRequest) -> Answer {
         match request {
             ShardRequest::Append(append) => {
-                self.lets_in(append.channel, member(&append.by))?;
+                self.check_access(append.channel, member(&append.by))?;
                 self.take(append)
             }
             ShardRequest::Change(change) => self
-                .lets_in(change.channel, member(&change.by))
+                .check_access(change.channel, member(&change.by))
                 .map(|()| Reply::Done),
             ShardRequest::Signal(signal) => {
                 if let Some(channel) = signal.channel {
-                    self.lets_in(channel, member(&signal.by))?;
+                    self.check_access(channel, member(&signal.by))?;
                 }
                 self.take_signal(shard, signal)
             }
@@ -214,8 +214,8 @@ impl State {
                 limit,
                 grant,
             } => {
-                self.judge(&grant, false)?;
-                if *self.mentions_away.lock() == Some(shard) {
+                self.check_grant(&grant, false)?;
+                if *self.mentions_down.lock() == Some(shard) {
                     return Err(Refusal::NotLeader { leader: None });
                 }
                 Ok(Reply::Mentions(self.mentions_page(shard, (after, before), limit)))
@@ -274,9 +274,9 @@ impl State {
     fn count_unread(&self, groups: Vec<GroupAsk>) -> Answer {
         let mut counts = Vec::new();
         for GroupAsk { grant, channels } in groups {
-            self.judge(&grant, false)?;
+            self.check_grant(&grant, false)?;
             for ask in &channels {
-                counts.push(match self.lets_in(ask.channel, Some(&grant)) {
+                counts.push(match self.check_access(ask.channel, Some(&grant)) {
                     Ok(()) if ask.known > 0 && self.lists.lock().is_idle => Counted::Same,
                     Ok(()) => Counted::Unread(Box::new(self.unread_of(ask))),
                     Err(_) => Counted::Closed,
@@ -320,7 +320,7 @@ impl State {
         let user = user.map(|(user, _)| user.clone()).unwrap();
         drop(users);
         let Reply::Grant(grant) = self.grant(of.0, of.1, &user)? else {
-            unreachable!("a grant is asked for");
+            unreachable!("the reply to a grant request");
         };
         let names: Vec<_> = self
             .listed(of)
@@ -331,7 +331,7 @@ impl State {
             private: self.is_private(info.number),
             channel: info.channel,
             number: info.number,
-            shard: *self.lists.lock().homes.get(&info.number).unwrap_or(&info.shard),
+            shard: *self.lists.lock().channel_shards.get(&info.number).unwrap_or(&info.shard),
             since_ms: 0,
             title: String::new(),
         };
@@ -464,10 +464,10 @@ impl State {
     }
 
     /// Checks that a channel exists and, given a grant, that its user is on the access list of a private one.
-    pub(super) fn lets_in(&self, channel: ChannelNumber, grant: Option<&Grant>) -> Result<(), Refusal> {
+    pub(super) fn check_access(&self, channel: ChannelNumber, grant: Option<&Grant>) -> Result<(), Refusal> {
         let group = self.group.lock();
         if group.deleted.contains(&channel) {
-            return Err(no(Code::ChannelUnknown));
+            return Err(refusal_of(Code::ChannelUnknown));
         }
         let (Some(grant), Some(listed)) = (grant, group.private.get(&channel)) else {
             return Ok(());

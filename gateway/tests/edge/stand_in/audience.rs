@@ -29,8 +29,8 @@ impl State {
     pub(super) fn take_typing(&self, report: TypingReport) -> Reply {
         let verdicts = report.typists.iter().map(|typist| {
             let Some(grant) = &typist.grant else { return Ok(()) };
-            self.judge(grant, true)?;
-            self.lets_in(report.channel, Some(grant))
+            self.check_grant(grant, true)?;
+            self.check_access(report.channel, Some(grant))
         });
         let reply = Reply::Typing(verdicts.collect());
         self.audiences.reports.lock().push((Instant::now(), report));

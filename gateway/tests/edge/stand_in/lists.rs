@@ -12,7 +12,7 @@ pub struct Lists {
     /// Shards without a leader.
     pub down: BTreeSet<ShardId>,
     /// The channels that lists find on another shard than the first.
-    pub homes: BTreeMap<ChannelNumber, ShardId>,
+    pub channel_shards: BTreeMap<ChannelNumber, ShardId>,
     /// While set, a row that the client's version covers is unchanged.
     pub is_idle: bool,
     /// The result of each shard's next poll.

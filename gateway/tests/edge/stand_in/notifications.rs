@@ -27,7 +27,7 @@ impl Settings {
                     NotifyReply::AppDefaults { index: 1, levels }.into(),
                 ))
             }
-            _ => Err(super::no(Code::Unavailable)),
+            _ => Err(super::refusal_of(Code::Unavailable)),
         }
     }
 

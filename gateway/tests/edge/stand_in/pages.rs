@@ -15,13 +15,13 @@ use super::{State, ts_of};
 
 impl State {
     pub(super) fn places(&self, questions: Vec<PageQuestion>) -> Answer {
-        self.place_questions.fetch_add(1, Ordering::SeqCst);
+        self.revalidations.fetch_add(1, Ordering::SeqCst);
         let answers = questions.iter().map(|question| self.place_of(question));
         Ok(Reply::Pages(answers.collect()))
     }
 
     fn place_of(&self, question: &PageQuestion) -> Result<PageAnswer, Refusal> {
-        self.lets_in(question.channel, None)?;
+        self.check_access(question.channel, None)?;
         let PageQuestion {
             channel,
             anchor,
@@ -32,10 +32,10 @@ impl State {
         } = *question;
         let page = self.page(channel, anchor, direction, limit as usize);
         let to = page.entries.last().map_or(page.prev, |last| last.seq).next();
-        let judge = |grant: &Option<Grant>| {
+        let check_grant = |grant: &Option<Grant>| {
             let grant = grant.as_ref()?;
-            self.lets_in(channel, Some(grant))
-                .and_then(|()| self.judge(grant, false))
+            self.check_access(channel, Some(grant))
+                .and_then(|()| self.check_grant(grant, false))
                 .err()
         };
         Ok(PageAnswer {
@@ -59,7 +59,7 @@ impl State {
                     self.states(channel).into_iter().filter(is_asked).collect()
                 },
             },
-            refusals: question.readers.iter().map(judge).collect(),
+            refusals: question.readers.iter().map(check_grant).collect(),
         })
     }
 

@@ -30,7 +30,7 @@ impl Limits {
         let version = self.policy.lock().0;
         let mut held = self.held.subscribe();
         let applied = held.wait_for(|held| *held == version);
-        let applied = tokio::time::timeout(crate::client::patience(), applied).await;
+        let applied = tokio::time::timeout(crate::client::wait_max(), applied).await;
         assert!(applied.is_ok(), "the edge does not poll");
     }
 
@@ -38,7 +38,7 @@ impl Limits {
     pub async fn reported(&self) -> Vec<EdgeUsage> {
         let mut reported = self.reported.subscribe();
         let first = reported.wait_for(|rows| !rows.is_empty());
-        let first = tokio::time::timeout(crate::client::patience(), first).await;
+        let first = tokio::time::timeout(crate::client::wait_max(), first).await;
         first.unwrap().unwrap().clone()
     }
 
@@ -69,7 +69,7 @@ impl Limits {
                 self.reported.send_modify(|reported| reported.extend(rows));
                 return Ok(Reply::Done);
             }
-            _ => return Err(super::no(throng_protocol::code::Code::Forbidden)),
+            _ => return Err(super::refusal_of(throng_protocol::code::Code::Forbidden)),
         };
         let (version, rules) = self.policy.lock().clone();
         let mut changed = Vec::new();

@@ -36,7 +36,7 @@ impl Link {
     }
 
     /// Turns on packet loss.
-    pub fn wear(&self) {
+    pub fn make_lossy(&self) {
         self.lossy.store(true, Ordering::SeqCst);
     }
 

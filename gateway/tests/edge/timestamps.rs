@@ -144,12 +144,12 @@ async fn a_resume_takes_a_position_or_a_timestamp_but_not_both() {
     let places = vec![place(Position::default(), 75)];
     let subscribed = expect_frame!(Subscribed, client.ask(frames::resume(request, places)).await);
     assert_eq!((subscribed.position, subscribed.start), (at(7), Start::Resumed));
-    assert!(matches!(client.hear().await, Message::Done(_)));
+    assert!(matches!(client.recv_frame().await, Message::Done(_)));
     let request = client.next_request();
     let places = vec![place(at(3), 75)];
-    client.say(frames::resume(request, places)).await;
+    client.write_frame(frames::resume(request, places)).await;
     client.expect_refusal(105).await;
     let both = client.sync(at(3), 75);
-    client.say(both).await;
+    client.write_frame(both).await;
     client.expect_refusal(105).await;
 }

@@ -32,17 +32,17 @@ impl Client {
 
     async fn ask_for_page(&mut self) {
         let request = self.next_request();
-        self.say(frames::history(request, 1, 0, Direction::Before, 100))
+        self.write_frame(frames::history(request, 1, 0, Direction::Before, 100))
             .await;
     }
 
     /// Sends the three requests with which a client opens a channel.
     async fn ask_for_channel(&mut self) {
         let request = self.next_request();
-        self.say(frames::subscribe(request, 1, Position::default())).await;
+        self.write_frame(frames::subscribe(request, 1, Position::default())).await;
         self.ask_for_page().await;
         let request = self.next_request();
-        self.say(ReadHidden {
+        self.write_frame(ReadHidden {
             request,
             group: group(),
             channel: channel(1),
@@ -55,7 +55,7 @@ impl Client {
     async fn expect_channel(&mut self) {
         let mut kinds = BTreeSet::new();
         for _ in 0..3 {
-            kinds.insert(match self.hear().await {
+            kinds.insert(match self.recv_frame().await {
                 Message::Subscribed(_) => "subscribed",
                 Message::Page(page) => {
                     assert_eq!(page.entries.len(), 1);
@@ -123,8 +123,8 @@ async fn without_an_intent_grant_and_channel_are_fetched_concurrently() {
     client.ask_for_page().await;
     edge.core.rounds.next(vec!["grant", "channel"]).await;
     edge.core.rounds.next(vec!["page"]).await;
-    let heard = client.hear().await;
-    assert!(matches!(heard, Message::Page(_)), "{heard:?}");
+    let received = client.recv_frame().await;
+    assert!(matches!(received, Message::Page(_)), "{received:?}");
 }
 
 #[tokio::test]
@@ -147,17 +147,17 @@ async fn a_channel_opens_in_one_round_trip_after_listing_the_channels() {
     edge.core.rounds.hold();
     let request = client.next_request();
     client
-        .say(ReadChannels {
+        .write_frame(ReadChannels {
             request,
             group: group(),
             after: None,
         })
         .await;
     edge.core.rounds.next(vec!["channels", "grant"]).await;
-    let heard = client.hear().await;
+    let received = client.recv_frame().await;
     assert!(
-        matches!(&heard, Message::Channels(found) if found.channels.len() == 1),
-        "{heard:?}"
+        matches!(&received, Message::Channels(found) if found.channels.len() == 1),
+        "{received:?}"
     );
     client.ask_for_channel().await;
     edge.core.rounds.next(OPENED.to_vec()).await;
@@ -194,11 +194,11 @@ async fn an_intent_gives_a_kicked_user_no_access() {
     for client in [&mut kicked, &mut late] {
         client.ask_for_channel().await;
         for _ in 0..3 {
-            let heard = client.hear().await;
+            let received = client.recv_frame().await;
             let code = Code::NotMember.number();
             assert!(
-                matches!(&heard, Message::Error(error) if error.code == code),
-                "{heard:?}"
+                matches!(&received, Message::Error(error) if error.code == code),
+                "{received:?}"
             );
         }
     }

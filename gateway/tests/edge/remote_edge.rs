@@ -8,7 +8,7 @@ use tokio::time::{Duration, timeout};
 
 use crate::client::Client;
 use crate::stand_in::Edge;
-use crate::way::{Link, ROUND_TRIP};
+use crate::wan_link::{Link, ROUND_TRIP};
 
 /// The recovery time after an outage: two round trips and a second.
 const BACK: Duration = Duration::from_millis(1_500);
@@ -20,7 +20,7 @@ const WHOLE_TEST: Duration = Duration::from_secs(60);
 const SPARE: Duration = Duration::from_millis(500 + 3 * 250);
 
 /// Sends until a message is acknowledged, and returns its seq. Any error but `unavailable` fails the test.
-async fn send_until_taken(client: &mut Client) -> u64 {
+async fn send_until_acked(client: &mut Client) -> u64 {
     for key in 100.. {
         match client.send(1, key, "again").await {
             Message::Ack(ack) => return ack.seq.0,
@@ -44,19 +44,19 @@ async fn take_until(client: &mut Client, seq: u64) {
 }
 
 /// Repeats a signal until it arrives: signals are lost while the edge has no lane to the session shard.
-async fn signal_until_heard(from: &mut Client, user: &str, to: &Client) {
-    let heard = to.datagram();
-    tokio::pin!(heard);
+async fn signal_until_received(from: &mut Client, user: &str, to: &Client) {
+    let received = to.datagram();
+    tokio::pin!(received);
     loop {
         from.signal(None, &[user], "calling").await;
-        if timeout(ROUND_TRIP, &mut heard).await.is_ok() {
+        if timeout(ROUND_TRIP, &mut received).await.is_ok() {
             return;
         }
     }
 }
 
 /// Asserts that sends, deliveries and signals to users recover promptly after an outage of the length `away`.
-async fn everything_goes_on_after(away: Duration) {
+async fn expect_recovery_after(away: Duration) {
     let link = Arc::new(Link::default());
     let edge = Edge::over(&|core| link.front(core)).await;
     let mut ann = Client::open(&edge, "ann").await;
@@ -64,21 +64,21 @@ async fn everything_goes_on_after(away: Duration) {
     bob.subscribe(1, None).await;
     assert!(matches!(ann.send(1, 1, "before").await, Message::Ack(_)));
     take_until(&mut bob, 1).await;
-    signal_until_heard(&mut ann, "bob", &bob).await;
+    signal_until_received(&mut ann, "bob", &bob).await;
 
-    link.wear();
+    link.make_lossy();
     link.cut(true);
     let returning = Arc::clone(&link);
     let back = tokio::spawn(async move { returning.return_after(away).await });
-    let taken = send_until_taken(&mut ann).await;
+    let taken = send_until_acked(&mut ann).await;
     let back = back.await.unwrap();
     let sent = back.elapsed();
     take_until(&mut bob, taken).await;
     let delivered = back.elapsed();
-    signal_until_heard(&mut ann, "bob", &bob).await;
+    signal_until_received(&mut ann, "bob", &bob).await;
     let signalled = back.elapsed();
     println!("after {away:?}: sent {sent:?}, delivered {delivered:?}, signalled {signalled:?}");
-    assert!(sent <= BACK + SPARE, "a send is taken {sent:?} after the return");
+    assert!(sent <= BACK + SPARE, "a send is acknowledged {sent:?} after the return");
     assert!(
         delivered <= BACK + SPARE,
         "it is delivered {delivered:?} after the return"
@@ -99,12 +99,12 @@ async fn everything_goes_on_after(away: Duration) {
 
 #[tokio::test]
 async fn service_recovers_after_a_short_outage() {
-    let test = everything_goes_on_after(Duration::from_millis(1_500));
+    let test = expect_recovery_after(Duration::from_millis(1_500));
     timeout(WHOLE_TEST, test).await.expect("served again");
 }
 
 #[tokio::test]
 async fn service_recovers_after_an_outage_that_ends_all_core_connections() {
-    let test = everything_goes_on_after(Duration::from_secs(8));
+    let test = expect_recovery_after(Duration::from_secs(8));
     timeout(WHOLE_TEST, test).await.expect("served again");
 }

@@ -26,16 +26,16 @@ fn filled(edge: Edge) -> Edge {
 impl Client {
     async fn ask_history(&mut self, before: u64) {
         let history = frames::history(self.next_request(), 1, before, Direction::Before, 100);
-        self.say(history).await;
+        self.write_frame(history).await;
     }
 
-    async fn hear_history(&mut self) -> Page {
-        expect_frame!(Page, self.hear().await)
+    async fn recv_history(&mut self) -> Page {
+        expect_frame!(Page, self.recv_frame().await)
     }
 
     async fn read_history(&mut self, before: u64) -> Page {
         self.ask_history(before).await;
-        self.hear_history().await
+        self.recv_history().await
     }
 }
 
@@ -61,7 +61,7 @@ async fn concurrent_readers_of_a_channel_share_one_cache_fill() {
         reader.ask_history(0).await;
     }
     for reader in &mut crowd {
-        let page = reader.hear_history().await;
+        let page = reader.recv_history().await;
         assert_eq!(seqs(&page), (MESSAGES - 99..=MESSAGES).collect::<Vec<_>>());
         assert_eq!((page.head, page.prev), (Seq(MESSAGES), Seq(MESSAGES - 100)));
     }
@@ -71,8 +71,8 @@ async fn concurrent_readers_of_a_channel_share_one_cache_fill() {
         pages <= 2 && stretches <= 2,
         "{pages} pages and {stretches} stretches"
     );
-    let asked = edge.core.place_questions.load(Ordering::SeqCst);
-    assert!(asked < 30, "{asked} questions for 30 readers");
+    let asked = edge.core.revalidations.load(Ordering::SeqCst);
+    assert!(asked < 30, "{asked} revalidations for 30 readers");
 }
 
 #[tokio::test]
@@ -116,8 +116,8 @@ async fn cached_pages_are_refused_to_a_kicked_user() {
 #[tokio::test]
 async fn after_a_restart_history_comes_from_the_disk() {
     let mut edge = filled(Edge::threaded().await);
-    let folder = tempfile::tempdir().unwrap();
-    edge.config.pages.folder = Some(folder.path().join("pages"));
+    let dir = tempfile::tempdir().unwrap();
+    edge.config.pages.folder = Some(dir.path().join("pages"));
     edge.config.pages.disk_bytes = 64 * 1024 * 1024;
     for round in 0..2 {
         drop(edge.gateway.take());
