@@ -1,4 +1,4 @@
-//! Activity, sign-out, shown notifications and expiring requests. The scenario of all SDKs covers settings and devices against a real cluster.
+//! Activity, sign-out, shown notifications and expiring requests. The SDK scenario covers settings and devices on a real cluster.
 
 use throng_protocol::message::Error;
 
