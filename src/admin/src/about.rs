@@ -15,15 +15,14 @@ const EXPIRY_WARNING_S: u64 = 14 * 24 * 3_600;
 pub struct About {
     /// Whether its metrics were fetched.
     pub heard: bool,
-    /// The region it was given.
+    /// The configured region.
     pub region: Option<String>,
-    /// The release it runs.
+    /// The release version.
     pub version: Option<String>,
     /// The newest wire version that it supports; none for the first release, which does not report it.
     pub wire: Option<u16>,
-    /// The level of the cluster, as it knows it.
+    /// The cluster version, as last seen by this process.
     pub level: Option<u16>,
-    /// The certificates it uses.
     pub certificates: Vec<Certificate>,
 }
 
@@ -94,7 +93,7 @@ impl From<&Lifetime> for Certificate {
     }
 }
 
-/// Now, Unix seconds.
+/// The current time in Unix seconds.
 pub fn now_s() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     now.map_or(0, |now| now.as_secs())
@@ -128,7 +127,7 @@ fn series(line: &str) -> Option<Series<'_>> {
     Some(Series { name, labels, value })
 }
 
-/// The value of a label, and what comes after its quote.
+/// Unescapes a label value up to its closing quote. Also returns the text after the quote.
 fn unquoted(text: &str) -> Option<(String, &str)> {
     let mut value = String::new();
     let mut characters = text.char_indices();

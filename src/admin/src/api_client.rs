@@ -18,13 +18,13 @@ use crate::cluster_file::{CA_CERT_SOURCE, ClusterFile};
 use crate::host_port::HostPort;
 use crate::waiting;
 
-/// How long a request may take: a change of rights answers within seconds, whatever the shards do.
+/// Request timeout. Even a permission change that waits for an unavailable shard is answered within seconds.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long a node may take to be connected to, before the next one is asked.
+/// Connect timeout for one node, after which the next one is tried.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(3);
 
-/// Bytes of an answer: the largest page has far fewer.
+/// Size limit of a response body, far above the largest page.
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A kept-alive connection to the Server API of one core node.
@@ -35,7 +35,7 @@ pub struct Connection {
     sender: http1::SendRequest<Full<Bytes>>,
 }
 
-/// Asks without an idempotency key.
+/// [`ask_once`] without an idempotency key.
 pub async fn ask(
     file: &ClusterFile,
     method: Method,

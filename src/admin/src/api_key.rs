@@ -4,7 +4,7 @@ use throng_output::failure::Failure;
 use throng_protocol::ids::AppId;
 use throng_server_api::Key;
 
-/// A new key for the back end of an app.
+/// Generates a random API key with the id `kid`. Fails if `app` is not a valid app id.
 pub fn generate(app: &str, kid: &str) -> Result<Key, Failure> {
     let app = AppId::new(app).map_err(|error| {
         Failure::usage(

@@ -37,49 +37,48 @@ use crate::cluster_file::{ClusterFile, app_id};
 use crate::host_port::HostPort;
 use crate::{tls, waiting};
 
-/// How long a request may take, elections and restarts included.
+/// Overall timeout of a request, including retries across elections and restarts.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// How long one node may take to answer.
+/// Timeout of one attempt at one node.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a node may take to say how it is: somebody waits, and most nodes may be dead.
+/// Timeout of a status query. It is short, because an operator is waiting and most nodes may be down.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Between two rounds over the nodes while no leader is known: a fraction of an election.
+/// Pause between two passes over the nodes while no leader is known: a fraction of an election.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a kick or a mute came to.
+/// The result of a change that can revoke rights, such as a kick.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fencing {
-    /// The version the change has in the group.
+    /// The group version of the change.
     pub version: u64,
-    /// Channels whose shard has not taken it yet; it takes it before it sequences anything more of the
-    /// user.
+    /// Channels whose shard has not acknowledged the change yet. The outbox resends it until the shard does.
     pub pending: Vec<ChannelId>,
-    /// Further such channels, not named.
+    /// The number of pending channels that `pending` omits.
     pub more: u32,
 }
 
-/// What a single node answered.
+/// The result of a query to a single node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeAnswer<T> {
-    /// This.
+    /// The node's response.
     This(T),
-    /// It runs a version that does not know the question.
+    /// The node runs an older release that does not support the request.
     Older,
-    /// Nothing, in time.
+    /// No usable response arrived in time.
     Nothing,
 }
 
-/// Why a node has not answered.
+/// Why a request to a node got no response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Silence {
-    /// It and this command do not take each other's certificates, for this reason.
+    /// Mutual TLS failed with this error: one side rejected the other's certificate.
     Untrusted(String),
-    /// It is of an older release, which does not know the question.
+    /// The node runs an older release that does not support the request.
     Older,
-    /// It does not run, cannot be reached, or is busy.
+    /// The node is down, unreachable or too slow.
     NoAnswer,
     /// It has the data of another cluster or incarnation. Holds cause and remedy, worded to follow the node's name.
     Stranger(String),
@@ -94,7 +93,7 @@ impl Silence {
     }
 }
 
-/// Core nodes, and where they are.
+/// Core nodes with their cluster addresses.
 type Places = Vec<(NodeId, HostPort)>;
 
 /// An operator's connection to the core nodes.
@@ -109,7 +108,7 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Prepares access to the cluster of a file; connects when asked something.
+    /// Creates a client for the cluster that `file` describes. Connections are opened on first use.
     pub async fn connect(file: &ClusterFile) -> Result<Self, Failure> {
         let files = tls::admin_files(&file.tls);
         let tls =
@@ -133,7 +132,7 @@ impl Admin {
         })
     }
 
-    /// An app's keys of the Server API, without their secrets.
+    /// Lists an app's Server API keys, without their secrets.
     pub async fn api_keys(&self, app: &str) -> Result<Vec<ApiKey>, Failure> {
         match self
             .ask(Request::Meta(MetaRequest::ApiKeys { app: app_id(app)? }))
@@ -144,14 +143,14 @@ impl Admin {
         }
     }
 
-    /// Adds a key of the Server API.
+    /// Registers a Server API key for an app.
     pub async fn add_api_key(&self, app: &str, key: ApiKey) -> Result<(), Failure> {
         let app = app_id(app)?;
         self.only_done(Request::Meta(MetaRequest::AddApiKey { app, key }))
             .await
     }
 
-    /// Removes a key of the Server API.
+    /// Revokes an app's Server API key by its id.
     pub async fn remove_api_key(&self, app: &str, kid: &str) -> Result<(), Failure> {
         let (app, kid) = (app_id(app)?, kid.to_owned());
         self.only_done(Request::Meta(MetaRequest::RemoveApiKey { app, kid }))
@@ -165,7 +164,7 @@ impl Admin {
         }
     }
 
-    /// A channel by its name.
+    /// Resolves a channel name to its number and shard.
     pub async fn channel(&self, app: &str, group: &str, channel: &str) -> Result<ChannelInfo, Failure> {
         let group = GroupId::new(group).map_err(|error| name("group", &error))?;
         let channel = ChannelId::new(channel).map_err(|error| name("channel", &error))?;
@@ -178,8 +177,7 @@ impl Admin {
         }
     }
 
-    /// Reads a channel's log from its first entry to its end, page by page, each confirmed by a quorum,
-    /// with the fences in it.
+    /// Reads a channel's whole log, including its fences, and passes each page to `take`. Every page is a quorum read.
     pub async fn read_log(
         &self,
         info: &ChannelInfo,
@@ -202,7 +200,7 @@ impl Admin {
             take(&page)?;
             match page.entries.last() {
                 Some(last) if last.seq < page.head => position = last.seq,
-                // The page that reaches the end has told the fences after its last entry.
+                // The last page also contains the fences after the last entry.
                 Some(_) | None => return Ok(()),
             }
         }
@@ -233,7 +231,7 @@ impl Admin {
         self.fence(request).await
     }
 
-    /// Makes a role of a group, or gives it other permissions.
+    /// Creates a role in a group, or replaces its permissions.
     pub async fn put_role(
         &self,
         app: &str,
@@ -292,7 +290,7 @@ impl Admin {
             GroupId::new(group).map_err(|error| name("group", &error))?,
         );
         let user = UserId::new(user).map_err(|error| name("user", &error))?;
-        // A number that is never issued stands for a name that nobody has.
+        // An unknown user gets the number 0, which is never issued to a user.
         let number = self.number_of(&app, &user).await?.unwrap_or_default();
         Ok((app, group, user, number))
     }
@@ -314,7 +312,7 @@ impl Admin {
         Ok(self.number_of(&app_id(app)?, &user).await?.is_some())
     }
 
-    /// The edges at which a user is online; none if nobody has that name.
+    /// The edges at which a user is online; `None` if the user does not exist.
     pub async fn edges_of(&self, app: &str, user: &str) -> Result<Option<Vec<OnlineAt>>, Failure> {
         let (app, user) = (
             app_id(app)?,
@@ -337,7 +335,7 @@ impl Admin {
         }
     }
 
-    /// What a core node knows of leaders, after it has handed some shards that it leads to another node.
+    /// Queries a core node's view of the shard leaders. With `hand_over`, it first transfers those shards to the given node.
     pub async fn leaders(
         &self,
         node: NodeId,
@@ -358,7 +356,7 @@ impl Admin {
         }
     }
 
-    /// One node's replicas, unless it cannot be asked now.
+    /// Queries the status of one node's replicas, without retries.
     pub async fn status(&self, node: NodeId) -> Result<NodeStatus, Silence> {
         let Some((_, addr)) = self.nodes.iter().find(|(id, _)| *id == node) else {
             return Err(Silence::NoAnswer);
@@ -372,7 +370,7 @@ impl Admin {
         }
     }
 
-    /// Asks until a node answers for its shard, following leaders; says why if that takes long.
+    /// Sends a request with retries, following leader redirects. Prints a diagnosis if that takes long.
     fn ask(&self, request: Request) -> BoxFuture<'_, Result<Reply, Failure>> {
         Box::pin(async move { waiting::or_say_why(&self.file, self.ask_patiently(request)).await })
     }
@@ -381,7 +379,7 @@ impl Admin {
         let deadline = Instant::now() + PATIENCE;
         let mut last = "no node responded".to_owned();
         let (mut hint, mut places) = (None, self.nodes.clone());
-        // In the middle of an upgrade other nodes know the question.
+        // During a rolling upgrade, other nodes may support a request that these do not.
         let mut older = HashSet::new();
         loop {
             let (mut untrusted, mut answered, mut stranger) = (0, false, None);

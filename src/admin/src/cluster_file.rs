@@ -22,10 +22,10 @@ pub const NAME: &str = "cluster.json";
 /// The reason in a failure to load the CA.
 pub const CA_CERT_SOURCE: &str = "the path is set by `ca_cert` in cluster.json";
 
-/// The file. The fields and their names are stable.
+/// The contents of `cluster.json`. The fields and their names are a stable interface.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterFile {
-    /// Where clients connect, `host:port`.
+    /// The edges' client addresses, as `host:port`.
     pub edges: Vec<String>,
     /// The edges' WebSocket URLs. Only `throng up` writes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -36,31 +36,31 @@ pub struct ClusterFile {
     /// The name on the edges' certificate, if it is neither the host that clients connect to nor `localhost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// The HTTP Server API at one of the core nodes; absent where none is known.
+    /// The Server API URL of one core node, if any is known.
     pub server_api: Option<String>,
-    /// The link of the web page, if `throng up` serves one. Whoever has it signs in with any name.
+    /// The link to the web page, if `throng up` serves one. Anyone with the link can sign in as any user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,
     /// The CA that clients and tools trust, PEM.
     pub ca_cert: PathBuf,
-    /// The app whose tokens tools make.
+    /// The app for which tools sign tokens.
     pub app_id: String,
     /// The secret of one of its token keys; empty if it has none.
     pub app_secret: String,
     /// The id of that key, which is the `kid` of tokens.
     #[serde(default = "credentials::first_key_id")]
     pub app_key_id: String,
-    /// Its key of the Server API, if one was made for this file.
+    /// The app's Server API key, if one was created for this file.
     #[serde(default)]
     pub api_key: Option<String>,
-    /// The cluster's name.
+    /// The cluster name, as in the nodes' certificates.
     pub cluster: String,
     /// The cluster's id; commands refuse nodes with any other. Absent if an older release wrote the file or ran the cluster then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Folder of the certificates that tools of operators use on the cluster wire.
+    /// The directory with the operator's certificate for the cluster wire.
     pub tls: PathBuf,
-    /// Every process.
+    /// All core nodes and edges.
     pub nodes: Vec<NodeRecord>,
 }
 
@@ -69,18 +69,18 @@ pub struct ClusterFile {
 pub struct NodeRecord {
     /// `core-1`, `edge-1`, …
     pub id: String,
-    /// What it does.
+    /// Informational labels, such as `edge` or the names of planes.
     pub roles: Vec<String>,
-    /// Its process; `null` when somebody else started it.
+    /// The process id; `null` unless `throng up` started the process.
     pub pid: Option<u32>,
-    /// Where others reach it (UDP).
+    /// The cluster address of a core node, or the client address of an edge (UDP).
     pub addr: HostPort,
-    /// HTTP for health and metrics.
+    /// The HTTP address of its health and metrics endpoints.
     pub observe: Option<HostPort>,
-    /// The Server API, of core nodes.
+    /// The Server API URL; only core nodes have one.
     #[serde(default)]
     pub server_api: Option<String>,
-    /// Its data folder.
+    /// The data directory, if known.
     pub dir: Option<PathBuf>,
 }
 
@@ -92,7 +92,7 @@ impl NodeRecord {
 }
 
 impl ClusterFile {
-    /// Reads the file of a cluster.
+    /// Reads and parses the `cluster.json` in `dir`.
     pub fn read(dir: &Path) -> Result<Self, Failure> {
         let path = dir.join(NAME);
         if matches!(path.try_exists(), Ok(false)) {
@@ -120,18 +120,18 @@ impl ClusterFile {
         parsed.transpose().map_err(|why| invalid("cluster_id", why))
     }
 
-    /// Replaces the file as one step, readable by this user alone. The app's keys stay as they are on disk: they may have been
-    /// rotated since this process read them.
+    /// Replaces the file atomically, with mode 0600. The app's keys stay as they are on disk: they may have been rotated since this
+    /// process read them.
     pub fn write(&self, dir: &Path) -> Result<(), Failure> {
         let _lock = credentials::lock(dir);
         self.with_keys_of(dir).prepare(dir)?.put()
     }
 
-    /// Writes the file beside its place, so that what is yet to be done for it is not done in vain on a full disk.
+    /// Writes the contents to a temporary file, so that a full disk is detected before the caller changes the cluster.
     pub fn prepare(&self, dir: &Path) -> Result<Prepared, Failure> {
         let path = dir.join(NAME);
         let text = serde_json::to_vec_pretty(self).map_err(|error| {
-            // A path: JSON has no other way to write one.
+            // Only a path that is not UTF-8 can fail to serialize.
             let next = "use directory names that are valid UTF-8";
             Failure::usage(
                 format!("the file cannot be written: {error}"),
@@ -162,7 +162,7 @@ impl ClusterFile {
         self.nodes.insert(last.map_or(0, |last| last + 1), record);
     }
 
-    /// The core nodes, by number.
+    /// The core nodes with their ids.
     pub fn cores(&self) -> impl Iterator<Item = (u64, &NodeRecord)> {
         self.nodes
             .iter()
@@ -183,7 +183,7 @@ fn invalid(field: &str, why: impl std::fmt::Display) -> Failure {
     )
 }
 
-/// A private file that is whole and on disk, and not at its place yet. Unless it is put there, nothing stays of it.
+/// A complete, fsynced temporary file of mode 0600. Dropping it without [`Self::put`] deletes it.
 #[derive(Debug)]
 pub struct Prepared {
     temporary: PathBuf,
@@ -210,7 +210,7 @@ impl Prepared {
         Ok(prepared)
     }
 
-    /// Puts the file at its place, where a reader sees the old one or this one.
+    /// Renames the file into place, which is atomic for readers.
     pub fn put(self) -> Result<(), Failure> {
         fs::rename(&self.temporary, &self.path).map_err(|error| Failure::io("writing", &self.path, &error))
     }
@@ -218,12 +218,12 @@ impl Prepared {
 
 impl Drop for Prepared {
     fn drop(&mut self) {
-        // Gone already where it was put.
+        // After the rename, the temporary file no longer exists.
         let _ = fs::remove_file(&self.temporary);
     }
 }
 
-/// Writes a file of mode 0600 so that a reader sees the old one or the new one, never a part.
+/// Replaces a file atomically, with mode 0600.
 pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let prepared = Prepared::new(path, bytes)?;
     fs::rename(&prepared.temporary, path)

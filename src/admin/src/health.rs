@@ -15,31 +15,31 @@ use tokio::time::timeout;
 use crate::about::About;
 use crate::host_port::HostPort;
 
-/// How long a process may take to answer: it is looked at by somebody who waits.
+/// Timeout of one HTTP request. It is short, because an operator is waiting.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Bytes of an answer: the metrics of a node with hundreds of shards are a tenth of that.
+/// Size limit of a response body: ten times the metrics of a node with hundreds of shards.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
-/// What an edge says.
+/// The result of an edge's health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Health {
-    /// `cluster.json` does not say where to ask.
+    /// Not checked, because `cluster.json` has no `observe` address for the edge.
     Unasked,
-    /// It does not answer.
+    /// The edge did not respond.
     Silent,
-    /// It answers.
+    /// The edge responded.
     Told {
-        /// What it lacks to serve, if it does.
+        /// The reason from `/readyz`, if the edge is not ready.
         missing: Option<String>,
         /// Connected clients.
         clients: Option<u64>,
-        /// Shards that it serves nobody, as it reaches no leader of them.
+        /// The number of shards whose leader the edge cannot reach.
         unreached: u64,
     },
 }
 
-/// Asks an edge.
+/// Queries an edge's `/readyz` and `/metrics` concurrently.
 pub async fn of_edge(observe: Option<&HostPort>) -> Health {
     let Some(observe) = observe else {
         return Health::Unasked;
@@ -56,7 +56,7 @@ pub async fn of_edge(observe: Option<&HostPort>) -> Health {
     }
 }
 
-/// Asks any process what it is; nothing is known of one that does not answer.
+/// Reads a process's [`About`] from its metrics; empty if it has no `observe` address or does not respond.
 pub async fn about(observe: Option<&HostPort>) -> About {
     let metrics = match observe {
         Some(observe) => get(observe, "/metrics").await,
@@ -65,17 +65,17 @@ pub async fn about(observe: Option<&HostPort>) -> About {
     metrics.map_or_else(About::default, |(_, text)| About::read(&text))
 }
 
-/// What a process counts.
+/// A process's metrics in the Prometheus text format.
 #[derive(Debug, Clone)]
 pub struct Figures(String);
 
 impl Figures {
-    /// Reads what Prometheus reads.
+    /// Wraps the body of a `/metrics` response.
     pub fn of(metrics: String) -> Self {
         Self(metrics)
     }
 
-    /// A figure without labels.
+    /// The value of a metric without labels.
     pub fn count(&self, name: &str) -> Option<u64> {
         value(&self.0, name)
     }
@@ -89,7 +89,7 @@ impl Figures {
     }
 }
 
-/// Asks any process what it counts; `None` if it does not answer, or nobody knows where to ask.
+/// Fetches a process's metrics; `None` if it has no `observe` address or the request fails.
 pub async fn figures(observe: Option<&HostPort>) -> Option<Figures> {
     let (well, metrics) = get(observe?, "/metrics").await?;
     well.then(|| Figures::of(metrics))
@@ -103,13 +103,13 @@ fn value(metrics: &str, name: &str) -> Option<u64> {
     line.trim().parse().ok()
 }
 
-/// Whether a path is answered with success, and the text.
+/// Sends a GET request. Returns whether the status is 2xx, and the body; `None` on a timeout or a transport error.
 fn get<'a>(observe: &'a HostPort, path: &'a str) -> BoxFuture<'a, Option<(bool, String)>> {
     Box::pin(async move {
         let asked = async {
             let stream = TcpStream::connect(observe.as_str()).await.ok()?;
             let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
-            // Ends with the answer.
+            // The task ends when the sender is dropped and the response is complete.
             tokio::spawn(connection);
             let request = Request::get(path).header(HOST, observe.as_str());
             let answer = sender

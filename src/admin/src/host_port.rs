@@ -8,15 +8,15 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use throng_protocol::settings::{Kind, Value};
 
-/// Bytes of a host's name at most (RFC 1035, 2.3.4).
+/// Maximum length of a host name in bytes (RFC 1035, 2.3.4).
 const HOST_BYTES_MAX: usize = 253;
 
-/// An address as somebody wrote it. A name is looked up each time it is used: it may stand for another machine tomorrow.
+/// An unresolved address. A host name is resolved on each use, because its DNS record may change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct HostPort(String);
 
-/// A text is no address.
+/// The parse error for text that is not `HOST:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoHostPort(String);
 
@@ -48,18 +48,18 @@ impl HostPort {
         &self.0
     }
 
-    /// The IP address and port; `None` if it has a name, which has to be looked up.
+    /// The socket address; `None` if the host is a DNS name.
     pub fn ip(&self) -> Option<SocketAddr> {
         self.0.parse().ok()
     }
 
-    /// Whether others can be told to come here: one listens at "all addresses" or at "any port", and nobody is there.
+    /// Whether peers can connect to this address: it has neither a wildcard host nor port 0.
     pub fn is_a_place(&self) -> bool {
         let place = |addr: SocketAddr| !addr.ip().is_unspecified() && addr.port() != 0;
         self.ip().map_or(!self.0.ends_with(":0"), place)
     }
 
-    /// The IP address that the host stands for now; the first if there are several.
+    /// Resolves the host, and returns its first address.
     pub async fn look_up(&self) -> io::Result<SocketAddr> {
         if let Some(addr) = self.ip() {
             return Ok(addr);

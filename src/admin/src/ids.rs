@@ -3,22 +3,18 @@
 use throng_output::failure::Failure;
 use throng_protocol::ids::{ChannelId, DeviceId, GroupId, NameError, UserId};
 
-/// Parses a user name.
 pub fn user(text: &str) -> Result<UserId, Failure> {
     UserId::new(text).map_err(|error| name("user", text, &error))
 }
 
-/// Parses a group name.
 pub fn group(text: &str) -> Result<GroupId, Failure> {
     GroupId::new(text).map_err(|error| name("group", text, &error))
 }
 
-/// Parses a channel name.
 pub fn channel(text: &str) -> Result<ChannelId, Failure> {
     ChannelId::new(text).map_err(|error| name("channel", text, &error))
 }
 
-/// Parses a device name.
 pub fn device(text: &str) -> Result<DeviceId, Failure> {
     DeviceId::new(text).map_err(|error| name("device", text, &error))
 }

@@ -35,7 +35,7 @@ pub fn look<'a>(file: &'a ClusterFile, admin: &'a Admin) -> BoxFuture<'a, Seen> 
                 untrusted,
                 stranger,
                 about,
-                // An older node says nothing of this.
+                // Older releases do not report this.
                 too_far: match leaders {
                     NodeAnswer::This(leaders) => leaders.too_far,
                     NodeAnswer::Older | NodeAnswer::Nothing => None,

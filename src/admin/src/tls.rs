@@ -5,22 +5,19 @@ use std::path::{Path, PathBuf};
 use throng_output::failure::Failure;
 use throng_transport::TlsError;
 
-/// Certificate, key and the CA they are of.
+/// The paths of a certificate, its private key and its CA certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Files {
-    /// The CA.
     pub ca: PathBuf,
-    /// The certificate.
     pub cert: PathBuf,
-    /// Its key.
     pub key: PathBuf,
 }
 
-/// What to do where core nodes and an operator's command do not take each other's certificates.
+/// The remedy for a mutual TLS failure between a command and the core nodes.
 pub(crate) const RENEW_ADMIN: &str =
     "renew ca.pem, admin.pem and admin.key in the directory given by `tls` in cluster.json";
 
-/// The operator's certificate in the folder of a development CA.
+/// The paths of the operator's certificate files in `dir`.
 pub fn admin_files(dir: &Path) -> Files {
     Files {
         ca: dir.join("ca.pem"),
@@ -29,7 +26,7 @@ pub fn admin_files(dir: &Path) -> Files {
     }
 }
 
-/// A TLS error for people.
+/// Converts a TLS error into a command failure, with the file at fault if there is one.
 pub fn failure(error: &TlsError) -> Failure {
     let path = match error {
         TlsError::Read { path, .. } | TlsError::NoCertificate { path } | TlsError::NoKey { path } => {

@@ -15,8 +15,7 @@ use crate::ids;
 /// The id of an app's first token key.
 pub const KEY_ID: &str = "1";
 
-/// How long a token of the tools lives: the length of a long test. Back ends choose their own,
-/// up to the limit in SPEC.md.
+/// Lifetime of the tokens that tools sign: enough for a long test. Back ends choose their own, up to the limit in SPEC.md.
 pub const LIFETIME: Duration = Duration::from_secs(12 * 3_600);
 
 /// An HS256 key.
@@ -39,7 +38,7 @@ pub fn new_key_id() -> String {
     format!("key-{:08x}", rand::random::<u32>())
 }
 
-/// Signs a token for `user`, as edges take it.
+/// Signs a token for `user` with the app's key. Refuses a lifetime that edges would reject.
 pub fn sign(cluster: &ClusterFile, user: &str, lifetime: Duration) -> Result<String, Failure> {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -116,7 +115,7 @@ mod tests {
         }
     }
 
-    /// What an edge says to a token.
+    /// Verifies a token as an edge does, and returns its expiry time.
     fn judged(token: &str) -> Result<u64, (throng_protocol::code::Code, String)> {
         let keys = |_: &AppId| {
             vec![AppKey {

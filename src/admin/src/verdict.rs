@@ -28,7 +28,6 @@ const RECOVER: &str = "If a majority has lost its data, run `throng ctl recover`
 /// A core node and its reported status.
 #[derive(Debug, Clone)]
 pub struct Core {
-    /// The node id.
     pub id: u64,
     /// Its name in `cluster.json`.
     pub name: String,
@@ -206,7 +205,7 @@ impl Seen {
             .collect()
     }
 
-    /// Whether one of the edges serves, if there are any; none if no edge is ready and some were not checked.
+    /// Whether an edge is ready; true if there are no edges, and `None` if none is ready but some were not checked.
     fn is_edge_serving(&self) -> Option<bool> {
         let any = |is: fn(&Health) -> bool| self.edges.iter().any(|edge| is(&edge.health));
         let is_ready = any(|health| matches!(health, Health::Told { missing: None, .. }));
@@ -437,7 +436,7 @@ mod tests {
         unreached: 0,
     };
 
-    /// Three core nodes with four shards, by what each says of who leads; and edges.
+    /// Three core nodes with four shards. `cores` is the leader that each node reports: 0 for none, `None` if the node is down.
     fn seen(cores: [Option<u64>; 3], edges: &[Health]) -> Seen {
         let status = |leader: u64| {
             let shard = |shard| ShardStatus {
@@ -485,7 +484,7 @@ mod tests {
         }
     }
 
-    /// What is seen, whether anybody is served, and what is said of it.
+    /// Checks cases of: the reports, the expected availability, the summary and the problems.
     fn judged<const N: usize>(cases: [(Seen, Option<bool>, &str, &str); N]) {
         for (seen, serves, text, problem) in cases {
             let verdict = seen.verdict();

@@ -10,14 +10,13 @@ use crate::client::Admin;
 use crate::cluster_file::ClusterFile;
 use crate::probe;
 
-/// How long a command may be quiet: longer than an election, in which nothing is wrong.
+/// Delay before the first diagnosis. It is longer than an election, which is not a fault.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// Between two looks afterwards.
+/// Interval between later diagnoses.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// Waits for something that a cluster is to do. While that takes long and the cluster does not serve, lines on stderr say what
-/// is missing and what to do.
+/// Awaits a cluster operation. While that takes long and the cluster is unavailable, prints the problems and their fixes on stderr.
 pub async fn or_say_why<T>(file: &ClusterFile, waited: impl Future<Output = T>) -> T {
     tokio::select! {
         biased;
@@ -33,7 +32,7 @@ fn say_why(file: &ClusterFile) -> BoxFuture<'_, std::convert::Infallible> {
         loop {
             sleep(pause).await;
             pause = LOOK_AGAIN;
-            // Without certificates nothing can be asked; whoever waits says that.
+            // Without the operator's certificate, no diagnosis is possible.
             let Ok(admin) = Admin::connect(file).await else {
                 continue;
             };

@@ -5,13 +5,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use throng_server_api::UNIX_MS_MIN;
 use time::{Date, Month, OffsetDateTime};
 
-/// What the cluster writes after a moment that programs read.
+/// The suffix that follows a timestamp in the cluster's error texts.
 const UNIX: &str = " (Unix milliseconds)";
 
 /// Units of time, and how many seconds each has.
 const UNITS: [(&str, u64); 4] = [("day", 86_400), ("hour", 3_600), ("minute", 60), ("second", 1)];
 
-/// A span in its largest unit and the next one: `1 hour 5 minutes`.
+/// Formats a duration in its largest unit and the next one: `1 hour 5 minutes`.
 pub fn span(span: Duration) -> String {
     let seconds = span.as_secs();
     let first = UNITS.iter().position(|(_, unit)| seconds >= *unit);
@@ -29,7 +29,7 @@ pub fn span(span: Duration) -> String {
     parts.join(" ")
 }
 
-/// A moment, Unix milliseconds: `2026-12-20 10:31:26 UTC`; one that no calendar has stays a number.
+/// Formats Unix milliseconds as `2026-12-20 10:31:26 UTC`. A value beyond the calendar's range stays a number.
 pub fn moment(unix_ms: u64) -> String {
     let seconds = i64::try_from(unix_ms / 1_000).ok();
     match seconds.and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok()) {
@@ -51,7 +51,7 @@ pub fn exact_moment(unix_ms: u64) -> String {
     moment(unix_ms).replace(" UTC", &format!(".{:03} UTC", unix_ms % 1_000))
 }
 
-/// What the cluster says, with its moments for people: how far off they are, and by the clock.
+/// Rewrites the timestamps in a text from the cluster as UTC times, and adds the remaining time to future ones.
 pub fn readable(text: &str) -> String {
     readable_at(text, now_ms())
 }

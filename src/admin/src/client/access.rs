@@ -7,19 +7,16 @@ use throng_protocol::model::AccessChange;
 
 use super::{Admin, Fencing, app_id};
 
-/// A channel by its app, its group and its name.
+/// The fully qualified name of a channel.
 #[derive(Debug, Clone, Copy)]
 pub struct ChannelOf<'a> {
-    /// The app.
     pub app: &'a str,
-    /// The group.
     pub group: &'a GroupId,
-    /// The channel.
     pub channel: &'a ChannelId,
 }
 
 impl Admin {
-    /// Makes a channel private, with nobody on its access list but those who were there by name.
+    /// Makes a channel private, and removes all roles and user groups from its access list. Individually listed members stay.
     pub async fn make_private(&self, of: ChannelOf<'_>) -> Result<Fencing, Failure> {
         let change = AccessChange::SetList {
             channel: of.channel.clone(),
@@ -30,7 +27,7 @@ impl Admin {
         self.change_access(app_id(of.app)?, of.group, change).await
     }
 
-    /// Puts a member on the access list of a channel.
+    /// Adds a member to a channel's access list.
     pub async fn let_in(&self, of: ChannelOf<'_>, user: &str) -> Result<Fencing, Failure> {
         let (app, group, user, number) = self.who(of.app, of.group.as_str(), user).await?;
         let change = AccessChange::LetIn {
@@ -40,7 +37,7 @@ impl Admin {
         self.change_access(app, &group, change).await
     }
 
-    /// Takes a user off the access list of a channel.
+    /// Removes a user from a channel's access list.
     pub async fn put_out(&self, of: ChannelOf<'_>, user: &str) -> Result<Fencing, Failure> {
         let (app, group, user, number) = self.who(of.app, of.group.as_str(), user).await?;
         let change = AccessChange::PutOut {
@@ -62,7 +59,7 @@ impl Admin {
             .await
     }
 
-    /// Says how long a channel keeps what was said.
+    /// Sets a channel's retention policy.
     pub async fn keep(&self, of: ChannelOf<'_>, retention: Retention) -> Result<Fencing, Failure> {
         let request = FenceRequest::SetRetention {
             channel: of.channel.clone(),

@@ -9,7 +9,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use super::{ANSWER_TIMEOUT, Admin, PATIENCE, Places, Silence, surprise};
 
 impl Admin {
-    /// The core nodes, and how far a change of them is.
+    /// Lists the core nodes, with the progress of any membership change.
     pub async fn core_nodes(&self) -> Result<ClusterNodes, Failure> {
         match self.ask_of_nodes(NodesRequest::Survey).await? {
             NodesReply::Cluster(nodes) => Ok(nodes),
@@ -17,7 +17,7 @@ impl Admin {
         }
     }
 
-    /// Changes which core nodes there are, or only says what is in the way.
+    /// Requests a membership change, or with `dry_run` only checks it. The inner error is the reason why the cluster refuses it.
     pub async fn change_nodes(
         &self,
         change: NodesChange,
@@ -36,7 +36,7 @@ impl Admin {
         }
     }
 
-    /// Has a node lead nothing until it is started again. Returns the shards that nobody has taken from it.
+    /// Makes a node give up all leadership until its next start. Returns the shards that it could not hand over.
     pub async fn drain(&self, node: NodeId) -> Result<Vec<ShardId>, Failure> {
         let place = format!("core-{node}");
         let silent = || {
@@ -63,7 +63,7 @@ impl Admin {
         }
     }
 
-    /// Adds the nodes that a core node knows and `cluster.json` does not: one that was added since may lead.
+    /// Adds the nodes of `from`'s cluster map that are missing from the list: a node that is not in `cluster.json` may be the leader.
     pub(super) async fn learn_places(&self, from: NodeId, places: &mut Places) {
         let Some((_, addr)) = places.iter().find(|(id, _)| *id == from).cloned() else {
             return;

@@ -20,7 +20,7 @@ use super::{ANSWER_TIMEOUT, Admin, PATIENCE, STATUS_TIMEOUT, Silence, surprise};
 /// A node's shard map, and the log end of each of its replicas.
 type StoredReplicas = (ShardsReport, BTreeMap<ShardId, LogEnd>);
 
-/// A copy of a core node's store, on its way here.
+/// The receiving end of a backup stream from a core node.
 #[derive(Debug)]
 pub struct BackupLane {
     reader: LaneReader,
@@ -32,7 +32,7 @@ pub struct BackupLane {
 }
 
 impl BackupLane {
-    /// What comes next.
+    /// Receives the next event. Fails if the stream ends or stalls.
     pub fn next(&mut self) -> BoxFuture<'_, Result<BackupEvent, Failure>> {
         Box::pin(async move { self.receive().await })
     }
@@ -64,12 +64,12 @@ fn from_older_release(mut survey: ClusterVersions) -> ClusterVersions {
 }
 
 impl Admin {
-    /// What all nodes run, and who keeps the level of the cluster from rising.
+    /// Reports each node's release, and which nodes block raising the cluster version.
     pub async fn versions(&self) -> Result<ClusterVersions, Failure> {
         self.versions_without(&[]).await
     }
 
-    /// The same, where edges that are away may be given up. Asks all core nodes at once, as some may be older and some away.
+    /// [`Self::versions`], where `edges` do not block if offline. Queries all core nodes concurrently, as some may be older or down.
     pub async fn versions_without(&self, edges: &[EdgeId]) -> Result<ClusterVersions, Failure> {
         let request = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Survey {
             without: edges.to_vec(),
@@ -112,7 +112,7 @@ impl Admin {
         }
     }
 
-    /// Raises the level of the cluster, unless a node keeps it from that. Gives up on those of `edges` and `cores` that are unreachable.
+    /// Raises the cluster version, unless a node blocks that. Unreachable nodes among `edges` and `cores` do not block it.
     pub async fn finish_upgrade(
         &self,
         edges: Vec<EdgeId>,
@@ -128,7 +128,7 @@ impl Admin {
         }
     }
 
-    /// Up to where the commands of each shard have been carried out on any core node that answers.
+    /// The highest applied index of each shard among the core nodes that respond.
     pub async fn carried_out(&self) -> BTreeMap<u32, u64> {
         let asked = self.nodes.iter().map(|(node, _)| self.status(*node));
         let mut ends = BTreeMap::new();
