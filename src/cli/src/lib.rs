@@ -15,7 +15,7 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::{log, tell, threads};
 use throng_server::{config, nodes};
 
-/// What `--version` says: the release, the newest wire that its nodes speak with each other, and the highest level it knows.
+/// The output of `--version`: the release, and the newest wire version and cluster version that it supports.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 12, level 4)");
 
 /// Group chat without a member limit.
@@ -97,7 +97,7 @@ pub fn run(tune_allocator: fn()) -> ExitCode {
         tune_allocator();
     }
     let mut runtime = match threads::configured() {
-        // One thread has nobody to share tasks with, and is spared the bookkeeping for that.
+        // With one thread, the current-thread scheduler avoids the overhead of work stealing.
         Ok(Some(1)) if is_node => tokio::runtime::Builder::new_current_thread(),
         Ok(_) => tokio::runtime::Builder::new_multi_thread(),
         Err(failure) => return end(Err(failure)),
@@ -110,12 +110,12 @@ pub fn run(tune_allocator: fn()) -> ExitCode {
         }
     };
     let outcome = runtime.block_on(dispatch(cli.command));
-    // Tasks still under way (a closed connection's last packets) must not hold up the exit.
+    // Remaining tasks, such as those sending a closed connection's last packets, must not delay the exit.
     runtime.shutdown_background();
     end(outcome)
 }
 
-/// Prints what the command line's parser has to say: help and version are results like any other.
+/// Prints clap's help, version or usage error. A failed write of help or version fails the command, like any other output.
 fn explain(explained: &clap::Error) -> Result<Exit, Failure> {
     let printed = explained.print().and_then(|()| std::io::stdout().flush());
     match printed {

@@ -9,14 +9,14 @@ use clap_complete::Shell;
 use throng_output::failure::Failure;
 use throng_output::tell;
 
-/// Where each shell looks for completions, in a folder like `/usr/share`.
+/// The path of each shell's completion script, relative to a directory such as `/usr/share`.
 const COMPLETIONS: [(Shell, &str); 3] = [
     (Shell::Bash, "bash-completion/completions/throng"),
     (Shell::Zsh, "zsh/site-functions/_throng"),
     (Shell::Fish, "fish/vendor_completions.d/throng.fish"),
 ];
 
-/// Writes them into a folder that is laid out like `/usr/share`.
+/// Writes the man pages and completions into `dir`, laid out like `/usr/share`.
 pub fn run(dir: &Path, command: Command) -> Result<(), Failure> {
     write(dir, command).map_err(|(path, error)| {
         let next = "choose a directory that this user can write to";
