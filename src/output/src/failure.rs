@@ -4,12 +4,12 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// Exit codes of every command (design, command line).
+/// The exit codes of all commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// Everything checked holds.
+    /// Success: all checks passed.
     Holds = 0,
-    /// A checked promise does not hold.
+    /// The command ran, but a check failed.
     Broken = 1,
     /// The command line or the configuration is wrong.
     Usage = 2,
@@ -17,23 +17,22 @@ pub enum Exit {
     CouldNotRun = 3,
 }
 
-/// A failure in three sentences. Printed on stderr; never holds a secret.
+/// A command error with its location and a suggested fix. It is printed on stderr, and must not contain a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What happened.
+    /// The problem.
     pub what: String,
-    /// Where: a file, an address, a line.
+    /// The location: a file, an address or a line.
     pub place: String,
-    /// The reason, in the words of whoever refused it.
+    /// The underlying cause, such as the error text of a server or library.
     pub why: Option<String>,
-    /// What to do next.
+    /// The suggested fix.
     pub next: String,
-    /// The exit code.
     pub exit: Exit,
 }
 
 impl Failure {
-    /// A failure to run.
+    /// A failure with the exit code [`Exit::CouldNotRun`].
     pub fn new(what: impl Into<String>, place: impl Into<String>, next: impl Into<String>) -> Self {
         Self {
             what: what.into(),
@@ -44,7 +43,7 @@ impl Failure {
         }
     }
 
-    /// With the reason that somebody else gave.
+    /// Adds the underlying cause.
     #[must_use]
     pub fn because(self, why: impl Into<String>) -> Self {
         Self {
@@ -53,7 +52,7 @@ impl Failure {
         }
     }
 
-    /// A mistake in the command line or the configuration.
+    /// An error in the command line or the configuration.
     pub fn usage(what: impl Into<String>, place: impl Into<String>, next: impl Into<String>) -> Self {
         Self {
             exit: Exit::Usage,
@@ -61,7 +60,7 @@ impl Failure {
         }
     }
 
-    /// Another process holds an address.
+    /// Another process has bound the address of the setting `key`.
     pub fn port_in_use(addr: impl fmt::Display, key: &str) -> Self {
         Self::new(
             "the address is in use by another process",
@@ -70,7 +69,7 @@ impl Failure {
         )
     }
 
-    /// A second process on one folder.
+    /// Another process holds the lock of a directory.
     pub fn locked(dir: &Path) -> Self {
         Self::new(
             "another throng process is using this directory",
@@ -79,7 +78,7 @@ impl Failure {
         )
     }
 
-    /// A folder written by a later version.
+    /// A directory has a newer format than this build supports.
     pub fn newer_format(dir: &Path, found: u32, known: u32) -> Self {
         Self::new(
             format!("the directory has format {found}, but this build supports formats up to {known}"),
@@ -88,7 +87,7 @@ impl Failure {
         )
     }
 
-    /// No room left.
+    /// The file system is full, or a quota is exceeded.
     pub fn disk_full(place: &Path) -> Self {
         Self::new(
             "the disk is full; nothing that was not stored has been acknowledged",
@@ -106,7 +105,7 @@ impl Failure {
         )
     }
 
-    /// A node that does not know what was asked, since it is of a version before this one.
+    /// A node runs an older release that does not support the request.
     pub fn older(place: impl Into<String>) -> Self {
         Self::new(
             "the node runs an older version that does not support this request",
@@ -115,7 +114,7 @@ impl Failure {
         )
     }
 
-    /// No cluster where one was named.
+    /// A directory has no `cluster.json`.
     pub fn no_cluster(dir: &Path) -> Self {
         Self::new(
             "there is no cluster in this directory",
@@ -124,7 +123,7 @@ impl Failure {
         )
     }
 
-    /// A token the edge refused, and why it did.
+    /// An edge rejected a token.
     pub fn token(expired: bool, why: &str, edge: &str) -> Self {
         let what = if expired {
             "the token has expired"

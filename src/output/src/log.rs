@@ -12,12 +12,12 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::tell;
 
-/// What is logged unless `RUST_LOG` says otherwise. The silenced modules of openraft only repeat, for every shard and message, a failure
+/// The log filter if `RUST_LOG` is unset or invalid. The silenced modules of openraft only repeat, for every shard and message, a failure
 /// that the store or the replica has logged.
 const USUAL: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
                      openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
-/// What modules that log anything begin with; other words in `RUST_LOG` are meant for levels.
+/// The prefixes of all log targets. Any other bare word in `RUST_LOG` must be a level.
 const MODULES: [&str; 6] = ["throng", "openraft", "quinn", "rustls", "hyper", "tokio"];
 
 /// The variable that selects the format, by which `throng up` also passes it to its nodes.
@@ -48,7 +48,7 @@ pub fn is_json() -> bool {
     IS_JSON.load(Ordering::Relaxed)
 }
 
-/// Begins to log.
+/// Installs the global `tracing` subscriber.
 pub fn to_stderr(format: Format) {
     IS_JSON.store(format == Format::Json, Ordering::Relaxed);
     let chosen = std::env::var_os("RUST_LOG");
@@ -67,17 +67,16 @@ pub fn to_stderr(format: Format) {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
-        // A line that cannot be written is dropped. The default is to panic over it: a full disk would
-        // end the threads that report it.
+        // Drop lines that cannot be written. The default panics, so a full disk would kill the threads that report it.
         .log_internal_errors(false)
         .with_ansi(std::io::stderr().is_terminal())
         .init();
 }
 
-/// The filter that somebody has chosen, or why it is none.
+/// Parses the value of `RUST_LOG`.
 fn filter(chosen: &OsStr) -> Result<EnvFilter, String> {
     let chosen = chosen.to_str().ok_or("it is not UTF-8")?;
-    // A word that is no level is taken for a module, of which there would be no line at all.
+    // `EnvFilter` would treat a misspelled level as a target name, and then log nothing.
     let unknown = chosen.split(',').map(str::trim).find(|word| {
         let is_level = word.parse::<tracing::level_filters::LevelFilter>().is_ok();
         let is_name = word.chars().all(|c| c.is_alphanumeric() || c == '_');

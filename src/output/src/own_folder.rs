@@ -6,10 +6,9 @@ use std::path::Path;
 
 use crate::tell;
 
-/// The file by which a folder says what git leaves alone.
 pub const IGNORE_FILE: &str = ".gitignore";
 
-/// Names in a folder of a cluster, as `up` and `ctl adopt` make it. A star stands for anything.
+/// The entries that `up` and `ctl adopt` create in a cluster directory. `*` is a wildcard.
 pub const OF_CLUSTER: &[&str] = &[
     "tls",
     "logs",
@@ -25,10 +24,10 @@ pub const OF_CLUSTER: &[&str] = &[
     "web-push.*",
 ];
 
-/// Names in the folder of a development CA.
+/// The entries in the directory of a development CA.
 pub const OF_CA: &[&str] = &["lock", "*.pem", "*.key"];
 
-/// Whether one of some names, which may have a star at an end, is meant.
+/// Whether `name` matches one of the patterns, each of which may start or end with `*`.
 pub fn is_among(names: &[&str], name: &str) -> bool {
     names
         .iter()
@@ -39,9 +38,8 @@ pub fn is_among(names: &[&str], name: &str) -> bool {
         })
 }
 
-/// Has git ignore a folder of ours with all that will be in it. Where other things lie in it as well, only what has one
-/// of our names; and a file that is there already stays as it is: a line on stderr says what it lacks. The folder works
-/// without it, so nothing fails here.
+/// Writes a `.gitignore` that covers all of `dir`, or only the patterns `ours` if `dir` has other entries too. An existing file is
+/// never changed; inside a repository, its missing patterns are reported on stderr. Errors are ignored, since the file is optional.
 pub fn ignore_itself(dir: &Path, ours: &[&str]) {
     if let Some(lacks) = lacking(dir, ours) {
         tell::note(format_args!(
@@ -66,7 +64,7 @@ pub fn ignore_itself(dir: &Path, ours: &[&str]) {
     }
 }
 
-/// The lines that a user's own file lacks, if the folder is in a repository.
+/// The patterns that an existing `.gitignore` lacks, if `dir` is inside a git repository.
 fn lacking(dir: &Path, ours: &[&str]) -> Option<String> {
     let text = fs::read_to_string(dir.join(IGNORE_FILE)).ok()?;
     let dir = dir.canonicalize().ok()?;

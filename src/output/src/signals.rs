@@ -5,7 +5,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::Failure;
 
-/// Listens from its making on; a signal that arrives while nobody waits is not lost.
+/// Handlers for SIGINT and SIGTERM. A signal that arrives between calls of [`Self::next`] is not lost.
 #[derive(Debug)]
 pub struct Signals {
     interrupt: Signal,
@@ -13,8 +13,8 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Starts to listen. A supervised process also watches stdin, a pipe that only its supervisor
-    /// holds: at its end the supervisor is gone, and the process ends at once, as if it had crashed.
+    /// Installs the handlers. A supervised process also watches stdin, a pipe from its supervisor: EOF means that the supervisor
+    /// is gone, and the process exits at once, without draining.
     pub fn listen(supervised: bool) -> Result<Self, Failure> {
         let interrupt = listen_to(SignalKind::interrupt())?;
         let terminate = listen_to(SignalKind::terminate())?;
@@ -29,7 +29,7 @@ impl Signals {
         Ok(Self { interrupt, terminate })
     }
 
-    /// Waits for the next request to stop.
+    /// Waits for the next SIGINT or SIGTERM.
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
@@ -38,17 +38,17 @@ impl Signals {
     }
 }
 
-/// Requests to read files anew. A process that listens does not end by them.
+/// A handler for SIGHUP, which then requests a reload instead of terminating the process.
 #[derive(Debug)]
 pub struct Hangups(Signal);
 
 impl Hangups {
-    /// Starts to listen.
+    /// Installs the handler.
     pub fn listen() -> Result<Self, Failure> {
         listen_to(SignalKind::hangup()).map(Self)
     }
 
-    /// Waits for the next one. Several that come while nobody waits are one. Cancel-safe.
+    /// Waits for the next SIGHUP. Signals that arrive between calls are coalesced. Cancel-safe.
     pub async fn next(&mut self) {
         self.0.recv().await;
     }

@@ -13,10 +13,10 @@ use std::sync::OnceLock;
 use crate::failure::{Exit, Failure};
 use crate::log;
 
-/// Why stdout did not take what was said, the first time.
+/// The first write error on stdout.
 static LOST: OnceLock<(io::ErrorKind, String)> = OnceLock::new();
 
-/// A line on stderr. One that cannot be written is dropped: a full disk must not end what reports it.
+/// Prints a line on stderr. Write errors are ignored, so that a full disk does not kill the process that reports it.
 pub fn note(line: impl fmt::Display) {
     if log::is_json() {
         return log::json::note(line);
@@ -24,7 +24,7 @@ pub fn note(line: impl fmt::Display) {
     let _ = writeln!(io::stderr().lock(), "{line}");
 }
 
-/// The error that ends the command, on stderr.
+/// Prints the error that ends the command on stderr.
 pub fn failure(failure: &Failure) {
     match log::is_json() {
         true => log::json::failure(failure),
@@ -32,16 +32,16 @@ pub fn failure(failure: &Failure) {
     }
 }
 
-/// A line of a command's result, on stdout, at once. If it cannot be written, the command fails in the end.
+/// Prints and flushes a line of the command's result on stdout. A write error is recorded for [`outcome`].
 pub fn say(line: impl fmt::Display) {
     if let Err(error) = write(line) {
-        // What `outcome` makes of it is not for whoever says a line.
+        // `outcome` handles the recorded error at exit.
         let _ = unheard(&error);
     }
 }
 
-/// A line on stdout of a process that serves: dropped when it cannot be written, since whoever listened is gone and clients
-/// are not. If stdout is redirected into a JSON log, the line becomes a log line.
+/// Prints a server's status line on stdout. Write errors are ignored: the reader may be gone while clients still need the server.
+/// If stdout is redirected into a JSON log, the line becomes a log line.
 pub fn announce(line: impl fmt::Display) {
     if log::is_json() && is_stdout_the_log() {
         return note(line);
@@ -63,13 +63,13 @@ fn write(line: impl fmt::Display) -> io::Result<()> {
     out.flush()
 }
 
-/// Whether all that was said has been written; for commands that go on for long, or take something back.
+/// Fails if an earlier write to stdout has failed. For commands that run for long, or must then undo a change.
 pub fn said() -> Result<(), Failure> {
     LOST.get().map_or(Ok(()), |(_, why)| Err(lost(why)))
 }
 
-/// Whether what is said on stdout is thrown away. A stdout that was closed is such a one too: Rust opens `/dev/null` in its
-/// place before anything of ours runs. For what is said once and never again.
+/// Whether stdout is `/dev/null`, which would lose output that is shown only once. This includes a closed stdout, in whose place the
+/// Rust runtime opens `/dev/null` before `main`.
 pub fn is_thrown_away() -> bool {
     is_null(io::stdout().as_fd())
 }
@@ -82,7 +82,7 @@ fn is_null(out: BorrowedFd<'_>) -> bool {
     matches!((out, null), (Ok(out), Ok(null)) if out.file_type().is_char_device() && out.rdev() == null.rdev())
 }
 
-/// Takes note that stdout did not take a part of the result, and gives the failure to end with.
+/// Records a write error on stdout, and returns the failure for the first such error.
 pub fn unheard(error: &io::Error) -> Failure {
     let (_, why) = LOST.get_or_init(|| (error.kind(), error.to_string()));
     lost(why)
@@ -96,8 +96,7 @@ fn lost(why: &str) -> Failure {
     )
 }
 
-/// What a command comes to, once what it had to say is reckoned in. A reader that has closed its pipe, as `head` does, has
-/// what it wanted.
+/// Combines a command's result with any recorded write error. A broken pipe is no failure: a reader such as `head` closes it on purpose.
 pub fn outcome(ended: Result<Exit, Failure>) -> Result<Exit, Failure> {
     match (ended, LOST.get()) {
         (Err(failure), Some((io::ErrorKind::BrokenPipe, why))) if failure == lost(why) => Ok(Exit::Holds),

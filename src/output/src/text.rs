@@ -6,13 +6,13 @@ use std::path::Path;
 
 use crate::failure::Failure;
 
-/// The mark of UTF-8 that some editors begin a file with.
+/// The UTF-8 byte order mark.
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Bytes of UTF-16 that are decoded at a time.
 const CHUNK_BYTES: u64 = 8 * 1024;
 
-/// Reads a file that is text.
+/// Reads a whole text file as UTF-8. `doing` names the operation in an IO error.
 pub fn read(doing: &str, path: &Path) -> Result<String, Failure> {
     let failed = |error: io::Error| Failure::io(doing, path, &error);
     let mut bytes = Vec::new();
@@ -20,7 +20,7 @@ pub fn read(doing: &str, path: &Path) -> Result<String, Failure> {
     let mut text = utf8(io::BufReader::new(file)).map_err(failed)?;
     text.read_to_end(&mut bytes).map_err(failed)?;
     if !bytes.contains(&b'\n') {
-        // Ends of lines as old Macs had them.
+        // Convert the CR line endings of classic Mac OS.
         bytes
             .iter_mut()
             .filter(|byte| **byte == b'\r')
@@ -33,7 +33,7 @@ pub fn read(doing: &str, path: &Path) -> Result<String, Failure> {
     })
 }
 
-/// The failure of a line that is no text.
+/// The failure for a line with an invalid encoding.
 pub fn not_text(path: &Path, line: usize) -> Failure {
     Failure::usage(
         "the file is neither UTF-8 nor UTF-16",
@@ -42,14 +42,14 @@ pub fn not_text(path: &Path, line: usize) -> Failure {
     )
 }
 
-/// The same text as UTF-8 without a mark. UTF-16 is decoded as it is read; any other input is passed through.
+/// Converts the input to UTF-8 without a byte order mark. UTF-16 is decoded as it is read; any other input is passed through.
 pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
     let mut start = Vec::new();
     text.by_ref().take(MARK.len() as u64).read_to_end(&mut start)?;
     let unit: fn([u8; 2]) -> u16 = match start[..] {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,
-        // Without a mark: these files begin with a character of ASCII.
+        // Without a byte order mark, assume that the first character is ASCII: its zero byte reveals UTF-16 and the byte order.
         [_, 0, ..] => u16::from_le_bytes,
         [0, ..] => u16::from_be_bytes,
         _ => {
