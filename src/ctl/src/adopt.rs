@@ -43,13 +43,13 @@ pub struct AdoptArgs {
     app: String,
 }
 
-/// Registers the app, makes the key, and writes the file: first, so that no secret is made that a full disk has no room
-/// for. The keys of an app that is registered stay, and with them every other `cluster.json` of that app.
+/// Registers the app, creates the API key and writes the file. The file is staged first, so that a full disk cannot lose a new secret.
+/// An existing app keeps its keys, so its other copies of `cluster.json` stay valid.
 pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let mut file = adopted(&args)?;
     let key = match args.server_apis.is_empty() {
         true => None,
-        // The file before this one, which may still be in use elsewhere, keeps its own.
+        // A new key id, so that the key of an earlier file, which may still be in use, stays valid.
         false => {
             let kid = format!("adopt-{:08x}", rand::random::<u32>());
             Some(api_key::generate(&file.app_id, &kid)?)
@@ -180,7 +180,7 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
     })
 }
 
-/// Takes in an argument of `--observe`.
+/// Applies one `--observe` argument to the node that it names.
 fn observe(argument: &str, nodes: &mut [NodeRecord]) -> Result<(), Failure> {
     let parsed = argument.split_once('=').and_then(|(id, addr)| {
         let place = nodes.iter().position(|node| node.id == id)?;

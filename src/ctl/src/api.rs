@@ -26,7 +26,7 @@ pub struct ApiArgs {
     idempotency_key: Option<String>,
 }
 
-/// Asks, and prints the answer. An answer that is an error is a failure.
+/// Sends the request and prints the response body. A status other than 2xx makes the exit code 1.
 pub async fn run(args: ApiArgs) -> Result<Exit, Failure> {
     let file = ClusterFile::read(&args.cluster)?;
     let body = args.body.unwrap_or_default();

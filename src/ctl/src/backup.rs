@@ -83,7 +83,7 @@ pub struct Scope {
     pub allow_missing: bool,
 }
 
-/// A copy that was made.
+/// The report of a completed backup.
 #[derive(Debug, serde::Serialize)]
 pub struct Copied {
     /// The source of the meta shard.
@@ -96,7 +96,7 @@ pub struct Copied {
     without_quorum: Vec<ShardId>,
     folder: PathBuf,
     bytes: u64,
-    /// The level that a release must know to open it.
+    /// The cluster version that a release must support to open the backup.
     level: u16,
     holds: Option<Contents>,
 }
@@ -116,7 +116,7 @@ impl fmt::Display for Copied {
     }
 }
 
-/// Makes the copy.
+/// Takes the backup. If it is complete and every shard had a quorum, also updates the cluster's backup metric.
 pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     let (node, folder) = args.node_and_destination()?;
     let scope = Scope {
@@ -157,7 +157,7 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// Backs up to an S3-compatible store. The copy is looked at here before it goes.
+/// Backs up to an S3-compatible store. The backup is staged and verified locally before the upload.
 async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) -> Result<Copied, Failure> {
     if object.exists().await.map_err(s3::failure)? {
         return Err(Failure::usage(
@@ -166,7 +166,7 @@ async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) ->
             "choose another name: backups are never overwritten",
         ));
     }
-    // Before the copy is made, which takes long: a key that may not write is found out now.
+    // Start the upload before the slow download, so that credentials without write access fail early.
     let upload = object.begin().await.map_err(s3::failure)?;
     let mut signals = Signals::listen(false)?;
     let copied = tokio::select! {
@@ -188,7 +188,7 @@ async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) ->
 
 async fn copy_and_send(admin: &Admin, scope: Scope, upload: &Upload<'_>) -> Result<Copied, Failure> {
     let temporary = std::env::temp_dir();
-    // Removed when this is over, however it ends.
+    // Removed on drop, including after an error or a cancellation.
     let here = tempfile::Builder::new().prefix("throng-copy-").tempdir();
     let here = here.map_err(|error| Failure::io("staging the backup", &temporary, &error))?;
     let folder = here.path().join("copy");
@@ -205,9 +205,9 @@ async fn copy_and_send(admin: &Admin, scope: Scope, upload: &Upload<'_>) -> Resu
     Ok(copied)
 }
 
-/// Begins to write a copy into a new folder.
+/// Creates the directory of a new backup, and returns its writer.
 pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
-    // The secrets of all apps are in it.
+    // Mode 0700, because a backup contains the secrets of all apps.
     match DirBuilder::new().mode(0o700).create(folder) {
         // A missing parent is a typo or a volume that is not mounted, and the backup would land on the wrong disk.
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -232,7 +232,7 @@ pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
     })
 }
 
-/// What a copy holds, which has to be whole.
+/// Verifies a backup and returns its contents. Fails if it is corrupt.
 pub async fn look_at(folder: &Path) -> Result<Contents, Failure> {
     let copied = folder.to_owned();
     let looked = tokio::task::spawn_blocking(move || store_check::apart(&copied)).await;
@@ -349,7 +349,7 @@ fn lagging(node: NodeId, folder: &Path, missing: &str) -> Failure {
     )
 }
 
-/// What a copy lacks of that which was carried out before it was begun, by shards.
+/// Describes the shards whose index in `ends` is below that in `wanted`; `None` if there are none.
 fn missing(wanted: &BTreeMap<u32, u64>, ends: &BTreeMap<u32, u64>) -> Option<String> {
     let lacks = wanted.iter().filter_map(|(shard, wanted)| {
         let end = ends.get(shard).copied().unwrap_or_default();

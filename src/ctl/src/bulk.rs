@@ -54,7 +54,6 @@ pub struct GroupArgs {
     json: bool,
 }
 
-/// Runs a subcommand.
 pub async fn run(command: MembersCommand) -> Result<Exit, Failure> {
     let common = match &command {
         MembersCommand::Import(args) => &args.common,

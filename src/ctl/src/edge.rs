@@ -33,9 +33,9 @@ struct Edges {
 struct EdgeLine {
     id: String,
     address: String,
-    /// Whether its settings say where its metrics are.
+    /// Whether `cluster.json` has an `observe` address for the edge.
     observed: bool,
-    /// None for an edge that does not answer, or whose metrics nobody can ask for.
+    /// `None` if the edge does not respond, or has no `observe` address.
     clients: Option<u64>,
     /// None also for an edge of an older release.
     history: Option<History>,
@@ -44,25 +44,25 @@ struct EdgeLine {
     busiest: Vec<BusyChannel>,
 }
 
-/// Since the edge has started.
+/// History cache statistics. The counters run from the start of the edge.
 #[derive(Debug, PartialEq, Serialize)]
 struct History {
-    /// Pages that readers got, and their bytes.
+    /// Pages served to clients, and their bytes.
     pages: u64,
     bytes: u64,
-    /// Bytes that were read from core nodes for them.
+    /// Bytes fetched from core nodes.
     core_bytes: u64,
-    /// Bytes that were read from the edge's disk.
+    /// Bytes read from the edge's disk cache.
     disk_bytes: u64,
-    /// The part of the bytes that was kept; none before the first page.
+    /// The cache hit ratio by bytes; `None` before the first page.
     kept_ratio: Option<f64>,
-    /// Bytes in memory now.
+    /// The current size of the in-memory cache.
     memory_bytes: u64,
-    /// Pieces that had to leave the memory.
+    /// Cache entries evicted from memory.
     evictions: u64,
 }
 
-/// Shows it.
+/// Prints the metrics of all edges. The exit code is 1 if an edge with an `observe` address does not respond.
 pub async fn run(args: EdgeArgs) -> Result<Exit, Failure> {
     let file = ClusterFile::read(&args.cluster)?;
     let edges = file.nodes.iter().filter(|node| node.core_id().is_none());
@@ -106,7 +106,7 @@ fn history(figures: &Figures) -> Option<History> {
         bytes,
         core_bytes,
         disk_bytes: of_pages("_disk_bytes_total")?,
-        // What is read to be kept may be more than anybody has read yet.
+        // Clamped, because the cache may have fetched more than clients have read so far.
         kept_ratio: (bytes > 0).then(|| (1.0 - core_bytes as f64 / bytes as f64).max(0.0)),
         memory_bytes: of_pages("_memory_bytes")?,
         evictions: of_pages("_evictions_total")?,

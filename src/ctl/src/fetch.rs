@@ -21,7 +21,7 @@ pub struct FetchArgs {
     folder: PathBuf,
 }
 
-/// Reads the copy into a folder, and looks whether it is whole.
+/// Downloads the backup into a new directory, and verifies it.
 pub async fn run(args: FetchArgs) -> Result<Exit, Failure> {
     s3::refuse_url(
         &args.folder,

@@ -20,10 +20,10 @@ use tokio::time::{Instant, sleep};
 
 use spread::SpreadArgs;
 
-/// How long a node may take to lead what others have let go of: two elections of nodes that are an ocean apart.
+/// How long a leadership transfer may take: two elections between nodes on different continents.
 const TAKE_OVER: Duration = Duration::from_secs(10);
 
-/// Between two questions whether it does: a fraction of an election.
+/// Polling interval during a transfer: a fraction of an election.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The arguments of `throng ctl leaders`.
@@ -72,13 +72,13 @@ pub(super) fn core_node(text: &str) -> Result<u64, String> {
         .map_err(|_| "expected a core node id, such as 2 or core-2".to_owned())
 }
 
-/// Shows leaders, or moves some.
+/// Lists the leaders, or runs `move` or `spread`.
 pub async fn run(args: LeadersArgs) -> Result<Exit, Failure> {
     match (args.command, args.cluster) {
         (Some(LeadersCommand::Move(wanted)), _) => hand_over(wanted).await,
         (Some(LeadersCommand::Spread(args)), _) => spread::run(args).await,
         (None, dir) => {
-            // The command line asks for it.
+            // clap requires `--cluster` if there is no subcommand.
             let admin = Admin::open(&dir.unwrap_or_default()).await?;
             let seen = Seen::look(&admin).await;
             tell::say(match args.json {
@@ -91,11 +91,11 @@ pub async fn run(args: LeadersArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// All core nodes, as they answered.
+/// The leadership of the cluster, merged from the reports of all core nodes.
 #[derive(Debug)]
 struct Seen {
     told: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>,
-    /// Who leads each shard.
+    /// The leader of each shard, if one is known.
     shards: BTreeMap<ShardId, Option<NodeId>>,
     /// The newest map; `None` while every node holds every shard.
     placed: Option<ShardsReport>,
@@ -125,7 +125,7 @@ impl Seen {
                     continue;
                 }
                 let known = shards.entry(*shard).or_default();
-                // Whoever leads knows it first.
+                // A node's claim to lead wins, because the others may not know of its election yet.
                 if known.is_none() || *leader == Some(node) {
                     *known = *leader;
                 }
@@ -140,7 +140,7 @@ impl Seen {
         info.is_none_or(|info| info.voters.contains(&node))
     }
 
-    /// A node, as the first that answers has it.
+    /// A node's region and rank, according to the first node that responded.
     fn describe(&self, node: NodeId) -> Option<&LeaderNode> {
         let (_, status) = answers(&self.told).next()?;
         status.nodes.iter().find(|known| known.node == node)
@@ -168,7 +168,7 @@ impl Seen {
         silent.map(|(node, _)| *node).collect()
     }
 
-    /// Nodes that are preferred to one, and answer.
+    /// The responding nodes that rank above `node` in the leader preference.
     fn preferred_to(&self, node: NodeId) -> Vec<NodeId> {
         let Some(rank) = self.rank(node) else {
             return Vec::new();
@@ -223,7 +223,7 @@ impl Seen {
         format!("{:<8} {region:<12} {says}", format!("core-{node}"))
     }
 
-    /// Who is to lead, in words.
+    /// Describes the leader preference.
     fn wish(&self) -> String {
         let mut places: BTreeMap<u32, Vec<String>> = BTreeMap::new();
         for node in self.told.keys() {
@@ -241,7 +241,7 @@ impl Seen {
         }
     }
 
-    /// Whether all nodes have the same regions and the same wish.
+    /// Whether all responding nodes report the same regions and ranks.
     fn agrees(&self) -> bool {
         let wish = |status: &LeadersStatus| -> Vec<_> {
             let nodes = status.nodes.iter();
@@ -286,7 +286,7 @@ struct Report {
 struct NodeReport {
     id: String,
     region: Option<String>,
-    /// Its place among those that are to lead, from 0; none if nobody is preferred.
+    /// The node's rank in the leader preference, from 0; `None` if no preference is configured.
     place: Option<u32>,
     answers: bool,
     leads: Vec<u32>,
@@ -307,7 +307,7 @@ fn answers(
     })
 }
 
-/// Hands shards to the node that the operator names.
+/// Runs `throng ctl leaders move`.
 async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let seen = Seen::look(&admin).await;
@@ -329,7 +329,7 @@ async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
     Ok(take(&admin, &seen, wanted, to).await)
 }
 
-/// Has a node take shards from those that lead them, and says what came of it.
+/// Transfers leadership of the `wanted` shards to a node, waits for it, and prints the result.
 async fn take(admin: &Admin, seen: &Seen, wanted: BTreeSet<ShardId>, to: NodeId) -> Exit {
     let mut stay = ask_leaders(admin, seen, &wanted, to).await;
     let going = wanted.iter().copied().filter(|shard| !stay.contains_key(shard));
@@ -418,7 +418,7 @@ fn wanted(seen: &Seen, args: &MoveArgs) -> Result<BTreeSet<ShardId>, Failure> {
     }
 }
 
-/// Asks whoever leads the shards to hand them over; returns those that stay, and why.
+/// Requests a transfer from each shard's leader. Returns the shards that do not move, with the reasons.
 async fn ask_leaders(
     admin: &Admin,
     seen: &Seen,
@@ -449,7 +449,7 @@ async fn ask_leaders(
     stay
 }
 
-/// Waits until a node leads shards; returns those that it does not lead in time.
+/// Waits until `to` leads `shards`. Returns those that it still does not lead at the timeout.
 async fn await_leader(admin: &Admin, mut shards: BTreeSet<ShardId>, to: NodeId) -> BTreeSet<ShardId> {
     let deadline = Instant::now() + TAKE_OVER;
     while !shards.is_empty() && Instant::now() < deadline {
@@ -469,7 +469,7 @@ mod tests {
 
     use super::*;
 
-    /// What a node of three says of who leads shards 0, 1 and so on; nodes 1 and 2 are in eu, which is preferred or not.
+    /// A node's report of the leaders of shards 0, 1, … (0 for none). Nodes 1 and 2 are in `eu`, which ranks first if `prefers` is set.
     fn status(leaders: &[u64], prefers: bool) -> NodeAnswer<LeadersStatus> {
         let node = |id| LeaderNode {
             node: NodeId(id),
@@ -492,7 +492,7 @@ mod tests {
 
     #[test]
     fn leaders_are_shown_by_what_they_say_themselves() {
-        // Node 1 has not heard yet that 3 leads shard 1.
+        // Node 1 does not know yet that node 3 leads shard 1.
         let all = seen([
             status(&[1, 2, 0], true),
             status(&[1, 3, 0], true),

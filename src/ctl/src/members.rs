@@ -27,7 +27,7 @@ pub struct MemberArgs {
     json: bool,
 }
 
-/// What taking a right away came to, as the Server API answers.
+/// The Server API's response to a kick or a mute.
 #[derive(Debug, Deserialize)]
 struct Fenced {
     version: u64,
@@ -60,7 +60,7 @@ pub async fn kick(args: MemberArgs) -> Result<Exit, Failure> {
     fence(&args, Method::DELETE, "", String::new(), &what).await
 }
 
-/// Lets a member send nothing for so many seconds, or send again if for none.
+/// Mutes a member for `seconds`, or unmutes them if it is 0.
 pub async fn mute(args: MemberArgs, seconds: u64) -> Result<Exit, Failure> {
     let (user, group) = (&args.user, &args.group);
     if seconds == 0 {
@@ -72,8 +72,8 @@ pub async fn mute(args: MemberArgs, seconds: u64) -> Result<Exit, Failure> {
     fence(&args, Method::PUT, "/mute", body, &what).await
 }
 
-/// Asks, and says what it came to. What some shard has not taken yet is no failure: the shard takes it as soon as it has
-/// a quorum, and sequences nothing before.
+/// Sends the request and prints the result. Pending channels are no failure: their shards commit the fence once they have a quorum,
+/// and accept no messages without one.
 async fn fence(
     args: &MemberArgs,
     method: Method,

@@ -140,7 +140,6 @@ pub struct DrainArgs {
     node: u64,
 }
 
-/// Does it.
 pub async fn run(command: NodeCommand) -> Result<Exit, Failure> {
     match command {
         NodeCommand::List(args) => list(args).await,
@@ -294,7 +293,7 @@ fn line(node: &NodeStanding, seen: &ClusterNodes) -> String {
     format!("{:<8} {address:<24} {says}", format!("core-{}", node.node))
 }
 
-/// Has a node lead nothing, if the others can go on without it.
+/// Transfers all leadership away from a node, if the cluster stays available without it.
 async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     let Common { cluster, dry_run } = args.common;
     let (name, node) = (format!("core-{}", args.node), NodeId(args.node));
@@ -339,7 +338,7 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// Why a node is still needed, and what to do.
+/// The reason why a node cannot be drained now, and the remedy.
 fn hindrance(seen: &ClusterNodes, node: NodeId) -> Option<(String, String)> {
     if !seen.nodes.iter().any(|known| known.node == node) {
         return Some((
@@ -384,10 +383,10 @@ struct Report {
 #[derive(Debug, Serialize)]
 struct NodeReport {
     id: String,
-    /// None for one that leaves.
+    /// `None` for a node that is leaving.
     address: Option<String>,
     answers: bool,
-    /// In how many shards it has a vote.
+    /// The number of shards in which it votes.
     votes: u32,
     leads: u32,
     #[serde(flatten)]

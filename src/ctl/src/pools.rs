@@ -62,7 +62,6 @@ pub struct TenantArgs {
     group: Option<GroupId>,
 }
 
-/// Runs a subcommand.
 pub async fn run(command: PoolsCommand) -> Result<Exit, Failure> {
     let assign = |TenantArgs { app, group }, pool| ShardsChange::Assign {
         tenant: Tenant { app, group },

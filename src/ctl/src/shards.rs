@@ -90,7 +90,6 @@ pub struct ChangeArgs {
     dry_run: bool,
 }
 
-/// Runs a subcommand.
 pub async fn run(command: ShardsCommand) -> Result<Exit, Failure> {
     let set_closed = |shard, closed| ShardsChange::SetClosed {
         shard: ShardId(shard),

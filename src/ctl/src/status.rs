@@ -43,7 +43,7 @@ struct ShardLine {
     last_log: u64,
     applied: u64,
     failed: Option<String>,
-    /// Whether it only waits.
+    /// Whether `failed` describes a waiting replica rather than a stopped one.
     #[serde(skip)]
     waits: bool,
 }
@@ -52,9 +52,9 @@ struct ShardLine {
 struct NodeLine {
     id: String,
     address: String,
-    /// None where nobody knows one.
+    /// `None` if the node has no region, or its metrics are unavailable.
     region: Option<String>,
-    /// What it runs and speaks with other nodes; none where nobody knows, or it does not say it.
+    /// The release and the newest wire version; `None` if the node's metrics are unavailable or lack them.
     version: Option<String>,
     wire: Option<u16>,
     answers: bool,
@@ -70,11 +70,11 @@ struct NodeLine {
 struct EdgeLine {
     id: String,
     address: String,
-    /// None where nobody knows one.
+    /// `None` if the edge has no region, or its metrics are unavailable.
     region: Option<String>,
     version: Option<String>,
     wire: Option<u16>,
-    /// None where nobody knows: `cluster.json` does not say where to ask.
+    /// `None` if `cluster.json` has no `observe` address for the edge.
     ready: Option<bool>,
     missing: Option<String>,
     clients: Option<u64>,
@@ -84,7 +84,7 @@ struct EdgeLine {
 struct Status {
     unreachable: Vec<String>,
     shards: Vec<ShardLine>,
-    /// None where nobody who could be asked knows.
+    /// Whether all shards are available to clients; `None` if the reachable processes cannot determine that.
     serves: Option<bool>,
     verdict: String,
     problems: Vec<String>,
@@ -96,7 +96,7 @@ struct Status {
     warnings: Vec<String>,
     /// How many more core nodes may fail, whichever they are.
     tolerated_failures: usize,
-    /// What all nodes can do, as the core nodes know it.
+    /// The highest cluster version that a core node reports.
     level: Option<u16>,
     /// None if no reachable node reports them.
     cluster_id: Option<String>,
@@ -107,7 +107,7 @@ struct Status {
     not_members: Vec<String>,
 }
 
-/// Shows it.
+/// Queries all processes, and prints the diagnosis.
 pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let (mut seen, declared) = tokio::join!(look(admin.file(), &admin), admin.declared());
@@ -127,7 +127,7 @@ pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
             args.shards,
         ));
     }
-    // Edges come and go: what the code tells is whether the core is whole.
+    // The exit code reflects only the core nodes, because edges come and go.
     let whole = status.unreachable.is_empty()
         && status.unavailable_shards.is_empty()
         && seen
@@ -275,7 +275,7 @@ fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
     let (version, wire) = runs
         .iter()
         .find_map(|(version, wire)| Some(((*version)?, (*wire)?)))?;
-    // The first release says nothing of itself.
+    // A node of the first release reports no wire version, so it counts as different.
     if runs.len() > 1 {
         return Some("the nodes may run different releases: see `throng ctl upgrade`".to_owned());
     }

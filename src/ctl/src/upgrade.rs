@@ -34,11 +34,11 @@ enum UpgradeCommand {
     Finish(finish::FinishArgs),
 }
 
-/// Shows what all nodes run, or finishes an upgrade.
+/// Lists the release of each node, or runs `finish`.
 pub async fn run(args: UpgradeArgs) -> Result<Exit, Failure> {
     let dir = match (args.command, args.cluster) {
         (Some(UpgradeCommand::Finish(args)), _) => return finish::run(args).await,
-        // The command line asks for it.
+        // clap requires `--cluster` if there is no subcommand.
         (None, dir) => dir.unwrap_or_default(),
     };
     let admin = Admin::open(&dir).await?;
@@ -46,7 +46,7 @@ pub async fn run(args: UpgradeArgs) -> Result<Exit, Failure> {
     Ok(show(&seen, args.json))
 }
 
-/// Says what there is. The exit code tells whether something keeps the level from rising.
+/// Prints the state of the upgrade. The exit code is 1 if a node blocks it.
 fn show(seen: &ClusterVersions, json: bool) -> Exit {
     match json {
         true => tell::say(serde_json::to_string(&Report::of(seen)).unwrap_or_default()),
@@ -58,7 +58,7 @@ fn show(seen: &ClusterVersions, json: bool) -> Exit {
     }
 }
 
-/// Whether the level is as high as it gets with this release.
+/// Whether the cluster version is the newest that this release supports.
 fn is_finished(seen: &ClusterVersions) -> bool {
     seen.level >= seen.newest
 }
@@ -111,10 +111,10 @@ fn text(seen: &ClusterVersions) -> String {
     lines.join("\n")
 }
 
-/// How far the upgrade is, and what to do next.
+/// Summarizes the state of the upgrade and the next step.
 fn verdict(seen: &ClusterVersions) -> String {
     let ClusterVersions { level, newest, .. } = seen;
-    // Where the last attempt was interrupted, some folders are ahead.
+    // An interrupted `finish` may already have raised the format of some data directories.
     let is_begun = seen.nodes.iter().any(|node| node.format > Some(*level));
     let back = match is_begun {
         true => "Finishing has begun: older releases already reject some data directories",
@@ -184,18 +184,18 @@ fn remedy(peer: PeerId, why: HoldsBack) -> String {
 #[derive(Debug, Serialize)]
 struct Report {
     level: u16,
-    /// The highest level that the release knows.
+    /// The newest cluster version that the release supports.
     newest: u16,
     finished: bool,
     nodes: Vec<NodeReport>,
-    /// What keeps the level from rising, each with what to do.
+    /// The nodes that block the upgrade, each with its remedy.
     held_back: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
 struct NodeReport {
     id: String,
-    /// None for a release that does not say it, and where nobody knows.
+    /// The release; `None` if it is unknown, or too old to report itself.
     version: Option<String>,
     wire: Option<u16>,
     format: Option<u16>,

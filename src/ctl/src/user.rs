@@ -43,9 +43,9 @@ struct User {
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct EdgeLine {
     id: String,
-    /// None if it has none, or is of a version that does not say it.
+    /// `None` if the edge has no region, or its release does not report it.
     region: Option<String>,
-    /// Where clients reach it; none where nobody knows.
+    /// The edge's client address, if the edge reports it or `cluster.json` has it.
     address: Option<String>,
 }
 
@@ -110,7 +110,7 @@ fn line(at: OnlineAt, file: &ClusterFile) -> EdgeLine {
 }
 
 fn text(user: &User) -> String {
-    // In quotes, where nothing that is in a name is taken for what is said of it.
+    // Quoted and escaped, so that a name cannot imitate the rest of the output.
     let name = format!("{:?}", user.user);
     let mut lines = vec![match user.edges.len() {
         0 => format!("{name} is not online"),

@@ -66,7 +66,7 @@ pub async fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// The stores of a folder, whichever it is.
+/// Finds the stores in a backup, a node's data directory, or the directory of `throng up`.
 fn stores(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     let one = [folder.to_owned(), folder.join(STORE_FOLDER)]
         .into_iter()

@@ -26,10 +26,10 @@ pub(super) struct SpreadArgs {
     dry_run: bool,
 }
 
-/// The shards that nodes are to take from others.
+/// The shards to transfer, by their new leader.
 type Moves = BTreeMap<NodeId, BTreeSet<ShardId>>;
 
-/// Moves leaders until all core nodes that may lead have about as many.
+/// Transfers leadership until the eligible core nodes lead about equally many shards.
 pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let seen = Seen::look(&admin).await;
@@ -85,7 +85,7 @@ struct Led {
     candidates: Vec<NodeId>,
 }
 
-/// The transfers after which the candidates lead about as many shards of each plane, and in all.
+/// Plans the transfers that balance leadership among the candidates, per plane and overall.
 fn moves(shards: &BTreeMap<ShardId, Option<NodeId>>, candidates: impl Fn(ShardId) -> Vec<NodeId>) -> Moves {
     let mut planes: BTreeMap<u32, Vec<Led>> = BTreeMap::new();
     for (&shard, leader) in shards {
@@ -155,7 +155,7 @@ fn paths(plane: &[Led], from: NodeId) -> BTreeMap<NodeId, BTreeMap<ShardId, Node
     paths
 }
 
-/// Shards of one plane bear about the same load. The meta shard counts as one of management.
+/// The index of a shard's plane, whose shards have about equal load. The meta shard counts as a management shard.
 fn plane(shard: ShardId) -> u32 {
     shard.0.saturating_sub(1) / SHARDS_PER_PLANE_MAX
 }
@@ -164,7 +164,7 @@ fn plane(shard: ShardId) -> u32 {
 mod tests {
     use super::*;
 
-    /// How many shards each node leads, of each plane and in all.
+    /// How many shards each node leads, per plane and overall.
     fn counts(shards: &BTreeMap<ShardId, Option<NodeId>>, nodes: &[NodeId]) -> Vec<Vec<usize>> {
         let of = |node: &NodeId, wanted: Option<u32>| {
             let led = shards.iter().filter(|(shard, leader)| {
@@ -184,7 +184,7 @@ mod tests {
         let ids = (0..=6).chain(101..=108).chain([201, 202, 203]).map(ShardId);
         let ids: Vec<ShardId> = ids.collect();
         for case in 0_usize..500 {
-            // Nodes up to 6 lead; those that may are the first one to five.
+            // The initial leaders are among nodes 1 to 6. The candidates are the first one to five nodes.
             let nodes: Vec<NodeId> = (1..=1 + case as u64 % 5).map(NodeId).collect();
             let leader =
                 |place: usize| NodeId(((place * (case + 3) + case * case / 7) % (case % 6 + 1)) as u64 + 1);

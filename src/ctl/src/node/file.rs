@@ -4,8 +4,8 @@ use throng_admin::cluster_file::{ClusterFile, NodeRecord};
 use throng_admin::host_port::HostPort;
 use throng_protocol::cluster::ClusterNodes;
 
-/// Adds core nodes that the file does not know, and takes out those that the cluster has no more. `observe` says where one of them
-/// serves HTTP.
+/// Adds the core nodes that the file lacks, and removes those that have left the cluster. `observe` sets one node's health and
+/// metrics address.
 pub(super) fn align(file: &mut ClusterFile, seen: &ClusterNodes, observe: Option<(u64, HostPort)>) {
     for node in &seen.nodes {
         if let Some(addr) = node.address.as_ref().and_then(|address| address.parse().ok()) {
@@ -23,7 +23,7 @@ pub(super) fn align(file: &mut ClusterFile, seen: &ClusterNodes, observe: Option
         node.into_iter()
             .for_each(|node| node.observe = Some(observe.clone()));
     }
-    // Whoever used the Server API of a node that is gone needs another.
+    // If the default Server API URL was that of a removed node, use another node's.
     if gone
         .iter()
         .any(|node| node.server_api.is_some() && node.server_api == file.server_api)

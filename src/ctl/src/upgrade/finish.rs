@@ -16,10 +16,10 @@ use super::{is_finished, name, show, with_edges_of};
 use crate::backup;
 use crate::leaders::core_node;
 
-/// How long all shards may take to take the level over: an election of each, and more.
+/// How long all shards may take to apply the new cluster version. It allows for an election in each.
 const TAKE_OVER: Duration = Duration::from_secs(10);
 
-/// Between two questions whether they have: a fraction of an election.
+/// Polling interval meanwhile: a fraction of an election.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The arguments of `throng ctl upgrade finish`.
@@ -51,7 +51,7 @@ fn edge(text: &str) -> Result<u64, String> {
         .map_err(|_| "expected an edge id, such as 2 or edge-2".to_owned())
 }
 
-/// Raises the level, unless a node keeps it from rising.
+/// Raises the cluster version, unless a node blocks that.
 pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let without: Vec<EdgeId> = args.without_edge.iter().copied().map(EdgeId).collect();
@@ -135,7 +135,7 @@ fn no_backup(dir: &Path, seen: &ClusterVersions) -> String {
     )
 }
 
-/// A folder that takes no copy may have that of an attempt which was interrupted after it.
+/// Adjusts the advice for a refused backup directory: it may hold the backup of an earlier, interrupted attempt.
 fn or_copied_before(failure: Failure) -> Failure {
     let next = match failure.exit {
         Exit::Usage => {
@@ -147,7 +147,7 @@ fn or_copied_before(failure: Failure) -> Failure {
     Failure { next, ..failure }
 }
 
-/// Where a copy is to go, if one is wanted. On a terminal that is asked for if the command line does not say it.
+/// The backup directory, or `None` to skip the backup. Without either flag, it prompts on a terminal and fails otherwise.
 fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
     if args.backup.is_some() || args.without_backup {
         return Ok(args.backup.clone());
@@ -177,7 +177,7 @@ fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
     }
 }
 
-/// Waits until every replica has taken the level over, which the leaders of the shards see to, and tells what there is then.
+/// Waits up to the timeout for every node to apply the new cluster version, and returns the last survey.
 async fn until_taken_over(admin: &Admin, mut seen: ClusterVersions) -> ClusterVersions {
     let deadline = Instant::now() + TAKE_OVER;
     let is_behind = |seen: &ClusterVersions| {
@@ -202,7 +202,7 @@ async fn until_taken_over(admin: &Admin, mut seen: ClusterVersions) -> ClusterVe
     seen
 }
 
-/// What there is now. The node that says it may not have heard yet that the level has risen.
+/// The new survey, with a cluster version that never decreases: the responding node may not know of the raise yet.
 fn since(before: &ClusterVersions, now: ClusterVersions) -> ClusterVersions {
     ClusterVersions {
         level: now.level.max(before.level),
