@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use throng_output::failure::Failure;
 
-/// The file of this program, for starting it again as a child.
+/// The path of this executable, for spawning child processes.
 pub fn binary() -> Result<PathBuf, Failure> {
     env::current_exe().map_err(|error| {
         let what = format!("this binary cannot be found: {error}");
@@ -13,7 +13,7 @@ pub fn binary() -> Result<PathBuf, Failure> {
     })
 }
 
-/// A command line of this program, for a shell.
+/// Formats a shell command that runs this program with `args`.
 pub fn command<'a>(args: impl IntoIterator<Item = &'a str>) -> String {
     let cargo = env::var_os("CARGO").is_some();
     let called = Called {
@@ -28,17 +28,17 @@ pub fn command<'a>(args: impl IntoIterator<Item = &'a str>) -> String {
     called.command(args)
 }
 
-/// What is known of how this process was started.
+/// How this process was invoked.
 #[derive(Debug, Clone, Default)]
 struct Called {
-    /// The program as it was typed.
+    /// `argv[0]`.
     name: Option<PathBuf>,
-    /// Its file.
+    /// The path of the executable.
     binary: Option<PathBuf>,
     folder: Option<PathBuf>,
-    /// The folder of the package that cargo runs, if cargo started this. It tells all that is started by what it starts.
+    /// `CARGO_MANIFEST_DIR`, if cargo started this process or one of its ancestors.
     package: Option<PathBuf>,
-    /// Where shells look for programs.
+    /// The directories of `PATH`.
     path: Vec<PathBuf>,
 }
 
@@ -54,7 +54,7 @@ impl Called {
         };
         let by_cargo = self.package.is_some() && self.package == self.folder;
         match name.to_str() {
-            // These are the names by which `cargo run` starts it.
+            // The values of `argv[0]` under `cargo run`.
             Some("target/debug/throng") if by_cargo => return "cargo run --".to_owned(),
             Some("target/release/throng") if by_cargo => return "cargo run --release --".to_owned(),
             _ => {}
@@ -66,7 +66,7 @@ impl Called {
     }
 }
 
-/// A word as a shell takes it for one.
+/// Quotes a word for a POSIX shell, if necessary.
 fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:=,@%".contains(c);
     match !word.is_empty() && word.chars().all(is_plain) {
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(by_cargo.command(["up"]), "cargo run --release -- up");
         by_cargo.name = Some("target/debug/throng".into());
         assert_eq!(by_cargo.command(["up"]), "cargo run -- up");
-        // A test of the package, which cargo started, has started this one.
+        // Started by a test, from which it inherits cargo's variables.
         by_cargo.name = Some("/src/throng/target/debug/throng".into());
         assert_eq!(by_cargo.command(["up"]), "/src/throng/target/debug/throng up");
     }

@@ -34,10 +34,10 @@ use entering::{Target, enter};
 use talk::Talk;
 use waiting::Waiting;
 
-/// How long a line is retried before chat says that it was not sent.
+/// How long the first connection and each request are retried before chat reports a failure.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// The content type of the signal that somebody writes a message.
+/// The content type of the typing indicator signal.
 const TYPING: &str = "typing";
 
 /// The arguments of `throng chat`.
@@ -66,14 +66,14 @@ pub struct ChatArgs {
     no_skip: bool,
 }
 
-/// Where one talks.
+/// The channel that the chat is in.
 #[derive(Debug, Clone)]
 struct Room {
     group: GroupId,
     channel: ChannelId,
 }
 
-/// Chats until the input ends or a signal comes.
+/// Runs the chat until the input ends or a signal arrives.
 pub fn run(args: ChatArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
     Box::pin(run_chat(args))
 }
@@ -94,7 +94,7 @@ async fn run_chat(args: ChatArgs) -> Result<Exit, Failure> {
     let mut waiting = Waiting::new(&client, &file.edges);
     let allow_skip = is_interactive() && !args.no_skip;
     let arrived = async {
-        // What is asked for goes out as soon as there is a session; if there never is one, the reason for that is told.
+        // The requests are queued until the session opens. If it never does, `open` reports the reason.
         let entered = async { Ok::<_, Failure>(enter(&client, target, allow_skip).await) };
         let ((), entered) = tokio::try_join!(open(&client, &sdk, &file.edges), entered)?;
         Talk::begin(&client, entered?).await
@@ -129,7 +129,7 @@ fn device_name() -> String {
     }
 }
 
-/// Waits until an edge has let the client in.
+/// Waits until an edge has accepted the session.
 async fn open(client: &Client, sdk: &Sdk, edges: &[String]) -> Result<(), Failure> {
     match tokio::time::timeout(PATIENCE, client.opened()).await {
         Ok(opened) => opened.map_err(|reason| sdk.refused(&ConnectError::Closed(reason))),
@@ -149,15 +149,14 @@ fn is_interactive() -> bool {
     std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
 }
 
-/// Whether a stream shows what is written in another way than the rest: a terminal does that can, and nobody asked for plain
-/// text.
+/// Whether to use ANSI styles: the stream is a terminal, `TERM` is set and not `dumb`, and `NO_COLOR` is empty or unset.
 fn is_styled(stream: &impl IsTerminal) -> bool {
     let plain = std::env::var_os("NO_COLOR").is_some_and(|set| !set.is_empty());
     let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
     stream.is_terminal() && !plain && !dumb
 }
 
-/// A line of chat itself. No text of others can be written in its way, also where a terminal breaks a long line.
+/// Prints a status line on stderr. On a terminal it is dimmed, so that a wrapped message cannot imitate it.
 fn note(line: impl fmt::Display) {
     static STYLED: LazyLock<bool> = LazyLock::new(|| is_styled(&std::io::stderr()));
     match *STYLED {
@@ -166,7 +165,7 @@ fn note(line: impl fmt::Display) {
     }
 }
 
-/// An entry or its like, after its number.
+/// Prints an entry on stdout, after its number.
 fn say(number: impl fmt::Display, line: impl fmt::Display) {
     static STYLED: LazyLock<bool> = LazyLock::new(|| is_styled(&std::io::stdout()));
     match *STYLED {

@@ -27,8 +27,8 @@ pub struct ExportArgs {
     channel: String,
 }
 
-/// A line of an entry. What ends with `_str` is the number before it, exact also where numbers are floating point. `target` is for changes, which name the entry they change; `len` and `hash` are of the body
-/// that is shown now, which of a change is its target's.
+/// The JSON line of an entry. The `_str` fields repeat 64-bit numbers as strings, for parsers that round them. For a change, `target`
+/// is the changed entry. `len` and `hash` describe the current body, which for a change is its target's.
 #[derive(Debug, Serialize)]
 struct EntryLine<'a> {
     seq: u64,
@@ -37,7 +37,7 @@ struct EntryLine<'a> {
     ts_str: u64,
     id: String,
     kind: &'a str,
-    /// None for the app itself, whose name a user may have as well.
+    /// `None` if the app sent the entry, because a user may have the same name as the app.
     sender: Option<&'a str>,
     client_id: u64,
     #[serde(serialize_with = "as_text")]
@@ -49,8 +49,8 @@ struct EntryLine<'a> {
     hash: String,
 }
 
-/// A line of a fence. It has no position of its own: `seq` and `ts` are those of the entry it stands
-/// after (0 before the first), `target` is whom it touches.
+/// The JSON line of a fence. A fence has no position, so `seq` and `ts` are those of the preceding entry, or 0 if there is none.
+/// `target` is the affected user.
 #[derive(Debug, Serialize)]
 struct FenceLine<'a> {
     seq: u64,
@@ -70,7 +70,6 @@ struct FenceLine<'a> {
     at_ms: u64,
 }
 
-/// Prints the log.
 pub fn run(args: ExportArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
     Box::pin(run_export(args))
 }
@@ -93,7 +92,7 @@ async fn run_export(args: ExportArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// Prints pages as they come.
+/// Streams pages as JSON lines, with the fences merged between the entries.
 struct Printer<'a, W: Write> {
     out: W,
     info: &'a ChannelInfo,
@@ -261,7 +260,7 @@ mod tests {
             (3, 30, 8),
         ];
         assert_eq!(shown, expected);
-        // The app has a name as users have, and is none of them.
+        // An entry of the app has a sender name too, but must not be attributed to a user of that name.
         let senders: Vec<&str> = text.lines().filter(|line| !line.contains("fence_kind")).collect();
         assert!(senders[0].contains(r#""sender":"ann""#) && senders[2].contains(r#""sender":null"#));
     }

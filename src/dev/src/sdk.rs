@@ -13,18 +13,17 @@ use throng_client::{
 };
 use throng_output::failure::Failure;
 
-/// Sockets that the clients of one tool share: one would be a single receive buffer for a thousand
-/// clients, one each would be a thousand descriptors.
+/// Sockets shared by the clients of one tool. With one socket, a thousand clients would share a receive buffer; with one each, they
+/// would need a thousand file descriptors.
 const SOCKETS: usize = 16;
 
-/// How long a link may be silent before it is probed: these clients have no battery, and one that only
-/// listens should learn soon that its edge is gone.
+/// Keep-alive interval. It is short: these clients have no battery to save, and an idle one should notice a dead edge quickly.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// How long a client tries to connect at first; the patience of its requests if that is longer.
+/// Minimum timeout of the first connection. The request deadline applies if it is longer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Makes clients.
+/// A factory for the SDK clients of one cluster.
 #[derive(Debug)]
 pub struct Sdk {
     file: ClusterFile,
@@ -37,7 +36,7 @@ pub struct Sdk {
 }
 
 impl Sdk {
-    /// For the cluster of a file; requests are retried for `patience`.
+    /// Binds the shared sockets. Clients retry their requests for `patience`.
     pub fn new(dir: &Path, file: &ClusterFile, patience: Duration) -> Result<Self, Failure> {
         let trust = Trust::ca_file(&file.ca_cert)
             .map_err(|error| throng_admin::tls::failure(&error).because(CA_CERT_SOURCE))?;
@@ -63,12 +62,12 @@ impl Sdk {
         self.connect_to(self.file.edges.clone(), user, device).await
     }
 
-    /// How many edges there are.
+    /// The number of edges, at least 1.
     pub fn edges(&self) -> usize {
         self.file.edges.len().max(1)
     }
 
-    /// Connects a user to one edge alone, chosen by its place among the edges, and to no other later.
+    /// Connects a user to the edge with this index, modulo the number of edges. The client is given no other edge to fail over to.
     pub async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Failure> {
         let edge = self.file.edges.get(edge % self.edges());
         self.connect_to(edge.into_iter().cloned().collect(), user, device)
@@ -99,7 +98,7 @@ impl Sdk {
         }
     }
 
-    /// Tokens signed with the cluster's secret, a new one for each connection.
+    /// A token source that signs a new token for each connection, with the current key in `cluster.json`.
     fn tokens(&self, user: &str) -> Result<Arc<dyn TokenSource>, Failure> {
         token::sign(&self.file, user, token::LIFETIME)?;
         let (file, dir, name) = (self.file.clone(), self.dir.clone(), user.to_owned());
@@ -128,8 +127,7 @@ impl Sdk {
         })
     }
 
-    /// Begins a user's session with the token given, or with tokens signed here, and does not wait for it: for tools that
-    /// show how it goes.
+    /// Starts a client without waiting for its session, so that the caller can report progress. It uses `token`, or else signs its own.
     pub fn start(&self, user: &str, token: Option<&str>, device: &str) -> Result<Client, Failure> {
         let tokens = match token {
             Some(token) => Arc::new(StaticToken(token.to_owned())),
@@ -139,7 +137,7 @@ impl Sdk {
         Client::start(config).map_err(|error| self.refused(&error))
     }
 
-    /// Why there is no session, for people: in the words of the edge where it gave any.
+    /// Converts a connection error into a command failure, with the edge's reason if it gave one.
     pub fn refused(&self, error: &ConnectError) -> Failure {
         let edges = self.file.edges.join(", ");
         match error {
@@ -195,18 +193,18 @@ fn is_invalid_token(error: &ConnectError) -> bool {
     )
 }
 
-/// Makes a group if it is not there, and the client a member.
+/// Creates a group, or joins it if it exists.
 pub async fn found(client: &Client, group: &GroupId) -> Result<(), Failure> {
     match client.create_group(group).await {
         Ok(()) => return Ok(()),
-        // Where back ends alone create groups, it may be there all the same.
+        // If only back ends may create groups, the group may exist anyway.
         Err(error) if matches!(error.code, Some(Code::AlreadyExists | Code::Forbidden)) => {}
         Err(error) => return Err(refused("the group cannot be created", group.as_str(), &error)),
     }
     join(client, group).await
 }
 
-/// Makes the client a member of a group.
+/// Joins a group, and converts an error into a command failure.
 pub async fn join(client: &Client, group: &GroupId) -> Result<(), Failure> {
     client
         .join(group)
@@ -214,9 +212,9 @@ pub async fn join(client: &Client, group: &GroupId) -> Result<(), Failure> {
         .map_err(|error| refused("the group cannot be joined", group.as_str(), &error))
 }
 
-/// A request the cluster refused, for people.
+/// Converts a request error into a command failure.
 pub fn refused(what: &str, place: &str, error: &throng_client::RequestError) -> Failure {
-    // A log says nothing of what somebody has decided.
+    // The edge's log does not explain refusals that follow from the app's policy.
     let next = match error.code {
         Some(Code::Forbidden | Code::NotMember | Code::GroupLimit) => "contact the app's administrator",
         Some(Code::RateLimited) => "try again later, or raise the limit (`throng ctl limits show`)",

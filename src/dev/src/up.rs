@@ -44,7 +44,7 @@ use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
 use self::topology::{Planes, Topology};
 use crate::called;
 
-/// How often the system is started: again only if another program took a port between the look at it and its use.
+/// Maximum start attempts. A start is retried only if another program took a port between the check and the bind.
 const STARTS_MAX: usize = 3;
 
 /// The arguments of `throng up`.
@@ -100,7 +100,7 @@ pub struct UpArgs {
     pub supervised: bool,
 }
 
-/// Runs until it is told to stop.
+/// Runs the cluster until a signal stops it.
 pub fn run(args: UpArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
     Box::pin(run_up(args))
 }
@@ -138,11 +138,11 @@ async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
         };
         moved.iter().for_each(tell::note);
         if !moved.is_empty() && held.dir.join(cluster_file::NAME).exists() {
-            // Whoever looks for the cluster meanwhile must not ask that other program.
+            // Update the file now, so that tools do not contact the program that has the old port.
             file(&held, &tls).write(&held.dir)?;
         }
         match failed.take() {
-            // It was not for want of a port.
+            // The last attempt did not fail over a port, so a retry would not help.
             Some(failure) if moved.is_empty() && !supervisor::found_port_in_use(&failure) => {
                 return Err(failure);
             }
@@ -157,7 +157,7 @@ async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
     failed.map_or(Ok(Exit::Holds), Err)
 }
 
-/// Starts all processes, and stops them when that is asked for or one does not come up.
+/// Starts all processes, and stops them on a signal or a failure.
 async fn run_system(
     held: &LockedFolder,
     tls: &Path,
@@ -180,7 +180,7 @@ async fn run_system(
     outcome
 }
 
-/// Has all nodes read their files anew at each SIGHUP.
+/// Forwards each SIGHUP to all nodes, which then reload.
 async fn pass_on(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &LockedFolder) -> Infallible {
     loop {
         hangups.next().await;
@@ -224,7 +224,7 @@ struct System {
     core_tasks: JoinSet<Result<(), Failure>>,
     edge_tasks: JoinSet<Result<(), Failure>>,
     events: mpsc::Receiver<Event>,
-    /// Children that serve.
+    /// Whether each child is ready, by name.
     ready: BTreeMap<String, bool>,
 }
 
@@ -237,7 +237,7 @@ impl System {
         hangups: &watch::Sender<()>,
     ) -> Result<Self, Failure> {
         let plans = plans(held, tls, args, push)?;
-        // A handful of children with a few events each in their whole life.
+        // A small bound suffices: each child sends three events per start.
         let (sender, events) = mpsc::channel(64);
         let (cores, edges) = (watch::Sender::new(Stop::No), watch::Sender::new(Stop::No));
         let (mut core_tasks, mut edge_tasks) = (JoinSet::new(), JoinSet::new());
@@ -266,7 +266,7 @@ impl System {
         })
     }
 
-    /// Brings the system up, says so, and keeps `cluster.json` true; ends only with a failure.
+    /// Waits for the nodes, sets up and announces the cluster, and keeps `cluster.json` current. Returns only on a failure.
     async fn serve(&mut self, held: &LockedFolder, args: &UpArgs, push: &Push) -> Result<(), Failure> {
         let file = self.file.clone();
         let ready = waiting::or_say_why(&file, self.until_ready(held));
@@ -337,10 +337,10 @@ impl System {
         Ok(())
     }
 
-    /// Takes one event in; gives a line for people if it is worth one.
+    /// Handles the next supervisor event. Returns a line to print, if the event deserves one.
     async fn step(&mut self, held: &LockedFolder) -> Result<Option<String>, Failure> {
         tokio::select! {
-            // A supervisor only ends by itself when its child never came up.
+            // Outside a shutdown, a supervisor task ends only if its child failed to start.
             Some(ended) = self.core_tasks.join_next() => ended.unwrap_or(Ok(())).map(|()| None),
             Some(ended) = self.edge_tasks.join_next() => ended.unwrap_or(Ok(())).map(|()| None),
             Some(event) = self.events.recv() => Ok(self.take(event, held)),
@@ -429,7 +429,7 @@ impl System {
         let _ = out.flush();
     }
 
-    /// Edges first, so that no client is cut off from a core that still serves; then core nodes.
+    /// Drains the edges first, so that their clients' requests can finish, and then the core nodes. A second signal kills all of them.
     async fn stop(&mut self, signals: &mut Signals) {
         let drained = async {
             self.edges.send_replace(Stop::Drain);
@@ -448,8 +448,7 @@ impl System {
     }
 }
 
-/// Waits until all tasks have ended, killing what does not drain within half of the ten seconds a
-/// whole stop may take.
+/// Waits for all supervisor tasks, and kills the children that have not drained within half of [`supervisor::DRAIN_TIMEOUT`].
 async fn wait(
     tasks: &mut JoinSet<Result<(), Failure>>,
     events: &mut mpsc::Receiver<Event>,
@@ -466,7 +465,7 @@ async fn wait(
     }
 }
 
-/// Where back ends find the Server API at an address.
+/// The URL of the Server API at `addr`.
 fn url(addr: SocketAddr) -> String {
     format!("https://{addr}")
 }
@@ -515,7 +514,7 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
     }
 }
 
-/// Writes the configuration of every child and says how to start it.
+/// Writes the configuration of every child, and returns how to start each.
 fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<Vec<Plan>, Failure> {
     let layout = &held.layout;
     let logs = held.dir.join("logs");
@@ -618,8 +617,8 @@ fn plan(
     })
 }
 
-/// Threads for each node, unless a number is set: twice its share of the processors, as not all are busy at once. With as many as there are
-/// processors each, most of what wakes a thread would only take time from the others.
+/// Runtime threads per node, unless configured: twice its share of the CPU cores, as not all nodes are busy at once. With one thread
+/// per core in every node, most wake-ups would only take CPU time from the other nodes.
 fn threads(held: &LockedFolder) -> usize {
     if let Ok(Some(set)) = throng_output::threads::configured() {
         return set;

@@ -2,11 +2,11 @@
 
 use super::names::piece;
 
-/// A command.
+/// The help entry of a slash command.
 #[derive(Debug)]
 struct Command {
     name: &'static str,
-    /// What follows the name, in each way in which it may be written.
+    /// The argument syntax of each form of the command.
     ways: &'static [&'static str],
     what: &'static str,
 }
@@ -15,7 +15,7 @@ const fn command(name: &'static str, ways: &'static [&'static str], what: &'stat
     Command { name, ways, what }
 }
 
-/// Messages are named by the number before them.
+/// `N` is the number that is printed before a message.
 const COMMANDS: &[Command] = &[
     command(
         "quote",
@@ -114,16 +114,16 @@ impl Command {
     }
 }
 
-/// How a command is written, for one that was not understood.
+/// The usage line for a command with invalid arguments.
 pub(super) fn usage(name: &str) -> String {
     let ways: Vec<String> = find(name).into_iter().flat_map(Command::ways).collect();
     format!("usage: {}", ways.join(" or "))
 }
 
-/// What to say of a command that there is not.
+/// The error for an unknown command, with the closest name if one is similar.
 pub(super) fn unknown(name: &str) -> String {
     let far = |command: &&Command| strsim::damerau_levenshtein(command.name, name);
-    // One letter in three may be wrong.
+    // Allow one edit per three characters.
     let allowed = (name.chars().count() / 3).max(1);
     let near = COMMANDS
         .iter()
@@ -140,7 +140,7 @@ pub(super) fn unknown(name: &str) -> String {
     )
 }
 
-/// All commands, a line each; or one in all the ways it may be written. `None` if there is none of that name.
+/// Help with one line per command, or with all forms of the named command. `None` if the name is unknown.
 pub(super) fn help(name: Option<&str>) -> Option<Vec<String>> {
     let line = |way: String, what: &str| format!("  {way:<28} {what}");
     let Some(name) = name else {

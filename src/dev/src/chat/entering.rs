@@ -16,7 +16,7 @@ use super::history::{Early, PAGE, PATIENCE, late};
 use super::{Room, is_interactive};
 use crate::sdk;
 
-/// A channel whose deliveries have begun, and what was read of it meanwhile.
+/// A subscribed channel, with the history that was read concurrently with the subscription.
 #[derive(Debug)]
 pub(super) struct Entered {
     pub(super) place: Room,
@@ -49,7 +49,7 @@ pub(super) async fn enter(client: &Client, target: Target, allow_skip: bool) -> 
     enter_group(client, &group, named, allow_skip).await
 }
 
-/// Enters a channel, or the default one of the group. What is not there is made.
+/// Opens the named channel, or the group's default one. Creates or joins the group, and creates a named channel, if necessary.
 async fn enter_group(
     client: &Client,
     group: &GroupId,
@@ -81,7 +81,7 @@ async fn enter_group(
     entered.map_err(|error| unreadable(&channel, &error))
 }
 
-/// Whether something is not there for the user, who may become a member or make it.
+/// Whether joining the group, or creating the group or channel, may fix the error.
 fn is_absent(error: &RequestError) -> bool {
     matches!(
         error.code,
@@ -93,7 +93,7 @@ fn unreadable(channel: &ChannelId, error: &RequestError) -> Failure {
     sdk::refused("the channel cannot be read", channel.as_str(), error)
 }
 
-/// Makes the user a member of the group, and the channel if one is named.
+/// Creates or joins the group, and creates the channel if one is named. Returns the channel to open.
 async fn make(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Result<ChannelId, Failure> {
     sdk::found(client, group).await.map_err(|failure| {
         if direct_users(group).is_none() {
@@ -135,7 +135,7 @@ async fn as_member<T, F: Future<Output = Result<T, RequestError>>>(
     Ok(request().await)
 }
 
-/// The channel that the group names for who has named none.
+/// The group's default channel. Without one, the failure lists the channels to choose from.
 fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure> {
     channels.default_channel.ok_or_else(|| {
         let names: Vec<&str> = channels
@@ -151,7 +151,7 @@ fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure>
     })
 }
 
-/// Subscribes to a channel, and reads its end and what the user has hidden of it meanwhile.
+/// Subscribes to a channel, and concurrently reads its newest page and the user's hidden messages.
 async fn look(
     client: &Client,
     group: &GroupId,
@@ -164,7 +164,7 @@ async fn look(
     let live = client.subscribe_with(group, channel, From::Head, options);
     let newest = client.history(group, channel, Seq(0), Direction::Before, PAGE);
     let hidden = pin!(client.hidden(group, channel, Seq(0)));
-    // Only from when the channel could be shown without it there is a limit to the wait: the session may open late.
+    // The timeout for the hidden messages starts only after the other two requests, because the session may open late.
     let ((live, newest), hidden) = match select(pin!(join(live, newest)), hidden).await {
         Either::Left((shown, hidden)) => (shown, timeout(PATIENCE, hidden).await),
         Either::Right((hidden, shown)) => (shown.await, Ok(hidden)),

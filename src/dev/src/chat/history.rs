@@ -10,26 +10,25 @@ use super::note;
 use super::shown::is_message;
 use crate::sdk;
 
-/// Messages shown at once: a terminal's worth.
+/// Messages shown at once: about one screen.
 pub(super) const MESSAGES: usize = 20;
 
-/// Entries looked through for them: ten of the largest pages. Behind more reactions than that, or more messages that are
-/// not for the user, nobody waits for the rest.
+/// Entries scanned for those messages. It bounds the wait in a log that is mostly reactions or messages for other users.
 const ENTRIES_MAX: usize = 3_000;
 
-/// Entries asked for at once.
+/// Entries per history request.
 pub(super) const PAGE: u32 = 100;
 
-/// How long the history waits for what is hidden in it: the rest is worth reading without.
+/// Timeout for reading the user's hidden messages. After it, the history is shown unfiltered.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What was read of a channel before it was known where its deliveries begin. It may end before that place or after it, and be of
-/// a log that is gone.
+/// History that was prefetched before the subscription's start position was known. It may end before or after that position, or
+/// belong to another epoch.
 #[derive(Debug, Default)]
 pub(super) struct Early {
-    /// The end of the log.
+    /// The newest page of the log.
     newest: Option<Page>,
-    /// What the user has hidden, from the first entry on; or why that is not known.
+    /// The first page of the user's hidden messages, or the error of that request.
     hidden: Option<Result<Hidden, String>>,
 }
 
@@ -41,20 +40,20 @@ impl Early {
         }
     }
 
-    /// The end of the log up to where deliveries begin; `None` if it has to be read. What came in between may have changed
-    /// messages before it, so a page from before that place is of no use.
+    /// Takes the prefetched page, truncated at `start`; `None` if it does not cover `start`. A page that ends earlier is useless,
+    /// because the entries in between may have changed its messages.
     fn take_up_to(&mut self, start: Position) -> Option<Page> {
         let reaches = |page: &Page| {
             let first = page.entries.first().map_or(Seq(0), |entry| entry.seq);
             page.epoch == start.epoch && first <= start.seq && page.head >= start.seq
         };
         let mut page = self.newest.take().filter(reaches)?;
-        // The rest is delivered.
+        // Later entries arrive through the subscription.
         page.entries.retain(|entry| entry.seq <= start.seq);
         Some(page)
     }
 
-    /// What the user has hidden before an entry; `None` if it has to be asked for.
+    /// The prefetched hidden messages; `None` unless they are of `epoch` and complete before `to`.
     fn hidden_before(&self, epoch: Epoch, to: Seq) -> Option<Result<Vec<Seq>, String>> {
         let known = match self.hidden.as_ref()? {
             Ok(known) => known,
@@ -65,17 +64,17 @@ impl Early {
     }
 }
 
-/// The end of a log.
+/// The part of a log that precedes a position.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// The newest entries, ascending, without a gap: who reacted to the messages is among them.
+    /// Consecutive entries in ascending order, including the changes and reactions between the messages.
     pub(super) entries: VecDeque<Entry>,
-    /// What the user has hidden of them, and maybe of older ones.
+    /// The hidden messages among them. It may contain others too.
     pub(super) hidden: BTreeSet<Seq>,
 }
 
 impl History {
-    /// Reads back from `start` until there are enough messages to see.
+    /// Reads backwards from `start` until it has [`MESSAGES`] visible messages, the start of the log, or [`ENTRIES_MAX`] entries.
     pub(super) async fn read(
         client: &Client,
         group: &GroupId,
@@ -128,13 +127,13 @@ impl History {
         Ok(history)
     }
 
-    /// The messages to see, the newest first.
+    /// The visible messages, newest first.
     fn messages(&self) -> impl Iterator<Item = &Entry> {
         let newest = self.entries.iter().rev();
         newest.filter(|entry| is_message(entry) && !self.hidden.contains(&entry.seq))
     }
 
-    /// The messages that are shown, the newest last.
+    /// The messages to print, oldest first.
     pub(super) fn shown(&self) -> Vec<&Entry> {
         let mut shown: Vec<&Entry> = self.messages().take(MESSAGES).collect();
         shown.reverse();
@@ -142,7 +141,7 @@ impl History {
     }
 }
 
-/// What the user has hidden from one entry on, up to another.
+/// Reads the user's hidden messages in the range `from..to`.
 pub(super) async fn hidden(
     client: &Client,
     group: &GroupId,
@@ -156,7 +155,7 @@ pub(super) async fn hidden(
         loop {
             let found = client.hidden(group, channel, after).await;
             let found = found.map_err(|error| error.to_string())?;
-            // If the log was made anew meanwhile, nothing of it is hidden yet.
+            // Ignore the response if the epoch has changed: its numbers refer to another log.
             let last = found.seqs.last().copied().filter(|_| found.epoch == from.epoch);
             hidden.extend(found.seqs.into_iter().filter(|seq| last.is_some() && *seq < to));
             match last {
@@ -170,7 +169,7 @@ pub(super) async fn hidden(
         .unwrap_or_else(|_| Err(late()))
 }
 
-/// Why it is not known what is hidden.
+/// The error text for a timeout of the request for hidden messages.
 pub(super) fn late() -> String {
     format!("no response within {} s", PATIENCE.as_secs())
 }
@@ -203,7 +202,7 @@ mod tests {
         }
     }
 
-    /// What is shown of a page with these entries, of a log that ended at `head`, when deliveries begin after `start`.
+    /// The entries that are used of a prefetched page with `entries` and `head`, if the subscription starts after `start`.
     fn shown(entries: std::ops::Range<u64>, head: u64, start: (Epoch, u64)) -> Option<Vec<u64>> {
         let page = Page {
             channel: ChannelNumber(1),
@@ -237,7 +236,7 @@ mod tests {
         assert_eq!(shown(5..8, 7, (EPOCH, 8)), None, "8 may have changed one of them");
         assert_eq!(shown(5..8, 7, (EPOCH, 4)), None, "4 is not among them");
         assert_eq!(shown(5..8, 7, (Epoch(4), 7)), None, "another log");
-        // Nothing was written yet, and of the second one nothing is kept.
+        // Empty pages: a new log, and then one whose entries retention has removed.
         assert_eq!(shown(1..1, 0, (EPOCH, 0)), Some(vec![]));
         assert_eq!(shown(10..10, 9, (EPOCH, 9)), Some(vec![]));
         assert_eq!(shown(1..1, 0, (EPOCH, 1)), None);

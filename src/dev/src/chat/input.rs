@@ -5,37 +5,36 @@ use std::io;
 use throng_protocol::limits::BODY_BYTES_MAX;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt};
 
-/// Bytes that a terminal gives of a line: what is typed or pasted after them is lost in the system before any program
-/// reads it (Linux, canonical mode).
+/// The line limit of a Linux terminal in canonical mode. The kernel silently drops the rest of a longer line.
 const TERMINAL_BYTES_MAX: usize = 4_095;
 
-/// Bytes that are kept of a line: the largest message, and what stands before it in a command.
+/// Maximum line length: the largest message body, and room for a command before it.
 const LINE_BYTES_MAX: usize = BODY_BYTES_MAX + 4_096;
 
-/// Characters that are told of a line which is not sent.
+/// Characters of a rejected line that the error quotes.
 const TOLD_CHARS: usize = 60;
 
-/// What some editors begin a file with: no part of its first line.
+/// Some editors start a file with it. It is stripped from the first line.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// What comes next.
+/// The result of reading one line.
 #[derive(Debug)]
 pub(super) enum Typed {
     Line(String),
-    /// A line that cannot be sent as it was written: how it begins, and why.
+    /// A line that is truncated, too long or not UTF-8: its beginning, and the reason.
     Spoilt(String, String),
     End,
 }
 
-/// Lines of a terminal, a file or a pipe.
+/// A line reader with bounded memory.
 #[derive(Debug)]
 pub(super) struct Input<R> {
     reader: R,
     is_terminal: bool,
     line: Vec<u8>,
-    /// Bytes of the line so far; more than are kept of one that is too long.
+    /// The length of the current line so far, including the bytes that were dropped for exceeding the limit.
     bytes: usize,
-    /// Whether a line was taken already.
+    /// Whether the first line has been returned.
     is_begun: bool,
 }
 
@@ -60,7 +59,7 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
         loop {
             let read = self.reader.fill_buf().await?;
             if read.is_empty() {
-                // The last line may have no end.
+                // The last line may lack a line feed.
                 return Ok(if self.bytes == 0 { Typed::End } else { self.taken() });
             }
             let end = read.iter().position(|byte| *byte == b'\n');

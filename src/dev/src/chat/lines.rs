@@ -9,17 +9,17 @@ use super::commands::{unknown, usage};
 use super::names::read_piece;
 use super::notifications::{self, read_notify, read_quiet};
 
-/// What a line asks for.
+/// A parsed input line.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line {
     Message(String),
-    /// A message that quotes the one at a place.
+    /// A message that quotes the one with this number.
     Quote(Seq, String),
-    /// The same of another channel.
+    /// A message that quotes one in another channel.
     QuoteIn(ChannelId, Seq, String),
-    /// A message that mentions somebody.
+    /// A message with mentions.
     Mention(Mentions, String),
-    /// A message of low priority.
+    /// A low-priority message.
     Low(String),
     /// A message that does not count as unread.
     Uncounted(String),
@@ -30,23 +30,23 @@ pub(super) enum Line {
         push_text: String,
         text: String,
     },
-    /// A signal of a type: to users wherever they are online, or with none named to who is online in the channel.
+    /// A signal with its recipients, content type and body. Without recipients, it goes to the channel's online members.
     Signal(Vec<UserId>, String, String),
-    /// A message for some members alone.
+    /// A message for these members only.
     To(Vec<UserId>, String),
-    /// A reaction to the message at a place.
+    /// A reaction to the message with this number.
     React(Seq, String),
-    /// Which channels there are.
+    /// Lists the group's channels.
     Channels,
-    /// Which groups the user is in.
+    /// Lists the user's groups.
     Groups,
-    /// All channels of all groups.
+    /// Shows the user's channel list across all groups.
     List,
-    /// Marks them all as read.
+    /// Marks all channels as read.
     ReadAll,
-    /// What the user has not read of the group.
+    /// Shows unread counts.
     Unread,
-    /// The user has read the channel.
+    /// Marks this channel as read.
     Read,
     /// Notification settings or devices.
     Notifications(notifications::Command),
@@ -54,25 +54,25 @@ pub(super) enum Line {
     Unblock(UserId),
     Kick(UserId),
     Mute(UserId, Duration),
-    /// A change to the message at a place.
+    /// An edit, recall, deletion or key-value change of the message with this number.
     Change(Seq, Change),
-    /// Tells who is online that a message is being written.
+    /// Sends a typing indicator.
     Typing,
     /// Whether these users are online; without any, the group's members.
     Online(Vec<UserId>),
-    /// Where the user was mentioned.
+    /// Lists the user's mentions.
     Mentions,
     /// The messages before a position.
     History(Seq),
     /// Hides a message from the user.
     Hide(Seq),
-    /// The commands, or one of them.
+    /// Help for all commands, or for the named one.
     Help(Option<String>),
-    /// A command that cannot be understood, and why.
+    /// An invalid command, with the error to print.
     Wrong(String),
 }
 
-/// Reads a line. A message that begins with a slash is written with two.
+/// Parses a line. A leading `//` escapes a message that begins with a slash.
 pub(super) fn read(line: &str) -> Line {
     match line.strip_prefix('/') {
         None => Line::Message(line.to_owned()),
@@ -81,7 +81,7 @@ pub(super) fn read(line: &str) -> Line {
     }
 }
 
-/// A command, or what is wrong with it.
+/// A parsed command, or the error to print.
 type Read = Result<Line, String>;
 
 /// The argument of a command that takes one user.
@@ -94,7 +94,7 @@ fn only_user(name: &str, rest: &str) -> Result<UserId, String> {
 
 fn read_command(command: &str) -> Read {
     let (name, rest) = word(command);
-    // What takes no text is written with nothing after it.
+    // For commands that take no arguments.
     let alone = |line| match rest.trim().is_empty() {
         true => Ok(line),
         false => Err(usage(name)),
@@ -150,13 +150,13 @@ fn read_command(command: &str) -> Read {
     }
 }
 
-/// The next word, and what stands after it as it is written.
+/// Splits off the first word. The rest keeps all whitespace but the separator.
 fn word(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     text.split_once(char::is_whitespace).unwrap_or((text, ""))
 }
 
-/// The rest of a line that must say something.
+/// The rest of the line, which must not be empty.
 fn text(name: &str, rest: &str) -> Result<String, String> {
     match rest.is_empty() {
         true => Err(usage(name)),
@@ -175,7 +175,7 @@ fn plain_text(name: &str, rest: &str) -> Result<String, String> {
     }
 }
 
-/// The next name, as it is or in quotes as chat prints unusual ones, and what stands after it.
+/// Splits off a name, which is either bare or quoted as chat prints unusual names.
 fn name(text: &str, ends: impl Fn(char) -> bool) -> (String, &str) {
     let text = text.trim_start();
     if let Some((name, rest)) = read_piece(text)
@@ -187,7 +187,7 @@ fn name(text: &str, ends: impl Fn(char) -> bool) -> (String, &str) {
     (text[..end].to_owned(), &text[end..])
 }
 
-/// The one member that a command is about, and what stands after.
+/// Parses a user name, and returns it with the trimmed rest of the line.
 fn member<'a>(command: &str, rest: &'a str) -> Result<(UserId, &'a str), String> {
     match name(rest, char::is_whitespace) {
         (name, _) if name.is_empty() => Err(usage(command)),
@@ -195,7 +195,7 @@ fn member<'a>(command: &str, rest: &'a str) -> Result<(UserId, &'a str), String>
     }
 }
 
-/// Names with commas between them, and the text after.
+/// Splits off a comma-separated list of names.
 fn names(rest: &str) -> (Vec<String>, &str) {
     let mut names = Vec::new();
     let mut rest = rest;
@@ -213,7 +213,7 @@ fn names(rest: &str) -> (Vec<String>, &str) {
     }
 }
 
-/// A name of a kind, or that it is none.
+/// Turns the error of an invalid name into a message. `of` is the kind of name, such as `user`.
 fn called<T>(name: Result<T, NameError>, of: &str) -> Result<T, String> {
     name.map_err(|error| format!("invalid {of} name: {error}"))
 }
@@ -229,7 +229,7 @@ fn read_online(rest: &str) -> Read {
     }
 }
 
-/// Reads a signal for some users, or for everybody.
+/// Parses `TYPE TEXT` into a signal for `users`, or for the channel if there are none.
 fn read_signal(users: Vec<UserId>, rest: &str) -> Read {
     match word(rest) {
         ("", _) => Err(usage("signal")),
@@ -237,7 +237,7 @@ fn read_signal(users: Vec<UserId>, rest: &str) -> Read {
     }
 }
 
-/// Reads a message that says whom it means: the text is the rest of the line as it is.
+/// Parses `/to`, `/mention`, `/role` and `/usergroup`: the names, and then the text verbatim.
 fn read_message(command: &str, rest: &str) -> Read {
     let (names, said) = names(rest);
     let said = text(command, said)?;
@@ -260,7 +260,7 @@ fn read_message(command: &str, rest: &str) -> Read {
     mention(mentions, said)
 }
 
-/// A message that mentions somebody, or a modification by which one does.
+/// A message with mentions or, if the text starts with `/modify`, an edit that replaces the mentions.
 fn mention(mentions: Mentions, text: String) -> Read {
     let Some(modify) = text.strip_prefix("/modify ") else {
         return Ok(Line::Mention(mentions, text));
@@ -274,7 +274,7 @@ fn mention(mentions: Mentions, text: String) -> Read {
     }
 }
 
-/// Reads what is done with a message: the text of a body or a value is the rest of the line as it is.
+/// Parses the commands that take a message number. A body or a value is the rest of the line, verbatim.
 fn read_change(command: &str, rest: &str) -> Read {
     let (number, behind) = word(rest);
     let Ok(seq) = number.parse().map(Seq) else {
@@ -314,7 +314,7 @@ fn read_push(rest: &str) -> Read {
     })
 }
 
-/// Reads a quote of a message of another channel.
+/// Parses `/quote CHANNEL N TEXT`.
 fn read_quote(rest: &str) -> Read {
     let (channel, behind) = name(rest, char::is_whitespace);
     let (number, text) = word(behind);
@@ -386,7 +386,7 @@ mod tests {
             read("/to bob /signals are red"),
             Line::To(vec![user("bob")], "/signals are red".to_owned())
         );
-        // As some keyboards write a space.
+        // Some keyboard layouts produce no-break spaces.
         assert_eq!(read("/signal\u{a0}call\u{a0}now"), signal("call", "now"));
         assert_eq!(read("/low\u{a0}so it is"), Line::Low("so it is".to_owned()));
         assert_eq!(
@@ -432,7 +432,7 @@ mod tests {
                 "for  you".to_owned()
             )
         );
-        // A quote that is not closed is a part of the name.
+        // An unclosed quote is part of the name.
         assert_eq!(read("/kick \"ann"), Line::Kick(user("\"ann")));
         let hall = ChannelId::new("the hall").unwrap();
         assert_eq!(

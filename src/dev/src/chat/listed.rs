@@ -7,7 +7,7 @@ use super::names::piece;
 /// Channels that fit on a screen.
 const SHOWN: usize = 40;
 
-/// All channels of the user, the newest first.
+/// Fetches and renders the user's channel list, most recent first.
 pub(super) async fn list(client: &Client) -> Result<String, RequestError> {
     let mut list = ChannelList::default();
     list.accept_partial(true);
@@ -15,7 +15,7 @@ pub(super) async fn list(client: &Client) -> Result<String, RequestError> {
     Ok(lines(&list).join("\n"))
 }
 
-/// Marks everything as read that there is now.
+/// Marks all channels as read up to their current ends.
 pub(super) async fn read_all(client: &Client) -> Result<String, RequestError> {
     let mut list = ChannelList::default();
     client.refresh_list(&mut list).await?;

@@ -9,24 +9,24 @@ use std::collections::HashMap;
 use throng_client::{UserId, UserNumber};
 use unicode_security::{GeneralSecurityProfile, skeleton};
 
-/// Names that are held against each other: more than speak in a channel while somebody reads along.
+/// Names remembered to detect confusable ones: more than a reader sees in one session. At the limit, all are forgotten.
 const NAMES_MAX: usize = 10_000;
 
-/// Signs that names of accounts have beside letters, digits and what words are joined with.
+/// Punctuation that is common in account names, and allowed in addition to Unicode's identifier characters.
 const SIGNS: &str = "@+/|#";
 
-/// What chat itself writes with.
+/// The punctuation of chat's own annotations.
 const OWN: &str = "()[]:\"*<>";
 
-/// Who was seen by which name.
+/// Detects different users with confusable names.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    /// By what a name looks like: who was the first to have it, and whether another has it as well.
+    /// By confusable skeleton: the first user seen with it, and whether another user has it too.
     seen: HashMap<String, (UserNumber, bool)>,
 }
 
 impl Names {
-    /// Who somebody is.
+    /// The name to print for a user. It marks the app, and adds the user number if the name is ambiguous.
     pub(super) fn of(&mut self, user: &UserId, number: UserNumber) -> String {
         let name = piece(user.as_str());
         if number == UserNumber(0) {
@@ -45,13 +45,13 @@ impl Names {
     }
 }
 
-/// What a text looks like: two that cannot be told apart have one.
+/// The confusable skeleton (Unicode UTS 39) of a text without its joiners. Texts that look alike have the same one.
 fn appearance(text: &str) -> String {
     let seen: String = text.chars().filter(|c| !is_joiner(*c)).collect();
     skeleton(&seen).collect()
 }
 
-/// A name, or anything else that stands for itself, as one piece of a line.
+/// Formats a name or other untrusted value as one token: unchanged if it is ordinary, and otherwise quoted and escaped.
 pub(super) fn piece(text: &str) -> String {
     if is_ordinary(text) {
         return text.to_owned();
@@ -65,7 +65,7 @@ pub(super) fn piece(text: &str) -> String {
     format!("\"{}\"", written.collect::<String>())
 }
 
-/// Reads a quoted piece at the beginning of a text, and gives what follows it.
+/// Parses a quoted token at the start of `text`. Returns its value and the rest.
 pub(super) fn read_piece(text: &str) -> Option<(String, &str)> {
     let mut chars = text.strip_prefix('"')?.chars();
     let mut read = String::new();
@@ -94,7 +94,7 @@ fn is_ordinary(text: &str) -> bool {
     };
     let ordinary = |(at, c): (usize, &char)| match *c {
         ' ' => between(at, |c| c != ' '),
-        // Emoji of several parts, and letters that are joined in other ways than their neighbours would be.
+        // Zero-width joiners are allowed inside emoji sequences, and joiners and non-joiners in the scripts that need them.
         '\u{200d}' => between(at, is_emoji) || between(at, is_joined),
         '\u{200c}' => between(at, is_joined),
         c => is_emoji(c) || SIGNS.contains(c) || c.identifier_allowed(),
@@ -104,19 +104,19 @@ fn is_ordinary(text: &str) -> bool {
         && !appearance(text).chars().any(|c| OWN.contains(c))
 }
 
-/// Pictures, their colours and what makes one of a letter; none that is a letter in a bracket.
+/// Emoji, skin tones, flags and the emoji variation selector. Bracket ornaments and parenthesized letters are excluded.
 fn is_emoji(c: char) -> bool {
     let sign = matches!(c, '\u{2600}'..='\u{2767}' | '\u{2776}'..='\u{27bf}' | '\u{2b50}' | '\u{2b55}');
     let flag = matches!(c, '\u{1f1e6}'..='\u{1f1ff}' | '\u{e0061}'..='\u{e007f}');
     sign || flag || matches!(c, '\u{fe0f}' | '\u{1f300}'..='\u{1faff}')
 }
 
-/// Letters of Arabic, of India and around, whose shapes depend on what joins them.
+/// The blocks from Arabic to Sinhala, whose scripts use joiners to select the shapes of letters.
 fn is_joined(c: char) -> bool {
     matches!(c, '\u{600}'..='\u{dff}')
 }
 
-/// What shapes its neighbours and is not seen by itself.
+/// Invisible characters that modify their neighbours: joiners, variation selectors and tags.
 fn is_joiner(c: char) -> bool {
     matches!(
         c,
@@ -124,7 +124,7 @@ fn is_joiner(c: char) -> bool {
     )
 }
 
-/// What takes room and shows nothing: spaces, and letters that are none.
+/// Characters that render as blank space: whitespace, Hangul fillers and the blank Braille pattern.
 fn is_blank(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{115f}' | '\u{1160}' | '\u{2800}' | '\u{3164}' | '\u{ffa0}')
 }
@@ -193,7 +193,7 @@ mod tests {
         assert_eq!(of("demo (the app)", 8), "\"demo (the app)\"");
         assert_eq!(of("paul", 9), "paul");
         assert_eq!(of("paul", 9), "paul");
-        // With Cyrillic letters.
+        // The first two letters are Cyrillic.
         assert_eq!(of("\u{440}\u{430}ul", 10), "\u{440}\u{430}ul (user 10)");
         assert_eq!(of("paul", 9), "paul (user 9)");
         assert_eq!(of("paul (user 9)", 11), "\"paul (user 9)\"");

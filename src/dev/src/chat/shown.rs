@@ -12,18 +12,17 @@ use throng_client::{
 use super::TYPING;
 use super::names::{Names, piece};
 
-/// What is needed to show an entry: who was seen, and who reacted.
+/// Renders entries, and tracks the names, reactions and edits that this needs.
 #[derive(Debug, Default)]
 pub(super) struct Shown {
     names: Names,
     reactions: Reactions,
-    /// Messages that have another text than they were sent with, as far as their log was followed, or that skipped
-    /// entries have changed.
+    /// Messages to mark as changed: an edit of them was seen, or they were read again and had a nonzero version.
     modified: BTreeSet<Seq>,
 }
 
 impl Shown {
-    /// Takes an entry of the log: what is said of a message is in those after it.
+    /// Records an entry's effect on an earlier message: a reaction or an edit.
     pub(super) fn follow(&mut self, entry: &Entry) {
         self.reactions.follow(entry);
         if entry.kind == EntryKind::Modify.number() {
@@ -31,20 +30,20 @@ impl Shown {
         }
     }
 
-    /// Takes a message that was read again after a skip. Its version does not distinguish an edit from a reaction, so both mark it.
+    /// Records a message that was read again after a skip. Its version does not distinguish an edit from a reaction, so both mark it.
     pub(super) fn refetched(&mut self, entry: &Entry) {
         if is_message(entry) && entry.version != Seq(0) {
             self.modified.insert(entry.seq);
         }
     }
 
-    /// Lets go of what is known of messages before one.
+    /// Drops the state of the messages before `seq`.
     pub(super) fn forget_before(&mut self, seq: Seq) {
         self.reactions.forget_before(seq);
         self.modified = self.modified.split_off(&seq);
     }
 
-    /// Who somebody is.
+    /// The name to print for a user; see [`Names::of`].
     pub(super) fn known_as(&mut self, user: &UserId, number: UserNumber) -> String {
         self.names.of(user, number)
     }
@@ -102,7 +101,7 @@ impl Shown {
         format!("{sender}{only}{marks}: {}", plain(&entry.body))
     }
 
-    /// The expansion of a message: how many reacted how, and the keys that are no reactions.
+    /// Renders a message's key-value extensions (`expansion`): the count of each reaction, and then the other keys.
     fn keys_of(&self, entry: &Entry) -> Vec<String> {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for reaction in self.reactions.to(entry.seq) {
@@ -122,7 +121,7 @@ impl Shown {
         counts.chain(others).chain(more).collect()
     }
 
-    /// What somebody did to another message.
+    /// Describes a change entry, to follow its sender's name.
     fn changed(&mut self, entry: &Entry) -> String {
         let target = entry.target;
         let is = |kind: EntryKind| entry.kind == kind.number();
@@ -140,7 +139,7 @@ impl Shown {
         }
         let mut done = Vec::new();
         for reaction in reactions::set_by(entry) {
-            // Of the app alone a key is believed that names somebody.
+            // The user name in a reaction's key is trusted only if the app has set it.
             let for_whom = match reaction.user_number {
                 UserNumber(0) => format!(" for {}", piece(&reaction.member)),
                 _ => String::new(),
@@ -184,7 +183,7 @@ fn pair(key: &str, value: &str) -> String {
     format!("{}={}", piece(key), piece(value))
 }
 
-/// Whom a message mentions.
+/// A message's mentions, each as `@name`.
 fn mentioned(mentions: &Mentions) -> impl Iterator<Item = String> + use<> {
     let all = mentions.all.then(|| "all".to_owned());
     let roles = mentions.roles.iter().map(|role| piece(role.as_str()));
@@ -202,7 +201,7 @@ fn mentioned(mentions: &Mentions) -> impl Iterator<Item = String> + use<> {
     named.into_iter().map(|name| format!("@{name}"))
 }
 
-/// What somebody says. What could steer the terminal, break the line or turn it round is shown, not obeyed.
+/// Renders a message body. Control characters, line separators and bidirectional controls are escaped.
 pub(super) fn plain(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
     let steers =
@@ -218,7 +217,7 @@ pub(super) fn plain(body: &[u8]) -> String {
     said
 }
 
-/// Whether it is a message of which there is something to see.
+/// Whether an entry is a message with content, rather than a change or a hole.
 pub(super) fn is_message(entry: &Entry) -> bool {
     entry.kind == EntryKind::Message.number() && entry.hole == 0
 }

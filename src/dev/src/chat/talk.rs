@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  stdin ─► queue (at most LINES_MAX) ─► one at a time ─► the cluster
-//!              └─ reads run concurrently: /history, /mentions, /channels, /groups, /unread, quoted messages
+//!              └─ reads run concurrently: /history, /mentions, /channels, /groups, quoted messages
 //! ```
 
 use std::collections::{BTreeSet, VecDeque};
@@ -34,65 +34,65 @@ use super::work::{self, Asked, Done, NotDone, Read, carry_out};
 use super::{Room, TYPING, commands, is_interactive, note, say};
 use crate::sdk;
 
-/// Lines that wait for their turn. No more are read meanwhile: a file or a pipe is held back, and nothing is lost.
+/// Capacity of the line queue. While it is full, stdin is not read, which applies backpressure to a file or pipe.
 const LINES_MAX: usize = 256;
 
-/// Reads under way beside the lines. Quotes above that are shown without what they quote.
+/// Limit of concurrent background reads. At the limit, input pauses and quoted messages are not fetched.
 const READS_MAX: usize = 32;
 
-/// How long a line has waited when it is given up together with one that had no answer; a later one has a turn of its own.
+/// When a line fails in an outage, the lines that have been queued this long are dropped too. Newer ones are still tried.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
 
-/// Lines that are named when they are given up; of more their number says enough.
+/// Dropped lines that are printed individually. The rest are only counted.
 const GIVEN_UP_SHOWN: usize = 10;
 
-/// Messages that lines may name: more than any terminal scrolls back.
+/// Printed entries that commands can still refer to: more than a terminal's scrollback.
 const ON_SCREEN_MAX: usize = 50_000;
 
-/// How long chat stays after the last line for its own message to be delivered.
+/// How long chat waits before it exits for the user's last message to be delivered.
 const LAST_DELIVERY: Duration = Duration::from_secs(1);
 
-/// How long chat waits for the reason why its session has ended.
+/// How long chat waits for the close reason of its session.
 const CLOSE_REASON_WAIT: Duration = Duration::from_secs(2);
 
-/// A line that waits for its turn.
+/// An input line in the queue.
 struct Waits {
     line: String,
     asked: Line,
     since: Instant,
 }
 
-/// A conversation in a channel.
+/// The state of the event loop for one channel.
 pub(super) struct Talk {
     client: Client,
     place: Room,
     user: UserId,
     live: Subscription,
-    /// The incarnation of the log whose messages are on the screen.
+    /// The epoch of the messages on the screen.
     epoch: Epoch,
-    /// The messages that lines may name by their numbers.
+    /// The entries that commands can refer to by number.
     on_screen: BTreeSet<Seq>,
-    /// What the user has hidden; nothing more of it is shown.
+    /// The user's hidden messages. Neither they nor their changes are printed.
     hidden: BTreeSet<Seq>,
     shown: Shown,
     outdated: Outdated,
     has_skipped: bool,
     reads: JoinSet<Read>,
     lines: VecDeque<Waits>,
-    /// The line that has its turn.
+    /// The line in flight, and the future that executes it.
     under_way: Option<(String, BoxFuture<'static, Done>)>,
     not_done: usize,
-    /// The last own message that was stored, until it is delivered.
+    /// The user's last acked entry until it is delivered, with the deadline for that.
     awaited: Option<(Seq, Instant)>,
 }
 
 impl Talk {
-    /// Shows what there is in a channel that was entered.
+    /// Prints the recent history of a newly opened channel, and a usage hint.
     pub(super) async fn begin(client: &Client, entered: Entered) -> Result<Self, Failure> {
         let Entered { place, live, early } = entered;
         let (user, number) = client.user().expect("invariant: a subscription has a session");
         let mut shown = Shown::default();
-        // Whoever looks like the user does is told from the user.
+        // Register the user's own name first, so that a lookalike is marked from its first message on.
         shown.known_as(&user, number);
         let mut talk = Self {
             client: client.clone(),
@@ -120,12 +120,12 @@ impl Talk {
         Ok(talk)
     }
 
-    /// Who speaks.
+    /// The signed-in user.
     pub(super) fn user(&self) -> &UserId {
         &self.user
     }
 
-    /// Shows the newest messages up to where deliveries begin.
+    /// Prints the newest messages up to `start`, after which the subscription delivers.
     async fn show_history(&mut self, start: Position, early: Early) -> Result<(), Failure> {
         let Room { group, channel } = &self.place;
         let history = History::read(&self.client, group, channel, start, early).await?;
@@ -162,7 +162,7 @@ impl Talk {
         }
     }
 
-    /// Shows an entry, and reads the message it speaks of if that is not on the screen.
+    /// Prints an entry unless it is hidden, and fetches the message that it quotes if that is not on the screen.
     fn show(&mut self, entry: &Entry) {
         if self.awaited.is_some_and(|(seq, _)| seq <= entry.seq) {
             self.awaited = None;
@@ -190,7 +190,7 @@ impl Talk {
         }
     }
 
-    /// Talks until the input ends and everything is carried out, or until a signal comes.
+    /// Runs until the input has ended and all lines are executed, or until a signal arrives.
     pub(super) async fn go_on(mut self, waiting: &mut Waiting, signals: &mut Signals) -> Result<(), Failure> {
         let stdin = std::io::stdin();
         let is_terminal = stdin.is_terminal();
@@ -208,7 +208,7 @@ impl Talk {
         self.give_up("chat has ended");
         outcome?;
         match self.not_done {
-            // Whoever types has read it.
+            // An interactive user has already seen the errors, so only scripts get a failure.
             0 => Ok(()),
             _ if is_terminal => Ok(()),
             lines => Err(Failure::new(
@@ -231,7 +231,7 @@ impl Talk {
         loop {
             self.take_turn();
             self.reread();
-            // What was typed is carried out, also when nobody can see any more what would be shown.
+            // If stdout has failed, stop reading input, but still execute the queued lines.
             has_ended |= tell::said().is_err();
             let is_idle = self.under_way.is_none() && self.reads.is_empty();
             let until = self.awaited.map(|(_, until)| until);
@@ -258,7 +258,7 @@ impl Talk {
                         self.take(line);
                     }
                     Ok(Typed::Spoilt(line, why)) => self.tell_not_done(&line, &why, "not sent"),
-                    // What was typed before the end is still carried out.
+                    // Queued lines are still executed.
                     Ok(Typed::End) => has_ended = true,
                     Err(error) => {
                         note(format_args!("cannot read input: {error}"));
@@ -366,7 +366,7 @@ impl Talk {
         }
     }
 
-    /// Takes a line: what only reads is done at once, everything else in its turn.
+    /// Parses a line. Help and the reads that need no ordering start at once; everything else is queued.
     fn take(&mut self, line: String) {
         let (client, place) = (self.client.clone(), self.place.clone());
         match read(&line) {
@@ -393,7 +393,7 @@ impl Talk {
         }
     }
 
-    /// Begins with the next line when the one before it is done.
+    /// Starts the next queued line, unless one is in flight.
     fn take_turn(&mut self) {
         while self.under_way.is_none()
             && let Some(Waits { line, asked, .. }) = self.lines.pop_front()
@@ -408,14 +408,14 @@ impl Talk {
         }
     }
 
-    /// The line that had its turn is done.
+    /// Handles the result of the line in flight.
     fn finish(&mut self, done: Done) {
         let Some((line, _)) = self.under_way.take() else {
             return;
         };
         match done {
             Done::Stored(seq) | Done::Changed(seq) => {
-                // The next line may name it before it is delivered.
+                // The next line may refer to it before it is delivered.
                 let is_new = self.on_screen.insert(seq);
                 let is_shown = self.live.position().seq >= seq;
                 if is_new && is_shown && is_interactive() {
@@ -457,7 +457,7 @@ impl Talk {
         ));
     }
 
-    /// Tells which lines are not carried out any more.
+    /// Abandons the line in flight and all queued lines, and reports them.
     fn give_up(&mut self, why: &str) {
         if let Some((line, _)) = self.under_way.take() {
             self.tell_not_done(&line, why, "perhaps not done");
@@ -472,7 +472,7 @@ impl Talk {
         }
     }
 
-    /// What a line asks for, with the position of the message that it names.
+    /// Converts a parsed line into a request, and resolves its message number to a position.
     fn resolve(&self, line: Line) -> Result<Asked, String> {
         let place = |seq| match self.on_screen.contains(&seq) {
             true => Ok(Position {
@@ -511,7 +511,7 @@ impl Talk {
             Line::Unblock(user) => Asked::Unblock(user),
             Line::Kick(user) => Asked::Kick(user),
             Line::Mute(user, span) => Asked::Mute(user, span),
-            // What is unread is asked for after what was read before.
+            // These are queued, so that unread counts reflect an earlier `/read`.
             Line::List => Asked::List,
             Line::ReadAll => Asked::ReadAll,
             Line::Unread => Asked::Unread,
@@ -546,7 +546,7 @@ impl Talk {
                 }
             }
             Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),
-            // The newest last, as everything on the screen.
+            // Print the newest last, like all other output.
             Read::Mentions(mentions) => mentions.iter().rev().for_each(|mention| {
                 let sender = self.shown.known_as(&mention.sender, mention.sender_number);
                 let channel = piece(mention.channel.as_str());
@@ -558,7 +558,7 @@ impl Talk {
         }
     }
 
-    /// Why nothing is delivered any more.
+    /// The failure that explains why the subscription has ended.
     fn over(&self) -> Failure {
         let Room { group, channel } = &self.place;
         let because = |failure: Failure, error: &RequestError| failure.because(&error.text);

@@ -12,16 +12,16 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::note;
 
-/// How long a trouble lasts before it is told: most are over sooner, such as the move to another edge.
+/// How long a problem must last to be reported. Most end sooner, such as a failover to another edge.
 const TOLD_AFTER: Duration = Duration::from_millis(1_500);
 
-/// Between two words on one trouble, when there is something new to say of it.
+/// Minimum interval between two reports in one outage. Only a new reason is reported.
 const AGAIN_AFTER: Duration = Duration::from_secs(20);
 
-/// Between two questions of a chat in which nobody writes: without them nobody would learn that nothing can come.
+/// Interval of the liveness probe, without which an idle chat would not notice an outage.
 const ASKED_EVERY: Duration = Duration::from_secs(5);
 
-/// Tells what a client waits for.
+/// Reports why a client is waiting.
 #[derive(Debug)]
 pub(super) struct Waiting {
     trouble: watch::Receiver<Option<Trouble>>,
@@ -30,7 +30,7 @@ pub(super) struct Waiting {
     /// Whether the current wait for a rate limit was reported.
     is_limit_reported: bool,
     edges: String,
-    /// When it was last told, and all that was said of this trouble.
+    /// The time of the last report, and the reasons already reported in this outage.
     told: Option<(Instant, BTreeSet<String>)>,
 }
 
@@ -46,7 +46,7 @@ impl Waiting {
         }
     }
 
-    /// Tells it for as long as it is polled.
+    /// Reports problems for as long as it is polled.
     pub(super) async fn tell(&mut self) -> std::convert::Infallible {
         loop {
             let now = self.trouble.borrow_and_update().clone();
@@ -67,7 +67,7 @@ impl Waiting {
             };
             tokio::select! {
                 changed = self.trouble.changed() => if changed.is_err() {
-                    // The client is closed, which others tell.
+                    // The client is closed, which the caller reports.
                     std::future::pending::<()>().await;
                 },
                 Ok(()) = self.rate_limits.changed() => {}
@@ -96,7 +96,7 @@ impl Waiting {
         }
     }
 
-    /// Tells that a trouble is over which was told.
+    /// Reports the recovery from a problem that was reported.
     fn tell_end(&mut self) {
         if self.trouble.borrow().is_none() && self.told.take().is_some() {
             note(format_args!("the cluster responds again"));
@@ -117,14 +117,14 @@ impl Waiting {
         said.insert(why.to_owned());
     }
 
-    /// Waits for something, and tells meanwhile what keeps it.
+    /// Awaits a future, and reports the client's problems meanwhile.
     pub(super) async fn during<T>(&mut self, wanted: impl Future<Output = T>) -> T {
         let mut wanted = pin!(wanted);
         let done = tokio::select! {
             done = &mut wanted => done,
             never = self.tell() => match never {},
         };
-        // The answer may have come together with the end of the trouble, or a moment before the client knows of that.
+        // The response may arrive just before the client clears its `Trouble`.
         if self.told.is_some() {
             let _ = timeout(TOLD_AFTER, self.trouble.wait_for(Option::is_none)).await;
         }
@@ -133,11 +133,11 @@ impl Waiting {
     }
 }
 
-/// Asks the channel's shard now and then for nothing in particular: while it cannot answer, the client has a trouble.
+/// Probes the channel's shard periodically, so that the client reports a `Trouble` while the shard is unavailable.
 pub(super) async fn ask_now_and_then(client: &Client, group: &GroupId, channel: &ChannelId) {
     loop {
         sleep(ASKED_EVERY).await;
-        // Nothing is stored under an id that nobody has used.
+        // Looking up a random idempotency key finds nothing and has no side effect.
         let _ = client
             .query_send(group, channel, ClientMessageId(rand::random()))
             .await;

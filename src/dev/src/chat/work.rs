@@ -25,7 +25,7 @@ const MENTION_PAGES_MAX: usize = 10;
 /// Time between two checks for messages that another device has hidden.
 const HIDDEN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What is to be carried out.
+/// A queued command, with its message number resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Asked {
     Message(OutgoingMessage),
@@ -39,38 +39,38 @@ pub(super) enum Asked {
     Signal(Signal),
     Hide(Position),
     Online(Vec<UserId>),
-    /// All channels of the user.
+    /// Shows the user's channel list.
     List,
-    /// What the user has not read.
+    /// Shows unread counts.
     Unread,
-    /// The user has read the channel.
+    /// Marks this channel as read.
     Read,
-    /// The user has read all channels.
+    /// Marks all channels as read.
     ReadAll,
     Notifications(notifications::Command),
 }
 
-/// What came of it.
+/// The result of a queued command.
 #[derive(Debug)]
 pub(super) enum Done {
-    /// A message, which is delivered as well.
+    /// A message was acked. It is printed when it is delivered.
     Stored(Seq),
-    /// A change, which is delivered as well.
+    /// A change was acked. It is printed when it is delivered.
     Changed(Seq),
     Hidden(Seq),
-    /// Something that nothing else shows.
+    /// Text to print, for a command that causes no delivery.
     Told(String),
     Nothing,
     NotDone(NotDone),
 }
 
-/// Why a line was not carried out.
+/// The failure of a command.
 #[derive(Debug)]
 pub(super) struct NotDone {
     pub(super) why: String,
-    /// It may have been carried out all the same.
+    /// Whether the command may have taken effect anyway.
     pub(super) is_unsure: bool,
-    /// The cluster gave no answer for as long as one is waited for: the next line would have none either.
+    /// Whether the retries timed out, so that the next command would probably fail too.
     pub(super) is_outage: bool,
 }
 
@@ -84,12 +84,12 @@ impl From<RequestError> for NotDone {
     }
 }
 
-/// Carries out what a line asks for.
+/// Executes one queued command.
 pub(super) async fn carry_out(client: Client, place: Room, asked: Asked) -> Done {
     let is_signal = matches!(asked, Asked::Signal(_));
     try_to(&client, &place, asked).await.unwrap_or_else(|error| {
         let mut not_done = NotDone::from(error);
-        // It is tried once, for a moment.
+        // A signal gets only one short attempt, so its failure does not indicate an outage.
         not_done.is_outage &= !is_signal;
         Done::NotDone(not_done)
     })
@@ -100,7 +100,7 @@ async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, Req
     Ok(match asked {
         Asked::Message(message) => Done::Stored(client.send_message(group, channel, message).await?.seq),
         Asked::QuoteIn(of, seq, text) => {
-            // A place is of one incarnation of its log, which a page tells.
+            // A position needs the other channel's epoch, which any page of its history carries.
             let page = client
                 .history(group, &of, Anchor::Seq(Seq(0)), Direction::After, 1)
                 .await?;
@@ -117,7 +117,7 @@ async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, Req
             Done::Changed(client.change(group, channel, target, change).await?.position.seq)
         }
         Asked::Signal(signal) => {
-            // To users wherever they are online; nobody needs to know that nobody heard it.
+            // A signal with recipients has no channel, so it reaches them wherever they are online.
             let channel = Some(channel).filter(|_| signal.users.is_empty());
             client.signal(group, channel, signal).await?;
             Done::Nothing
@@ -158,7 +158,7 @@ async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, Req
     })
 }
 
-/// What holds, and the channels in which it does not yet.
+/// The confirmation of a kick or mute, with the channels in which it is still pending.
 fn fenced(what: String, fenced: &Fenced) -> Done {
     let names: Vec<String> = fenced
         .pending
@@ -172,7 +172,7 @@ fn fenced(what: String, fenced: &Fenced) -> Done {
     })
 }
 
-/// The message that a quote is of, as it is now; or why there is none.
+/// Fetches the current state of a quoted message, or the reason why it cannot be shown.
 pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read {
     let Position { epoch, seq } = quote.position;
     let channel = quote.channel.unwrap_or(place.channel);
@@ -200,7 +200,7 @@ pub(super) async fn poll_hidden(client: Client, place: Room, from: Position) -> 
     (from.epoch, hidden.unwrap_or_default())
 }
 
-/// What was only read.
+/// The result of a background read.
 #[derive(Debug)]
 pub(super) enum Read {
     Told(Vec<String>),
@@ -223,7 +223,7 @@ pub(super) async fn history_up_to(client: Client, place: Room, last: Position) -
     }
 }
 
-/// What the user has not read of all channels of the group.
+/// Reads the unread counts of all channels of the group.
 async fn all_unread(client: &Client, group: &GroupId) -> Result<Vec<UnreadChannel>, RequestError> {
     let (mut after, mut channels) = (None, Vec::new());
     loop {
@@ -236,7 +236,7 @@ async fn all_unread(client: &Client, group: &GroupId) -> Result<Vec<UnreadChanne
     }
 }
 
-/// What the user has not read in other groups.
+/// Reads the totals of the user's other groups that have unread messages.
 async fn unread_elsewhere(client: &Client, group: &GroupId) -> Result<Vec<GroupTotal>, RequestError> {
     let (mut after, mut groups) = (None, Vec::new());
     loop {
@@ -254,7 +254,7 @@ async fn unread_elsewhere(client: &Client, group: &GroupId) -> Result<Vec<GroupT
     }
 }
 
-/// How many messages the user has not read: by channel and in all, and in other groups. Hidden channels are omitted.
+/// Renders the unread counts: per channel, the group's total, and other groups. Hidden channels are omitted.
 async fn unread(client: &Client, group: &GroupId) -> Result<String, RequestError> {
     let mut channels = all_unread(client, group).await?;
     let mut list = ChannelList::default();
@@ -286,7 +286,7 @@ async fn read_all(client: &Client, group: &GroupId, channel: &ChannelId) -> Resu
     Ok(())
 }
 
-/// The groups that the user is in.
+/// Lists the user's groups.
 pub(super) async fn groups(client: Client, place: Room) -> Read {
     let (mut after, mut lines) = (None, Vec::new());
     loop {
@@ -308,7 +308,7 @@ pub(super) async fn groups(client: Client, place: Room) -> Read {
     }
 }
 
-/// The channels of the group that the user is in.
+/// Lists the channels of the current group.
 pub(super) async fn channels(client: Client, place: Room) -> Read {
     let (mut after, mut lines) = (None, Vec::new());
     loop {
@@ -340,7 +340,7 @@ pub(super) async fn channels(client: Client, place: Room) -> Read {
     }
 }
 
-/// Where the user was mentioned in the group, except in hidden messages.
+/// Reads the user's mentions in the group, except those in hidden messages.
 pub(super) async fn mentions(client: Client, place: Room) -> Read {
     let (mut since, mut shown) = (String::new(), Vec::new());
     for _ in 0..MENTION_PAGES_MAX {

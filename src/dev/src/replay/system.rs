@@ -14,32 +14,32 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use crate::up;
 
-/// How long a whole system may take to come up; a busy machine with debug builds needs some of it.
+/// Startup timeout of the embedded cluster. It allows for debug builds on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How long it may take to drain before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A running system.
+/// A running cluster.
 #[derive(Debug)]
 pub enum System {
-    /// Somebody else's.
+    /// An existing cluster, by its directory.
     Running(PathBuf),
-    /// Ours, gone with this value.
+    /// A temporary cluster, which ends when this value is dropped.
     Embedded(Box<Embedded>),
 }
 
-/// A system of our own: `throng up` on a temporary folder.
+/// A `throng up` child process on a temporary directory.
 #[derive(Debug)]
 pub struct Embedded {
     dir: TempDir,
     child: Child,
-    /// Held until it has ended: a supervised `up` takes its closing for our death.
+    /// Kept open until the child exits, because a supervised `up` exits at once on EOF.
     stdin: Option<ChildStdin>,
 }
 
 impl System {
-    /// The folder with `cluster.json`.
+    /// The directory that contains `cluster.json`.
     pub fn dir(&self) -> &Path {
         match self {
             Self::Running(dir) => dir,
@@ -70,7 +70,7 @@ impl System {
             .args(relay.iter().flat_map(|relay| ["--push-relay", relay.url()]))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Killed with this process in any case: its stdin closes.
+            // If this process dies without dropping it, the child exits because its stdin closes.
             .kill_on_drop(true)
             .spawn()
             .map_err(|error| Failure::io("starting", &binary, &error))?;
@@ -91,7 +91,7 @@ impl System {
         Ok(Self::Embedded(Box::new(Embedded { dir, child, stdin })))
     }
 
-    /// Drains and stops a system of our own.
+    /// Drains and stops an embedded cluster. An existing one keeps running.
     pub async fn stop(self) {
         let Self::Embedded(mut embedded) = self else {
             return;
@@ -109,8 +109,8 @@ impl System {
     }
 }
 
-/// Reads what `up` says until it says how to talk to it, then goes on reading so that it is never
-/// blocked on a full pipe.
+/// Reads the stdout of `up` until it announces the cluster; false if it ends first. A task then discards the rest, so that `up` never
+/// blocks on a full pipe.
 async fn announced(stdout: Option<tokio::process::ChildStdout>) -> bool {
     let Some(stdout) = stdout else { return false };
     let mut lines = BufReader::new(stdout).lines();

@@ -13,7 +13,7 @@ use throng_output::{json, text};
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_replay::{Line, Trace};
 
-/// Where the fields of a trace are described.
+/// The pointer to the documentation, for error messages.
 const DESCRIPTION: &str = "docs/develop/replay.md describes the trace format";
 
 /// Reads a trace (JSON lines, gzip by its magic number), at most `limit` messages.
@@ -54,7 +54,7 @@ pub fn read(path: &Path, limit: Option<usize>) -> Result<Trace, Failure> {
     Ok(Trace::new(lines))
 }
 
-/// The text of a trace, unpacked if it is packed.
+/// Opens a trace as UTF-8 text, and decompresses it if it is gzip.
 fn open(path: &Path) -> std::io::Result<Box<dyn BufRead>> {
     let mut file = BufReader::new(File::open(path)?);
     match file.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
@@ -63,7 +63,7 @@ fn open(path: &Path) -> std::io::Result<Box<dyn BufRead>> {
     }
 }
 
-/// Reads a line of a trace; an empty one is no message.
+/// Parses and validates one line; `None` if it is blank.
 fn parse_line(text: &[u8], path: &Path, number: usize) -> Result<Option<Line>, Failure> {
     let Ok(text) = str::from_utf8(text) else {
         return Err(text::not_text(path, number));
@@ -79,7 +79,7 @@ fn parse_line(text: &[u8], path: &Path, number: usize) -> Result<Option<Line>, F
         )
     };
     let line: Line = json::parse(text.as_bytes()).map_err(|why| {
-        // Its line is always the first, since it is given one.
+        // Drop serde's location, which is always line 1, because each line is parsed separately.
         broken(why.split(" at line ").next().unwrap_or(&why))
     })?;
     UserId::new(&line.u).map_err(|error| broken(&format!("`u` is not a valid user id: {error}")))?;

@@ -24,12 +24,11 @@ pub const FORMAT: u32 = 1;
 
 const LAYOUT: &str = "layout.json";
 
-/// A held DIR; the lock ends with it.
+/// DIR with its exclusive lock, which is released on drop.
 #[derive(Debug)]
 pub struct LockedFolder {
-    /// The folder, absolute.
+    /// The absolute path.
     pub dir: PathBuf,
-    /// The plan.
     pub layout: Layout,
     _lock: Lock,
 }
@@ -45,33 +44,32 @@ impl Drop for Lock {
     }
 }
 
-/// Which processes DIR runs, and where.
+/// The contents of `layout.json`: the processes of the cluster, their ports, and the app's secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
     format: u32,
-    /// The cluster's name.
     pub cluster: String,
-    /// The app tools use.
+    /// The app that the tools use.
     pub app_id: String,
     /// The secret of its first token key, hexadecimal. `cluster.json` has the current one.
     pub app_secret: String,
-    /// Its key of the Server API; absent in a folder of an older build.
+    /// The app's Server API key; absent in a directory of an older build.
     #[serde(default)]
     pub api_key: Option<String>,
-    /// The cluster has been given that key: from then on who removes it is an operator.
+    /// Whether that key has been registered. It is registered only once, so that an operator can revoke it.
     #[serde(default)]
     pub api_key_given: bool,
-    /// Core nodes, by number from 1.
+    /// The core nodes; ids count from 1.
     pub cores: Vec<Process>,
-    /// Edges, by number from 1.
+    /// The edges; ids count from 1.
     pub edges: Vec<Process>,
-    /// The web page; absent in a folder of an older build.
+    /// The web page; absent in a directory of an older build.
     #[serde(default)]
     pub page: Option<Page>,
-    /// The message shards that the cluster began with; absent in a folder of an older build.
+    /// The initial number of message shards; absent in a directory of an older build.
     #[serde(default = "message_shards_before")]
     pub message_shards: u32,
-    /// Its session shards; absent in a folder of an older build.
+    /// The initial number of session shards; absent in a directory of an older build.
     #[serde(default = "session_shards_before")]
     pub session_shards: u32,
     /// The roles of the core nodes; absent in a directory of an older build.
@@ -101,27 +99,27 @@ impl Size {
     }
 }
 
-/// How many session shards each cluster had before the layout named them.
+/// The number of session shards in builds that did not record it.
 fn session_shards_before() -> u32 {
     2
 }
 
-/// How many message shards each cluster had before the layout named them.
+/// The number of message shards in builds that did not record it.
 fn message_shards_before() -> u32 {
     8
 }
 
-/// Where `up` serves the web page, and the key that its link has.
+/// The address of the web page, and the access key in its link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// Loopback HTTP.
     pub addr: SocketAddr,
-    /// Who has it gets tokens for any user.
+    /// Anyone with this key can get tokens for any user.
     pub key: String,
 }
 
 impl Page {
-    /// What a person opens. The key stands after the `#`, so that it is in no request.
+    /// The URL to open. The key is in the fragment, so it is never part of a request's URL.
     pub fn link(&self) -> String {
         format!("http://localhost:{}/#{}", self.addr.port(), self.key)
     }
@@ -130,20 +128,20 @@ impl Page {
 /// The addresses of one process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
-    /// UDP.
+    /// The QUIC endpoint (UDP).
     pub addr: SocketAddr,
-    /// Loopback HTTP.
+    /// The health and metrics endpoint (HTTP on loopback).
     pub observe: SocketAddr,
-    /// HTTPS of the Server API, of core nodes; absent in a folder of an older build.
+    /// A core node's Server API (HTTPS); absent in a directory of an older build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_api: Option<SocketAddr>,
-    /// Loopback WebSocket, of edges; absent in a folder of an older build.
+    /// An edge's WebSocket port on loopback; absent in a directory of an older build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_socket: Option<SocketAddr>,
 }
 
 impl Layout {
-    /// All processes by their names, core nodes first.
+    /// All processes with their names, core nodes first.
     pub fn processes(&self) -> impl Iterator<Item = (String, &Process)> {
         let named =
             |kind, processes: &'_ [Process]| (1..=processes.len()).map(move |n| format!("{kind}-{n}"));
@@ -151,7 +149,7 @@ impl Layout {
         names.zip(self.cores.iter().chain(&self.edges))
     }
 
-    /// The same, to change them.
+    /// The mutable form of [`Self::processes`].
     pub fn processes_mut(&mut self) -> impl Iterator<Item = (String, &mut Process)> {
         let names: Vec<String> = self.processes().map(|(name, _)| name).collect();
         names
@@ -161,21 +159,21 @@ impl Layout {
 }
 
 impl Process {
-    /// Where it listens.
+    /// All listen addresses.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         let known = [self.addr, self.observe].into_iter();
         known.chain(self.server_api).chain(self.web_socket)
     }
 }
 
-/// Opens DIR for one `up`: creates it, or finds what an earlier one left.
+/// Locks DIR and loads its layout, creating both if necessary. With `fresh`, it first deletes the data of earlier runs.
 pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedFolder, Failure> {
     fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     let dir = dir
         .canonicalize()
         .map_err(|error| Failure::io("resolving the directory", dir, &error))?;
     if dir.to_str().is_none() {
-        // The configurations of the nodes name it, and are UTF-8.
+        // The path goes into the nodes' TOML files, which must be UTF-8.
         let next = "pass --dir a path that is valid UTF-8";
         return Err(Failure::usage(
             "the directory path is not UTF-8",
@@ -209,7 +207,7 @@ fn lock(dir: &Path) -> Result<File, Failure> {
         .map_err(|error| Failure::io("opening the lock", &path, &error))?;
     match file.try_lock() {
         Ok(()) => {
-            // The pid is a help for people; the lock itself is the file's.
+            // The pid is only informational; the file lock provides the exclusion.
             let note = file
                 .set_len(0)
                 .and_then(|()| writeln!(file, "{}", std::process::id()));
@@ -221,14 +219,14 @@ fn lock(dir: &Path) -> Result<File, Failure> {
     }
 }
 
-/// Removes what `up` made, and nothing else: DIR may be a folder given by mistake.
+/// Removes the files of `up`. Removes nothing if DIR contains other files, because it may be the wrong directory.
 fn clear(dir: &Path) -> Result<(), Failure> {
     let entries = fs::read_dir(dir).map_err(|error| Failure::io("reading the directory", dir, &error))?;
     let mut ours = Vec::new();
     for entry in entries.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         match name.as_str() {
-            // What a user has written into it stays.
+            // Keep the lock that is held, and a `.gitignore` that the user may have edited.
             "lock" | own_folder::IGNORE_FILE => {}
             _ if own_folder::is_among(own_folder::OF_CLUSTER, &name) => ours.push(entry.path()),
             _ => {
@@ -270,7 +268,7 @@ fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
             next,
         )
     };
-    // The format first: a later one may have any other shape.
+    // Check the format version first, because a newer layout may not parse.
     let found: Format = json::parse(text.as_bytes()).map_err(broken)?;
     if found.format > FORMAT {
         return Err(Failure::newer_format(dir, found.format, FORMAT));
@@ -278,7 +276,7 @@ fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
     json::parse(text.as_bytes()).map(Some).map_err(broken)
 }
 
-/// An existing DIR: core nodes stay as they are, edges may be added.
+/// Adapts an existing layout to the requested number of edges. The core nodes must be unchanged.
 fn grown(mut layout: Layout, dir: &Path, size: &Size) -> Result<Layout, Failure> {
     let Size { cores, edges, .. } = *size;
     let flags = layout.topology.flags(layout.cores.len());
@@ -309,7 +307,7 @@ fn grown(mut layout: Layout, dir: &Path, size: &Size) -> Result<Layout, Failure>
     Ok(layout)
 }
 
-/// Gives the web page its port and key, and edges a port that it can always reach, where there are none yet.
+/// Assigns the web page's port and key, and each edge's WebSocket port, unless they are set.
 fn with_page(layout: &mut Layout) -> Result<(), Failure> {
     for place in 0..layout.edges.len() {
         if layout.edges[place].web_socket.is_none() {
@@ -326,7 +324,7 @@ fn with_page(layout: &mut Layout) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Gives the app a key of the Server API, and core nodes the port of it, where there are none yet.
+/// Generates the app's Server API key, and assigns each core node's Server API port, unless they are set.
 fn with_server_api(layout: &mut Layout) -> Result<(), Failure> {
     if layout.api_key.is_none() {
         layout.api_key = Some(api_key::generate(&layout.app_id, KEY_OF_UP)?.reveal());
@@ -372,7 +370,7 @@ fn created(dir: &Path, size: Size) -> Result<Layout, Failure> {
     Ok(layout)
 }
 
-/// Remembers that the cluster has the key of the Server API.
+/// Records in `layout.json` that the Server API key has been registered.
 pub fn key_is_given(held: &LockedFolder) -> Result<(), Failure> {
     let layout = Layout {
         api_key_given: true,
@@ -381,14 +379,14 @@ pub fn key_is_given(held: &LockedFolder) -> Result<(), Failure> {
     store(&held.dir, &layout)
 }
 
-/// Replaces the plan in the folder.
+/// Replaces `layout.json` atomically.
 pub fn store(dir: &Path, layout: &Layout) -> Result<(), Failure> {
     let path = dir.join(LAYOUT);
     let text = serde_json::to_vec_pretty(layout).unwrap_or_default();
     write_private(&path, &text).map_err(|error| Failure::io("writing", &path, &error))
 }
 
-/// A process with two ports that nothing uses and that the layout does not name yet.
+/// A process with two free ports that the layout does not use yet.
 fn process(layout: &Layout) -> Result<Process, Failure> {
     let mut taken: Vec<SocketAddr> = layout
         .processes()

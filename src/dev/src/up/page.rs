@@ -31,12 +31,12 @@ use super::api::Api;
 use super::demo::Entrance;
 use super::layout::{LockedFolder, Page};
 
-/// The size of a request body: two full lists of names fit.
+/// Size limit of a request body: two full lists of names fit.
 const BODY_BYTES_MAX: usize = 16 * 1024;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// How long to wait after a connection that could not be taken.
+/// Pause after a failed `accept`.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A path, its content type, and the embedded file of `clients/web/page/dist` that it serves.
@@ -67,12 +67,12 @@ const FILES: &[(&str, &str, &[u8])] = &[
     page_file!("/licenses.txt", TEXT, "licenses.txt"),
 ];
 
-/// Nothing but the page's own files, and no text of a user that becomes a script. The page talks to edges on this machine.
+/// The Content Security Policy: only the page's own scripts and files, so user text cannot run, and connections only to this machine.
 const POLICY: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob:; \
                       manifest-src 'self'; connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:*; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// The page while it is served.
+/// The running page server; dropping it closes the listener.
 #[derive(Debug)]
 pub struct Served(AbortHandle);
 
@@ -89,7 +89,7 @@ struct Site {
     back_end: BackEnd,
 }
 
-/// The origins that browsers name for the page.
+/// The values of the `Origin` header that browsers send for the page.
 pub fn origins(page: &Page) -> Vec<String> {
     let port = page.addr.port();
     ["localhost", "127.0.0.1"]
@@ -97,7 +97,7 @@ pub fn origins(page: &Page) -> Vec<String> {
         .to_vec()
 }
 
-/// Serves the page of a folder, if it has one.
+/// Starts the page server, if the layout has a page.
 pub async fn serve(
     held: &LockedFolder,
     api: Arc<Api>,
@@ -129,7 +129,7 @@ pub async fn serve(
 async fn take(listener: TcpListener, site: Arc<Site>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            // As when the process has too many files open: others close theirs.
+            // Errors such as running out of file descriptors are temporary.
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
@@ -141,7 +141,7 @@ async fn take(listener: TcpListener, site: Arc<Site>) {
         let serving =
             hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
         tokio::spawn(async move {
-            // A browser that has gone needs no answer.
+            // Ignore connection errors, as when the browser has disconnected.
             let _ = serving.await;
         });
     }
@@ -212,7 +212,7 @@ impl Site {
         Ok(response(StatusCode::OK, "application/json", json.to_string()))
     }
 
-    /// Refuses requests that were sent to another host, or by a page of one: a name of theirs may stand for this machine.
+    /// Rejects a foreign `Host` (DNS rebinding) or `Origin` (CSRF).
     fn is_here(&self, headers: &HeaderMap) -> Result<(), String> {
         let own = origins(&self.page);
         let host = headers

@@ -15,30 +15,29 @@ use tokio::time::{Instant, sleep};
 
 use super::layout::{self, Layout, LockedFolder, Process};
 
-/// Where ports are looked for: below those that systems hand out for connections, where any program may have them
-/// tomorrow, and above those of most services.
+/// The range to allocate from: below the ephemeral ports, which any program may get later, and above those of most services.
 const OURS: RangeInclusive<u16> = 20_000..=29_999;
 
-/// The ports that Linux hands out, which may have been set to others.
+/// The file with Linux's ephemeral port range, which is configurable.
 const HANDED_OUT: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 
-/// Ports looked at before there is none.
+/// Ports to try before the search fails.
 const TRIES: usize = 1_000;
 
-/// How long the processes of an `up` that was killed may take to end by themselves.
+/// How long the children of a killed `up` may take to exit.
 const PREDECESSOR: Duration = Duration::from_secs(5);
 
-/// Between two looks at them.
+/// Polling interval while waiting for them.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// A port on loopback that nothing uses, for UDP and for TCP, and that is not among those `taken`.
+/// Finds a loopback port that is free for both UDP and TCP, and not in `taken`.
 pub fn free(taken: &[SocketAddr]) -> Result<SocketAddr, Failure> {
     let avoidable = fs::read_to_string(HANDED_OUT).map_or(true, |text| is_beside_ours(&text));
     let mut last = None;
     for _ in 0..TRIES {
         let port = match avoidable {
             true => rand::rng().random_range(OURS),
-            // The system chooses.
+            // Our range overlaps the ephemeral ports, so let the kernel choose.
             false => 0,
         };
         match free_at(port) {
@@ -55,7 +54,7 @@ pub fn free(taken: &[SocketAddr]) -> Result<SocketAddr, Failure> {
     ))
 }
 
-/// Whether a range as Linux writes it, `32768 60999`, has none of our ports.
+/// Whether an ephemeral port range such as `32768 60999` is disjoint from ours. Unparsable text counts as disjoint.
 fn is_beside_ours(text: &str) -> bool {
     let mut bounds = text.split_whitespace().map(str::parse::<u16>);
     match (bounds.next(), bounds.next()) {
@@ -70,16 +69,15 @@ fn free_at(port: u16) -> io::Result<SocketAddr> {
     TcpListener::bind(addr).map(|_| addr)
 }
 
-/// The ports of a system, for as long as this exists: another `up` that looks for free ones finds them taken, also while
-/// the process that listens there is down and starts again.
+/// Reserves a cluster's ports until it is dropped, so that another `up` does not pick one while its process is restarting.
 #[derive(Debug)]
 pub struct Kept {
     _udp: Vec<UdpSocket>,
     _tcp: Vec<TcpSocket>,
 }
 
-/// Holds each port for the protocol that its process does not use: [`free`] wants both. A port that somebody else has for
-/// that protocol cannot be given away either.
+/// Binds each port for the protocol that its process does not use, because [`free`] needs both. A failed bind is ignored: another
+/// program then has the port, which has the same effect.
 pub fn keep(layout: &Layout) -> Kept {
     let (mut udp, mut tcp) = (Vec::new(), Vec::new());
     for (port, addr) in layout.processes().flat_map(|(_, process)| ports(process)) {
@@ -91,7 +89,7 @@ pub fn keep(layout: &Layout) -> Kept {
     Kept { _udp: udp, _tcp: tcp }
 }
 
-/// A socket that only has the port: whoever connects there is refused, as if there were none.
+/// Binds a TCP port without listening, so connections to it are refused.
 fn hold_tcp(addr: SocketAddr) -> io::Result<TcpSocket> {
     let socket = match addr {
         SocketAddr::V4(_) => TcpSocket::new_v4(),
@@ -101,7 +99,7 @@ fn hold_tcp(addr: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Gives new ports to processes whose own another program has taken, and tells of each in a line.
+/// Replaces the ports that other programs have taken, and returns a line to print for each.
 pub async fn settle(held: &mut LockedFolder) -> Result<Vec<String>, Failure> {
     let until = Instant::now() + PREDECESSOR;
     let is_taken = |held: &LockedFolder| {
@@ -150,7 +148,7 @@ pub async fn settle(held: &mut LockedFolder) -> Result<Vec<String>, Failure> {
     Ok(lines)
 }
 
-/// What a process listens on.
+/// The purpose of a listen port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Port {
     Cluster,
@@ -172,12 +170,11 @@ impl Port {
             Self::Cluster => UdpSocket::bind(addr).map(drop),
             Self::Observe | Self::ServerApi | Self::WebSocket => TcpListener::bind(addr).map(drop),
         };
-        // Whatever else may be wrong is told by the process that listens there.
+        // The process that binds the port reports any other error.
         bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
     }
 }
 
-/// The ports of a process.
 fn ports(process: &Process) -> impl Iterator<Item = (Port, SocketAddr)> + use<> {
     let ports = [
         (Port::Cluster, Some(process.addr)),
@@ -189,13 +186,13 @@ fn ports(process: &Process) -> impl Iterator<Item = (Port, SocketAddr)> + use<> 
     ports.filter_map(|(port, addr)| addr.map(|addr| (port, addr)))
 }
 
-/// Those that somebody has.
+/// The ports of a process that are currently in use.
 fn taken(process: &Process) -> Vec<(Port, SocketAddr)> {
     let ports = ports(process);
     ports.filter(|(port, addr)| port.is_in_use(*addr)).collect()
 }
 
-/// Whether a process of an earlier `up` on this folder runs still.
+/// Whether a child of an earlier `up` in this directory is still running.
 fn has_predecessor(held: &LockedFolder) -> bool {
     let pids = ClusterFile::read(&held.dir).map_or_else(|_| Vec::new(), |file| file.nodes);
     let mut pids = pids
@@ -252,7 +249,7 @@ mod tests {
         let before = held.layout.clone();
         let edge = UdpSocket::bind(before.edges[0].addr).expect("free");
         let api = TcpListener::bind(before.cores[0].server_api.expect("one")).expect("free");
-        // Free for what it is used for.
+        // This is a TCP port, so its use for UDP is no conflict.
         let _udp = UdpSocket::bind(before.edges[0].observe).expect("free");
         let lines = settle(&mut held).await.expect("settled");
         assert_eq!(lines.len(), 2, "{lines:?}");

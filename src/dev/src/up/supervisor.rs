@@ -18,57 +18,52 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::{mpsc, watch};
 
-/// How long a child that died stays down: long enough that a crash loop does not eat the machine,
-/// and that clients are seen to move (design, command line).
+/// Delay before a dead child is restarted: long enough to keep a crash loop cheap, and to let a user watch clients fail over.
 pub const RESTART_DELAY: Duration = Duration::from_secs(2);
 
-/// How long a child may take to say `ready` before `up` reports it as stuck: recovery of a large log.
+/// How long the children may take to print `ready` before `up` fails. It allows for the recovery of a large log.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a child may take to drain.
+/// Timeout of a graceful shutdown. The edges get one half, and then the core nodes the other.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// What a child is and how it is started.
+/// How to start one child.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// `core-1`, `edge-1`, …
     pub name: String,
-    /// Arguments of this same binary.
+    /// Command-line arguments for this same binary.
     pub args: Vec<OsString>,
-    /// Where its log goes; appended.
+    /// The file to which its stderr is appended.
     pub log: PathBuf,
-    /// How many threads its runtime has.
+    /// The number of its runtime's worker threads.
     pub threads: usize,
 }
 
-/// What happens to children.
+/// A lifecycle event of the child `name`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A process was started.
+    /// The process was spawned.
     Started {
-        /// Which child.
         name: String,
-        /// Its process.
         pid: u32,
     },
-    /// It serves.
+    /// The child printed `ready`.
     Ready {
-        /// Which child.
         name: String,
     },
-    /// It ended; it is started again unless `up` is stopping.
+    /// The child exited. It is restarted, unless `up` is stopping or its first start has failed.
     Ended {
-        /// Which child.
         name: String,
-        /// How, for people.
+        /// The exit status, for display.
         how: String,
     },
 }
 
-/// How far a stop has come.
+/// The stage of a shutdown, in escalating order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stop {
-    /// Run.
+    /// Keep running.
     No,
     /// SIGTERM, then wait for the drain.
     Drain,
@@ -76,7 +71,7 @@ pub enum Stop {
     Now,
 }
 
-/// Runs one child until it is stopped, and has it read its files anew at each change of `hangups`. `events` must be read.
+/// Runs and restarts one child until it is stopped, and sends it SIGHUP on each change of `hangups`. The caller must drain `events`.
 pub async fn supervise(
     plan: Plan,
     mut stop: watch::Receiver<Stop>,
@@ -157,12 +152,12 @@ async fn run(
     }
 }
 
-/// Waits until a stop is asked for beyond what the child was told.
+/// Waits until the requested stage of the shutdown exceeds the one already signalled.
 async fn stop_after(stop: &mut watch::Receiver<Stop>, told: Stop) -> Stop {
     let asked = stop.wait_for(|now| *now > told).await.map(|now| *now);
     match asked {
         Ok(now) => now,
-        // `up` itself is ending; its end closes the child's stdin.
+        // `up` itself is exiting, which closes the child's stdin.
         Err(_) => std::future::pending().await,
     }
 }
@@ -172,7 +167,7 @@ async fn next_line<R: tokio::io::AsyncBufRead + Unpin>(
 ) -> Option<String> {
     match lines {
         Some(lines) => lines.next_line().await.ok().flatten(),
-        // Nothing more to hear; the child's end is what is waited for.
+        // Stdout is closed, so leave it to the other branches of the caller's `select!`.
         None => std::future::pending().await,
     }
 }
@@ -196,7 +191,7 @@ fn start(plan: &Plan) -> Result<(Child, Option<ChildStdin>), Failure> {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(log)
-        // A group of its own: Ctrl-C in the terminal reaches `up` alone, which drains in order.
+        // In its own process group, the child does not get the terminal's Ctrl-C, so `up` controls the order of the drain.
         .process_group(0)
         .spawn()
         .map_err(|error| Failure::io("starting", &binary, &error))?;
@@ -216,7 +211,7 @@ pub fn found_port_in_use(failure: &Failure) -> bool {
     failure.next.contains("the address is in use")
 }
 
-/// The end of a child's log: usually the reason.
+/// Quotes the last lines of a child's log, which usually contain the reason for its exit.
 fn last_words(plan: &Plan) -> String {
     let log = std::fs::read_to_string(&plan.log).unwrap_or_default();
     let tail: Vec<&str> = log.lines().rev().take(4).collect();
