@@ -146,12 +146,12 @@ async fn run_core(
     let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, Some(file.folder()));
     let config = core_config(&file, &ports).map_err(naming_path)?;
     let until = Instant::now() + take_over;
-    // Before its ports are open, as this may take long.
+    // Check the store before opening any port, because that may take long.
     let known = tokio::select! {
         known = repair::prepare(&file, &ports, until) => known.map_err(naming_path)?,
         () = signals.next() => return Ok(None),
     };
-    // Before the node: one that cannot have its port takes no part in the cluster.
+    // Bind before the node starts, so that it does not join the cluster if the port is unavailable.
     let port = match ports.server_api {
         Some(addr) => Some(
             server_api::listen(&file, addr, take_over)
@@ -310,12 +310,12 @@ async fn say_ready(supervised: bool, serves: impl Future<Output = ()>) -> Infall
     std::future::pending().await
 }
 
-/// The entry of the node that a configuration is for.
+/// This node's entry in `nodes`.
 fn own(file: &CoreFile) -> Result<&NodeEntry, Failure> {
     the_one("nodes", &file.nodes, |node| node.id, file.id)
 }
 
-/// The entry of the edge that a configuration is for.
+/// This edge's entry in `edges`.
 fn own_edge(file: &GatewayFile) -> Result<&EdgeEntry, Failure> {
     the_one("edges", &file.edges, |edge| edge.id, file.id)
 }

@@ -25,13 +25,13 @@ use crate::config::{CoreFile, NodeEntry, TlsFiles};
 use crate::nodes::{server_api_in_use, server_api_unusable};
 use crate::tls;
 
-/// What the port's certificate is called among those in use.
+/// The name of the Server API's certificate among the node's certificates in use.
 pub const CERTIFICATE: &str = "server_api";
 
-/// Between two attempts to take a port over.
+/// Retry interval while a predecessor still holds the port.
 const TAKE_OVER_PAUSE: Duration = Duration::from_millis(50);
 
-/// What answers requests of back ends.
+/// Adapts a core node to the Server API's [`Cluster`] trait.
 #[derive(Debug)]
 struct OfNode(BackEnds, UrlPolicy);
 
@@ -53,7 +53,7 @@ impl Cluster for OfNode {
     }
 }
 
-/// A Server API that is served.
+/// The handle of the running Server API.
 #[derive(Debug)]
 pub struct Serving {
     stop: CancellationToken,
@@ -61,10 +61,10 @@ pub struct Serving {
 }
 
 impl Serving {
-    /// Takes no more requests and waits for those under way, a moment.
+    /// Stops accepting requests, and waits briefly for those in flight.
     pub async fn stop(self) {
         self.stop.cancel();
-        // It fails only where it panicked, which the panic has told.
+        // Joining fails only after a panic, which has already been printed.
         let _ = self.task.await;
     }
 }
@@ -75,7 +75,7 @@ pub fn certificate(files: &TlsFiles, id: u64, nodes: &[NodeEntry]) -> Result<(Pa
     tls::server(files, &format!("api-{id}"), &hosts::of(own))
 }
 
-/// Listens at an address, which a predecessor may hold for a moment still.
+/// Binds the Server API's port. Retries for `take_over`, because a predecessor may still hold it.
 pub async fn listen(
     file: &CoreFile,
     addr: SocketAddr,
@@ -96,7 +96,7 @@ pub async fn listen(
     }
 }
 
-/// Serves back ends at a port.
+/// Spawns the task that serves the Server API on `port`.
 pub fn serve(port: TcpPort, back_ends: BackEnds, webhook_policy: UrlPolicy) -> Serving {
     let stop = CancellationToken::new();
     let cluster = Arc::new(OfNode(back_ends, webhook_policy));

@@ -10,15 +10,15 @@ use throng_output::failure::Failure;
 use throng_output::tell;
 use throng_protocol::ids::ShardId;
 
-/// What was found in a store.
+/// The result of verifying a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
-    /// The folder.
+    /// The store's directory.
     pub store: PathBuf,
-    /// What is wrong, if it is not whole.
+    /// The damage, if the store is corrupt.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub damage: Option<String>,
-    /// What it holds, if it is whole.
+    /// The contents, if the store is intact.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[serde(deserialize_with = "contents")]
     pub holds: Option<Contents>,

@@ -12,7 +12,7 @@ use throng_transport::dev_ca::{DevCa, DevCaError};
 
 use crate::config::TlsFiles;
 
-/// Makes a development CA with a certificate for every process of a cluster and for its operator.
+/// Opens or creates a development CA, and issues certificates for all processes of a cluster and for its operator.
 pub fn development_ca(dir: &Path, cluster: &str, cores: usize, edges: usize) -> Result<(), Failure> {
     // All nodes of the cluster are about to start from this directory, so a CA near its expiry can be replaced.
     with_ca(dir, DevCa::open, |ca| {
@@ -27,7 +27,7 @@ pub fn development_ca(dir: &Path, cluster: &str, cores: usize, edges: usize) -> 
     })
 }
 
-/// The certificate of a node on the cluster wire. Files that are named win over a development CA.
+/// A node's certificate for the cluster wire. Configured files take precedence over the development CA.
 pub(crate) fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files, Failure> {
     let dir = match node_source(tls)? {
         Source::Files([ca, cert, key]) => return Ok(Files { ca, cert, key }),
@@ -35,7 +35,7 @@ pub(crate) fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files,
     };
     let mut files = None;
     with_ca(dir, DevCa::open_shared, |ca| {
-        // The operator's too, so that tools work beside nodes started by hand.
+        // Also issue the operator's certificate, so that tools work with manually started nodes.
         ca.node(PeerId::Admin, cluster)?;
         let leaf = ca.node(peer, cluster)?;
         files = Some(Files {
@@ -48,7 +48,7 @@ pub(crate) fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files,
     files.ok_or_else(|| Failure::certificate(dir, "the development CA issued no certificate"))
 }
 
-/// The certificate clients see. Files that are named win over a development CA.
+/// The certificate that an edge presents to clients. Configured files take precedence over the development CA.
 pub(crate) fn public(tls: &TlsFiles) -> Result<(PathBuf, PathBuf), Failure> {
     server(tls, "public", &[])
 }
@@ -87,7 +87,7 @@ pub(crate) fn require_ca<const N: usize>(source: &Source<'_, N>) -> Result<(), F
     })
 }
 
-/// Files that are of use together alone: all of them, or none.
+/// Returns the paths if all are set, and `None` if none is. A partial set is an error.
 fn together<const N: usize>(files: [(&str, &Option<PathBuf>); N]) -> Result<Option<[PathBuf; N]>, Failure> {
     let given = files.iter().find(|(_, path)| path.is_some());
     let missing = files.iter().find(|(_, path)| path.is_none());
@@ -142,7 +142,7 @@ fn neither(key: &str) -> Failure {
     )
 }
 
-/// Opens the CA of a folder while nobody else does: processes started side by side share it.
+/// Opens the CA in `dir` and calls `issue`, under a file lock, because concurrently starting processes share the CA.
 fn with_ca(
     dir: &Path,
     open: fn(&Path) -> Result<DevCa, DevCaError>,

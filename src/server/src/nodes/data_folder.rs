@@ -22,10 +22,10 @@ use crate::config::{CoreFile, parse_plain};
 
 pub const NOTE: &str = "belongs-to.json";
 
-/// What `up` writes into the folder before it starts a node.
+/// The configuration file that `up` writes into the data directory.
 const CONFIGURATION: &str = "config.toml";
 
-/// Names in the folder.
+/// The entries that throng creates in a data directory, for its `.gitignore`.
 const OURS: &[&str] = &[STORE_FOLDER, ASIDE, NOTE, "belongs-to.tmp", CONFIGURATION];
 
 /// The owner of a data directory.
@@ -33,8 +33,7 @@ const OURS: &[&str] = &[STORE_FOLDER, ASIDE, NOTE, "belongs-to.tmp", CONFIGURATI
 pub struct Owner {
     cluster: String,
     node: u64,
-    /// The file of the cluster's CA, as the configuration names it: what a link leads to changes with each CA that is
-    /// mounted there.
+    /// The configured path of the cluster's CA. Symbolic links are not resolved, because their target changes when the CA is rotated.
     ca: PathBuf,
     /// SHA-256 of each certificate in it.
     ca_certificates: BTreeSet<String>,
@@ -52,9 +51,9 @@ impl Owner {
         Self {
             cluster: cluster.to_owned(),
             node,
-            // As it is named: a development CA may be made by the next step alone.
+            // Not canonicalized: a development CA may not have been generated yet.
             ca: std::path::absolute(ca).unwrap_or_else(|_| ca.to_owned()),
-            // One that cannot be read is reported by whoever needs it.
+            // An unreadable file is reported later, when TLS loads it.
             ca_certificates: fs::read_to_string(ca)
                 .map_or_else(|_| BTreeSet::new(), |pem| certificates(&pem)),
         }
@@ -98,7 +97,7 @@ impl Owner {
                 ),
             );
         }
-        // What has taken the place of the old CA under the same name is its successor.
+        // A new CA at the same path counts as a rotation of the old one.
         let is_same = is_one_file(&found.ca, &self.ca)
             || found.ca_certificates.is_empty()
             || !found.ca_certificates.is_disjoint(&self.ca_certificates);
@@ -133,18 +132,18 @@ impl Owner {
     }
 }
 
-/// Whether two names are of one file, or one and the same.
+/// Whether two paths are equal, or resolve to the same file.
 fn is_one_file(one: &Path, other: &Path) -> bool {
     let real = |path: &Path| path.canonicalize().ok();
     one == other || real(one).is_some_and(|one| Some(one) == real(other))
 }
 
-/// Who a folder belongs to; `None` if nothing says so.
+/// The recorded owner of a data directory, if there is one.
 fn read(data: &Path) -> Result<Option<Owner>, Failure> {
     if let Some(owner) = read_note(data)? {
         return Ok(Some(owner));
     }
-    // A store from before there were notes, and `up` has started its node.
+    // An older `up` wrote no owner record, but left the node's configuration beside the store.
     let text = fs::read_to_string(data.join(CONFIGURATION)).ok();
     let file = text.filter(|_| data.join(STORE_FOLDER).exists());
     let file: Option<CoreFile> = file.and_then(|text| parse_plain(&text));
@@ -154,14 +153,14 @@ fn read(data: &Path) -> Result<Option<Owner>, Failure> {
 fn read_note(data: &Path) -> Result<Option<Owner>, Failure> {
     let path = data.join(NOTE);
     match fs::read(&path) {
-        // A damaged note says nothing, and is written anew.
+        // A corrupt record counts as missing, and is rewritten.
         Ok(text) => Ok(serde_json::from_slice(&text).ok()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(Failure::io("reading", &path, &error)),
     }
 }
 
-/// What tells the certificates of a PEM file from others: line breaks and texts between them do not.
+/// The fingerprints of the certificates in a PEM file. They ignore whitespace and any text between the certificates.
 fn certificates(pem: &str) -> BTreeSet<String> {
     let blocks = pem.split("-----BEGIN CERTIFICATE-----").skip(1);
     let bodies = blocks.filter_map(|block| block.split("-----END").next());
@@ -176,7 +175,7 @@ fn certificates(pem: &str) -> BTreeSet<String> {
 mod tests {
     use super::*;
 
-    /// A CA's file, as far as it matters here.
+    /// Writes a fake CA file with one PEM block per body.
     fn ca(dir: &Path, name: &str, bodies: &[&str]) -> PathBuf {
         let block = |body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
         let path = dir.join(name);
@@ -204,7 +203,7 @@ mod tests {
             let refused = other.check(&data).expect_err("refused");
             assert!(refused.what.contains(what), "{refused}");
             assert!(format!("{refused}").contains(next), "{refused}");
-            // A voter that came back with an empty one would have forgotten what it has acknowledged.
+            // No advice to use another directory: a voter with an empty store would forget the entries that it has acknowledged.
             assert!(!format!("{refused}").contains("another directory"), "{refused}");
         }
     }
@@ -227,7 +226,7 @@ mod tests {
         assert!(now("old.pem", &["AA"]).check(&data).is_err());
     }
 
-    /// As Kubernetes mounts secrets: each version is a folder, and a link leads to the latest.
+    /// Kubernetes mounts secrets this way: a symbolic link points to the latest version.
     #[test]
     fn a_ca_may_be_replaced_behind_a_link() {
         use std::os::unix::fs::symlink;

@@ -34,12 +34,12 @@ pub struct Ports {
     pub server_api: Option<SocketAddr>,
     /// The WebSocket port of an edge.
     pub web_socket: Option<SocketAddr>,
-    /// The keys of the first two.
+    /// The configuration keys of `listen` and `observe`.
     keys: [&'static str; 2],
 }
 
 impl Ports {
-    /// Those of a core node.
+    /// Resolves the addresses of a core node.
     pub async fn of_core(node: &NodeEntry) -> Result<Self, Failure> {
         let keys = OF_CORE;
         Ok(Self {
@@ -51,7 +51,7 @@ impl Ports {
         })
     }
 
-    /// Those of an edge.
+    /// Resolves the addresses of an edge.
     pub async fn of_edge(edge: &EdgeEntry) -> Result<Self, Failure> {
         let keys = OF_EDGE;
         Ok(Self {
@@ -104,7 +104,7 @@ impl Ports {
         }
     }
 
-    /// The failure of a node that may not listen at one of its addresses.
+    /// The failure for a bind error other than an address in use.
     pub fn unusable(&self, addr: SocketAddr, why: &str) -> Failure {
         match self.refused(addr) {
             Some((protocol, key, addr)) => unusable(protocol, addr, key, why),
@@ -116,7 +116,7 @@ impl Ports {
         }
     }
 
-    /// Which of the addresses the system has refused.
+    /// Finds the protocol and key of an address that could not be bound.
     fn refused(&self, addr: SocketAddr) -> Option<(Protocol, &'static str, SocketAddr)> {
         let all = self.all();
         let of = |wanted| {
@@ -124,7 +124,7 @@ impl Ports {
             all.find(|(protocol, _, at)| (*protocol, *at) == (wanted, addr))
         };
         let refused = match (of(Protocol::Udp), of(Protocol::Tcp)) {
-            // One number for both protocols is allowed; only asking again tells which of them is refused.
+            // UDP and TCP may share a port number, so bind again to find out which of them failed.
             (Some(udp), Some(tcp)) => Some(if UdpSocket::bind(addr).is_err() { udp } else { tcp }),
             (udp, tcp) => udp.or(tcp),
         };
@@ -141,7 +141,7 @@ const OF_EDGE: [&str; 2] = ["edges.listen", "edges.observe"];
 /// The key of the Server API's address.
 const SERVER_API: &str = "nodes.server_api";
 
-/// The key of where an edge takes WebSocket connections.
+/// The key of an edge's WebSocket address.
 const WEB_SOCKET: &str = "edges.web_socket";
 
 /// Resolves a listen address.
@@ -184,7 +184,7 @@ pub fn server_api_in_use(addr: SocketAddr) -> Failure {
     Failure::port_in_use(format_args!("{} {addr}", Protocol::Tcp), SERVER_API)
 }
 
-/// The failure of a node that may not listen at the address of its Server API.
+/// The failure for any other bind error of the Server API.
 pub fn server_api_unusable(addr: SocketAddr, why: &str) -> Failure {
     unusable(Protocol::Tcp, addr, SERVER_API, why)
 }
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(check("127.0.0.1:7201", "[::]:7201"), twice("TCP [::]:7201"));
         assert_eq!(check("127.0.0.1:0", "127.0.0.1:0"), Ok(()));
         assert_eq!(check("127.0.0.2:7201", "127.0.0.1:7201"), Ok(()));
-        // UDP and TCP do not meet.
+        // UDP and TCP ports do not conflict.
         assert_eq!(check("127.0.0.1:7101", "127.0.0.1:7201"), Ok(()));
     }
 
@@ -261,7 +261,7 @@ mod tests {
         let mut node = ports("127.0.0.1:7101", &addr.to_string(), "127.0.0.1:7401");
         assert_eq!(node.in_use(addr).place, observe);
         assert_eq!(node.in_use(node.listen).place, "UDP 127.0.0.1:7101 (nodes.addr)");
-        // The same number for both: TCP is the one that is taken.
+        // Both protocols use this port number, and only TCP is taken.
         node.listen = addr;
         assert_eq!(node.in_use(addr).place, observe);
         let edge = EdgeEntry {
@@ -288,7 +288,7 @@ mod tests {
         };
         let ports = Ports::of_core(&entry("localhost:7101")).await.expect("known");
         assert!(ports.listen.ip().is_loopback() && ports.listen.port() == 7101);
-        // Longer than a part of a name can be, so that nobody is asked about it.
+        // Longer than a DNS label may be, so the lookup fails without a query.
         let unknown = format!("{}:7101", "a".repeat(64));
         let failure = Ports::of_core(&entry(&unknown)).await.expect_err("unknown");
         assert_eq!(failure.place, format!("{unknown} (nodes.addr)"));

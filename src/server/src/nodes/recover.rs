@@ -96,7 +96,7 @@ pub(crate) fn refuse_half(data: &Path) -> Result<(), Failure> {
     ))
 }
 
-/// Makes a cluster of one node.
+/// Recovers a single-node cluster, or with `--dry-run` only reports the available data.
 pub fn run(args: RecoverArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
     Box::pin(run_recovery(args))
 }
@@ -119,7 +119,7 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
         }
         false => Others::read_only(&file)?,
     };
-    // If others go on, nothing is to be recovered, whatever is here.
+    // If another node still runs with data, refuse the recovery regardless of the local data.
     let others: BTreeMap<u64, String> = file
         .nodes
         .iter()
@@ -293,7 +293,7 @@ fn is_unfinished(copy: &Path, data: &Path) -> bool {
 
 /// Refuses to write into another user's data directory: the node could not read the files.
 fn refuse_foreign(data: &Path) -> Result<(), Failure> {
-    // What the node itself has written last says who it runs as.
+    // The owner of the node's own files is the user that it runs as. Without them, use the nearest existing directory.
     let places = [data.join(STORE_FOLDER), data.join(data_folder::NOTE)];
     let places = places.iter().map(PathBuf::as_path).chain(data.ancestors());
     let owner = places.into_iter().find_map(|place| fs::metadata(place).ok());
@@ -433,7 +433,7 @@ async fn silent_ones(
         match report {
             PeerReport::Groups(groups) if !groups.holds => {}
             PeerReport::Unreachable => silent.push(format!("core-{id}")),
-            // One that answers has data most likely.
+            // Assume that any other node that responds has data.
             _ => {
                 return Err(Failure::usage(
                     format!(

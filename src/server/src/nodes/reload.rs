@@ -181,7 +181,7 @@ mod tests {
     use crate::nodes::ports::Ports;
     use crate::nodes::{NodeArgs, gateway_config, own_edge};
 
-    /// Whether somebody connects who believes the development CA of a folder as it is now.
+    /// Whether a client that trusts the directory's current development CA can connect.
     async fn is_believed(addr: SocketAddr, folder: &Path) -> bool {
         let trust = Trust::ca_file(&folder.join("ca.pem")).expect("a CA");
         let client = ClientEndpoint::new(&trust).expect("a port");

@@ -1,10 +1,10 @@
-//! A core node whose data is damaged gets all of it from the others, as if its disk had been lost.
+//! Automatic repair: a core node with a corrupt store discards it and resyncs from its peers, as after the loss of its disk.
 //!
-//! That is only done while a majority of each shard works without this node: then the others have everything that was
-//! acknowledged. The damaged store stays beside the new one until the node has its data again. Where there are no others to get it from,
-//! the node goes on with what it has.
+//! It does so only while each shard has a working majority without this node, which then has every acknowledged write. The corrupt
+//! store is kept beside the new one until the resync is complete. A node without peers continues with the damage, unless it has lost
+//! its WAL.
 //!
-//! A store that went back in time is replaced by the same rule, but never served meanwhile.
+//! A stale store, which has gone back in time, is replaced under the same rule, but is never served meanwhile.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,28 +26,28 @@ use super::others::Others;
 use super::{Ports, TAKE_OVER_PAUSE, core_failure};
 use crate::config::CoreFile;
 
-/// The damaged store, beside the place of the store.
+/// The name of a corrupt store that was moved aside, within the data directory.
 pub const ASIDE: &str = "store.damaged";
 
-/// The stale store, beside the place of the store.
+/// The name of a stale store that was moved aside.
 const STALE_ASIDE: &str = "store.stale";
 
 /// How long the tasks of a stopped node may keep its store open.
 const CLOSING: Duration = Duration::from_secs(30);
 
-/// Between two looks at the others, or at this node.
+/// Polling interval for the state of the peers or of this node.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The remedy for lost WAL files if no peers can replace the store.
 const WITHOUT_WAL: &str = "put the files `journal-*` back; if they are lost, stop all core nodes and run `throng ctl recover` on the one \
                            with the newest data, which continues without the writes of the last second";
 
-/// Reading a store of this size takes seconds, which is told.
+/// The store size in bytes above which the check takes seconds, and is therefore logged.
 const LARGE: u64 = 1_000_000_000;
 
-/// Looks through the store before the node starts. If it is damaged, puts it aside as soon as the others can do without this node. Where
-/// only records are damaged, the node starts with them if it is needed, and what is wrong is returned. Until `until`, waits for another
-/// process that has the store open.
+/// Verifies the store before the node starts, and moves a corrupt one aside once the peers have a majority without this node.
+/// Returns the damage if the node must start with it and be repaired later: only records are corrupt and the node is needed for a
+/// quorum, or the peers run an older release. Waits until `until` for another process to release the store.
 pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<Option<String>, Failure> {
     if !file.settings.storage.check {
         return Ok(None);
@@ -78,7 +78,7 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
     tracing::error!(%damage, "the store of this node is damaged");
     let lacks_wal = missing_wal(&store).is_some();
     if is_alone(file) && lacks_wal {
-        // To continue would give the positions of acknowledged messages to new ones.
+        // Continuing would reuse the positions of acknowledged messages for new ones.
         let failure = Failure::new("the store is damaged", store.display().to_string(), WITHOUT_WAL);
         return Err(failure.because(damage.to_string()));
     }
@@ -133,7 +133,7 @@ async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Resul
     Ok(true)
 }
 
-/// Puts a store aside under a name. The caller holds its lock, so no other process has it open.
+/// Renames the store to `name`, replacing an earlier one. The caller holds its lock, so no other process has it open.
 fn set_aside(data: &Path, name: &str, _closed: &ClosedStore) -> Result<(), Failure> {
     let (store, aside) = (data.join(STORE_FOLDER), data.join(name));
     let moved = match aside.exists() {
@@ -147,13 +147,13 @@ fn set_aside(data: &Path, name: &str, _closed: &ClosedStore) -> Result<(), Failu
     Ok(())
 }
 
-/// Whether there is nobody to get data from.
+/// Whether the configuration lists no peer to resync from.
 fn is_alone(file: &CoreFile) -> bool {
     file.nodes.len() == 1
 }
 
-/// Waits until the others can do without a node that was damaged at its start, or reads something damaged: then it is to be started again.
-/// Until they can, only the replicas stop whose records are damaged.
+/// Waits until the store is known to be corrupt, from the start (`known`) or from a read, and the peers can do without this node.
+/// Returns the damage; the node must then be restarted. Until then, only the replicas with corrupt records stop.
 pub async fn due(file: &CoreFile, node: &CoreNode, known: Option<String>) -> String {
     if !file.settings.storage.check || is_alone(file) {
         return std::future::pending().await;
@@ -184,7 +184,7 @@ pub async fn resync_due(file: &CoreFile, node: &CoreNode) {
     }
 }
 
-/// Puts the stale store of a node that has just stopped aside.
+/// Moves the stale store of a node that has just stopped aside.
 pub async fn set_stale_aside(data: &Path) -> Result<(), Failure> {
     let (store, until) = (data.join(STORE_FOLDER), Instant::now() + CLOSING);
     loop {
@@ -204,7 +204,7 @@ pub async fn set_stale_aside(data: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Removes a damaged or stale store once this node has everything again.
+/// Deletes a corrupt or stale store that was moved aside, once this node is fully ready again.
 pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
     for (name, kind) in [(ASIDE, "damaged"), (STALE_ASIDE, "stale")] {
         let aside = data.join(name);
@@ -224,7 +224,7 @@ pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
     std::future::pending().await
 }
 
-/// What keeps the others from doing without this node; `None` if nothing does.
+/// Queries the peers for a reason why this node must not discard its store yet; `None` if it may.
 async fn missing(file: &CoreFile, others: &Others) -> Option<DiscardBlocker> {
     let configured = file.nodes.iter().filter(|node| node.id != file.id);
     let mut peers: BTreeMap<NodeId, String> = configured

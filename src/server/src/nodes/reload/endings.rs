@@ -30,7 +30,7 @@ impl Endings {
     }
 }
 
-/// Whether a process renews a certificate by itself: those of a development CA, which no files are named for.
+/// Whether a certificate is renewed automatically: it comes from the development CA, because no file is configured for it.
 fn renews_itself(purpose: &str, tls: &TlsFiles) -> bool {
     match purpose {
         "clients" | "server_api" => tls.client_cert.is_none(),
@@ -55,7 +55,7 @@ mod tests {
     fn certificates_of_named_files_are_told_of_and_those_of_a_development_ca_are_not() {
         let folder = tempfile::tempdir().expect("a folder");
         let ca = DevCa::open(folder.path()).expect("made");
-        // It ends a few minutes before two weeks are over.
+        // It expires in a few minutes less than two weeks.
         let files = ca.server("public", &[]).expect("issued");
         let tls = ServerTls::load(&files.cert, &files.key).expect("valid");
         let in_use = CertificatesInUse::default();

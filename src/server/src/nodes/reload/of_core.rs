@@ -66,14 +66,14 @@ impl Running for RunningCore<'_> {
 
 impl RunningCore<'_> {
     async fn renew_cluster(&self) -> Result<bool, String> {
-        // Who the node is stays as it began, and where its data is: its certificate and its folder say so.
+        // Only `tls` is reloaded. The node's identity and data directory keep their values from the start.
         let file = CoreFile {
             tls: self.now.tls.clone(),
             ..self.began.clone()
         };
         let (owned, checked) = (file.clone(), !self.args.supervised);
         let files = aside(move || {
-            // With a CA that the folder is not of, the node would not start again.
+            // Refuse a CA that the data directory's owner record rejects, because the node could not restart with it.
             if checked {
                 Owner::of(&file).check(&file.folder())?;
             }
@@ -83,7 +83,7 @@ impl RunningCore<'_> {
         let tls::Files { ca, cert, key } = files.await?;
         let renewed = self.node.renew_certificate(&TlsFiles { ca, cert, key });
         let is_new = renewed.map_err(|error| error.to_string())?;
-        // Also when nothing is new: the last time it may have failed.
+        // Record the CA even if it is unchanged, because the last attempt may have failed.
         if let Err(why) = aside(move || Owner::of(&owned).claim(&owned.folder())).await {
             tracing::warn!(
                 "the CA could not be recorded in the data directory: {why}; then send SIGHUP again"
@@ -93,7 +93,7 @@ impl RunningCore<'_> {
     }
 
     async fn renew_server_api(&self, port: &TcpRenewal) -> Result<bool, String> {
-        // The node listens where it began, but is reached at the address that it advertises now.
+        // The certificate must cover both the listen addresses from the start and the addresses that are advertised now.
         let (tls, id) = (self.now.tls.clone(), self.began.id);
         let entries = [&self.began.nodes[..], &self.now.nodes[..]].concat();
         let files = aside(move || {

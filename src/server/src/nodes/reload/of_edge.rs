@@ -62,7 +62,7 @@ impl RunningEdge<'_> {
     }
 
     async fn renew_cluster(&self) -> Result<bool, String> {
-        // Who the edge is stays as it began, and its certificate says it.
+        // The certificate must match the id and cluster name that the edge started with.
         let (tls, me) = (self.now.tls.clone(), PeerId::Edge(EdgeId(self.began.id)));
         let cluster = self.began.cluster.clone();
         let files = aside(move || {
