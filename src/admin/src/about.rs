@@ -159,7 +159,7 @@ mod tests {
         # EOF\n";
 
     #[test]
-    fn region_and_certificates_are_read_whatever_is_in_a_name() {
+    fn region_and_certificates_are_parsed_despite_escapes_in_labels() {
         let about = About::read(METRICS);
         assert_eq!(about.region.as_deref(), Some("a \"b\", {c}"));
         assert_eq!(
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_told_of_two_weeks_before_its_end() {
+    fn a_certificate_is_reported_two_weeks_before_it_expires() {
         let about = About::read(METRICS);
         let told = |days_left: i64| {
             let now_s = 1_800_000_000_u64.saturating_add_signed(-days_left * 24 * 3_600);

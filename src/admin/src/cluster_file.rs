@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_comes_back_as_written_and_is_private() {
+    fn the_file_round_trips_and_has_mode_0600() {
         let dir = tempfile::tempdir().expect("a folder");
         sample().write(dir.path()).expect("written");
         sample().write(dir.path()).expect("written over");
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn no_cluster_and_a_broken_file_are_told_apart() {
+    fn a_missing_file_and_an_invalid_one_give_different_errors() {
         let dir = tempfile::tempdir().expect("a folder");
         assert_eq!(
             ClusterFile::read(dir.path()),

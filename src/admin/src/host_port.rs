@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_ip_addresses_with_a_port_are_taken_and_nothing_else() {
+    fn only_a_host_name_or_ip_address_with_a_port_parses() {
         for text in [
             "127.0.0.1:7101",
             "[::1]:7101",
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_sent_to_all_addresses_or_to_any_port() {
+    fn a_wildcard_host_or_port_0_is_not_connectable() {
         let is_a_place = |text: &str| text.parse::<HostPort>().expect("an address").is_a_place();
         assert!(is_a_place("10.0.0.5:7443") && is_a_place("edge.example:7443"));
         for nowhere in ["0.0.0.0:7443", "[::]:7443", "127.0.0.1:0", "edge.example:0"] {

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_signed_at_the_limits_is_taken_by_edges_and_what_they_refuse_is_not_signed() {
+    fn the_lifetime_limits_match_those_of_edges() {
         for seconds in [1, LIFETIME.as_secs(), TOKEN_SECONDS_MAX] {
             let token = sign_at(&cluster(), "ann", seconds, NOW_S).expect("signed");
             assert_eq!(judged(&token), Ok((NOW_S + seconds) * 1_000));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_whose_name_is_none_gets_no_token() {
+    fn an_invalid_user_name_gets_no_token() {
         for name in ["", "a\nb", &"x".repeat(65)] {
             let failure = sign_at(&cluster(), name, 60, NOW_S).expect_err("it is no name");
             assert_eq!(failure.exit, Exit::Usage, "{failure}");

@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn the_verdict_says_what_is_served_and_what_to_do() {
+    fn the_verdict_reports_availability_and_remedies() {
         let all = [Some(1); 3];
         let cases = [
             (
@@ -554,7 +554,7 @@ mod tests {
     }
 
     #[test]
-    fn edges_that_do_not_serve_are_told_from_a_core_that_does_not() {
+    fn an_edge_failure_is_distinguished_from_a_core_failure() {
         let all = [Some(1); 3];
         let cases = [
             (
@@ -574,7 +574,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_do_not_take_a_certificate_are_not_said_to_be_gone() {
+    fn nodes_that_reject_the_certificate_are_not_reported_as_down() {
         let judged = |edge: Health| {
             let mut seen = seen([None; 3], &[edge]);
             for core in &mut seen.cores {
@@ -597,7 +597,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_that_lacks_some_shards_serves_and_is_named() {
+    fn an_edge_with_unreachable_shards_serves_and_is_reported() {
         let partly = Health::Told {
             missing: None,
             clients: Some(0),
@@ -611,7 +611,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_ends_is_named_with_its_process_and_serves_meanwhile() {
+    fn an_expired_certificate_is_reported_with_its_process_and_is_no_outage() {
         let mut seen = seen([Some(1); 3], &[READY]);
         let certificate = |ends_s, renews_itself| Certificate {
             what: "clients".to_owned(),
@@ -633,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn timings_that_do_not_fit_are_one_line_with_those_that_do() {
+    fn too_short_timings_are_reported_once_with_sufficient_values() {
         let mut seen = seen([Some(1); 3], &[READY]);
         for (place, heartbeat_ms) in [(0, 200), (2, 300)] {
             seen.cores[place].too_far = Some(TooFar {
@@ -657,7 +657,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_have_stopped_are_one_line() {
+    fn stopped_replicas_of_a_node_are_reported_in_one_line() {
         let mut seen = seen([Some(1); 3], &[READY]);
         if let Some(status) = &mut seen.cores[1].status {
             for shard in &mut status.shards {
@@ -672,7 +672,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_far_behind_is_told() {
+    fn a_node_that_lags_far_behind_is_reported() {
         let mut seen = seen([Some(1); 3], &[READY]);
         if let Some(status) = &mut seen.cores[2].status {
             for shard in &mut status.shards[..2] {
@@ -689,7 +689,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_wait_say_for_what_and_nothing_else_is_guessed() {
+    fn the_reason_of_waiting_replicas_replaces_the_generic_diagnosis() {
         let mut seen = seen([Some(0); 3], &[READY]);
         if let Some(status) = &mut seen.cores[0].status {
             for shard in &mut status.shards {

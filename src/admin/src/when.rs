@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_have_the_two_units_that_matter() {
+    fn a_duration_is_formatted_in_its_two_largest_units() {
         for (seconds, said) in [
             (0, "0 seconds"),
             (1, "1 second"),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_in_what_the_cluster_says_are_for_people() {
+    fn timestamps_in_error_texts_are_made_readable() {
         let muted = "bob is muted in g until 1797754486118 (Unix milliseconds) (muted)";
         assert_eq!(
             readable_at(muted, 1_797_753_886_000),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exact_moment_is_read_back_unchanged() {
+    fn a_timestamp_with_milliseconds_round_trips() {
         for unix_ms in [1_797_762_686_000, 1_797_762_686_007, 1_797_762_686_999] {
             assert_eq!(parse_moment(&exact_moment(unix_ms)), Ok(unix_ms));
         }

@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_listen_address_is_learned_only_in_a_form_that_leads_to_its_node() {
+    fn a_listen_address_is_discovered_only_in_a_reachable_form() {
         for (listen, node, expected) in [
             ("10.0.0.4:7401", "10.0.0.4:7101", Some("10.0.0.4:7401")),
             ("0.0.0.0:7401", "core-4.example:7101", Some("core-4.example:7401")),

@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_node_is_told_to_give_up_what_may_be_the_only_right_data() {
+    fn the_remedy_never_discards_data_that_may_be_the_only_valid_copy() {
         let of = |cluster: u8| ClusterIdentity::derive(&[cluster; 32], 1, &[cluster; 32]);
         let recorded = Claim::Cluster(of(1).id());
         let outvoted = Claim::Halted {
