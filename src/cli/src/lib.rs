@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_version_says_what_wire_and_level_the_build_knows() {
+    fn the_version_string_has_the_newest_wire_and_cluster_version() {
         let known = format!("{BUILD} (wire {NEWEST_VERSION}, level {})", Level::NEWEST);
         assert_eq!(VERSION, known);
     }
