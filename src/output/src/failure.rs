@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn golden_texts_say_what_happened_where_and_what_to_do() {
+    fn failures_match_their_golden_texts() {
         let dir = Path::new("throng-data");
         let cases = [
             (

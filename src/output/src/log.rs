@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_chooses_no_lines_is_told() {
+    fn a_filter_with_an_unknown_level_is_rejected() {
         for chosen in [
             "",
             "debug",

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_ours_ignores_itself_and_a_shared_one_only_what_is_ours() {
+    fn a_dedicated_directory_is_fully_ignored_and_a_shared_one_by_pattern() {
         let ours = tempfile::tempdir().expect("a folder");
         fs::create_dir(ours.path().join("core-1")).expect("made");
         ignore_itself(ours.path(), OF_CLUSTER);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_user_has_written_stays() {
+    fn an_existing_gitignore_is_unchanged() {
         let dir = tempfile::tempdir().expect("a folder");
         fs::write(dir.path().join(IGNORE_FILE), "logs\n").expect("written");
         ignore_itself(dir.path(), OF_CLUSTER);
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_file_of_a_user_lacks_is_told_in_a_repository() {
+    fn missing_patterns_are_reported_only_inside_a_repository() {
         let dir = tempfile::tempdir().expect("a folder");
         let (top, below) = (dir.path(), dir.path().join("below"));
         fs::create_dir(&below).expect("made");

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_null_device_throws_away_what_is_said() {
+    fn only_dev_null_is_detected_as_the_null_device() {
         let open = |path| File::options().write(true).open(path).expect("there");
         assert!(is_null(open("/dev/null").as_fd()));
         assert!(!is_null(open("/dev/full").as_fd()));

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_and_utf_16_make_no_difference() {
+    fn utf_8_and_utf_16_decode_alike_with_or_without_a_byte_order_mark() {
         let text = "id = 1\r\n# Zoë 🙂\n";
         let marked = format!("\u{feff}{text}");
         for saved in [
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_line() {
+    fn an_invalid_encoding_is_refused_with_its_line() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("core.toml");
         fs::write(&path, b"id = 1\n# Jos\xe9\n").expect("written");
