@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_written_down_as_they_are_given() {
+    fn host_names_are_stored_unresolved() {
         let dir = tempfile::tempdir().expect("a folder");
         let tls = dir.path().display().to_string();
         let line = [
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_observed_where_the_command_says() {
+    fn the_observe_flag_sets_the_address_of_the_named_node() {
         let dir = tempfile::tempdir().expect("a folder");
         let tls = dir.path().display().to_string();
         let line = [

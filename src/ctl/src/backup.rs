@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_to_hold_what_was_carried_out_before_it() {
+    fn a_backup_must_contain_all_previously_applied_entries() {
         let of = |ends: &[(u32, u64)]| ends.iter().copied().collect::<BTreeMap<u32, u64>>();
         let wanted = of(&[(0, 7), (101, 50)]);
         assert_eq!(missing(&wanted, &of(&[(0, 7), (101, 60), (102, 1)])), None);

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_says_what_it_saves_the_core() {
+    fn an_edge_shows_its_history_cache_hit_ratio() {
         let metrics = "throng_gateway_pages_total 50\nthrong_gateway_page_bytes_total 2000000\n\
              throng_gateway_page_core_bytes_total 100000\nthrong_gateway_page_disk_bytes_total 7\n\
              throng_gateway_page_memory_bytes 300000\nthrong_gateway_page_evictions_total 2\n";

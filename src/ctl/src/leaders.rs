@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_are_shown_by_what_they_say_themselves() {
+    fn a_leaders_own_report_overrides_a_stale_one() {
         // Node 1 does not know yet that node 3 leads shard 1.
         let all = seen([
             status(&[1, 2, 0], true),
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_are_away_or_older_or_configured_differently_are_named() {
+    fn unreachable_older_and_differently_configured_nodes_are_reported() {
         let text = seen([status(&[2, 2], true), NodeAnswer::Older, status(&[2, 2], false)]).text();
         assert!(
             text.contains("core-2   eu           leads 2 shards; its older version reports no details"),
@@ -529,7 +529,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_moved_is_refused_before_anything_is() {
+    fn an_invalid_target_node_or_shard_is_refused_up_front() {
         let all = seen([status(&[1], false), NodeAnswer::Nothing, NodeAnswer::Older]);
         assert_eq!(can_lead(&all, NodeId(1)), Ok(()));
         let refused = |id| can_lead(&all, NodeId(id)).expect_err("refused").what;

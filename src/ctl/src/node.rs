@@ -469,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn each_node_has_a_line_that_says_how_far_it_is() {
+    fn each_node_has_a_line_with_its_progress() {
         let lines = [
             (
                 node(1, true, 15, true),
@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_drained_only_if_the_others_can_go_on() {
+    fn a_node_is_drained_only_if_the_cluster_can_spare_it() {
         let whole = || {
             vec![
                 node(1, true, 15, true),

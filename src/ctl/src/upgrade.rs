@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_the_level_back_is_named_with_what_to_do() {
+    fn nodes_that_block_the_upgrade_are_listed_with_remedies() {
         let core = |id| PeerId::Core(NodeId(id));
         let edge = |id| PeerId::Edge(EdgeId(id));
         let nodes = vec![

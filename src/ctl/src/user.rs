@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn each_edge_has_a_line_and_no_name_writes_one_of_its_own() {
+    fn each_edge_has_a_line_and_the_user_name_is_escaped() {
         assert_eq!(text(&user("Zoë", Vec::new())), "\"Zoë\" is not online");
         let edge = |id: &str, region: Option<&str>, address: Option<&str>| EdgeLine {
             id: id.to_owned(),

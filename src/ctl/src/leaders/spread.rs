@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_lead_about_as_many_of_each_plane_and_in_all() {
+    fn leadership_is_balanced_per_plane_and_overall() {
         let ids = (0..=6).chain(101..=108).chain([201, 202, 203]).map(ShardId);
         let ids: Vec<ShardId> = ids.collect();
         for case in 0_usize..500 {
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_without_a_leader_stay_and_nodes_are_needed() {
+    fn shards_without_a_leader_or_candidates_are_not_moved() {
         let shards = BTreeMap::from([(ShardId(0), None), (ShardId(1), Some(NodeId(1)))]);
         assert!(moves(&shards, |_| vec![NodeId(1), NodeId(2)]).is_empty());
         assert!(moves(&shards, |_| Vec::new()).is_empty());

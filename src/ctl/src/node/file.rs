@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_follows_the_cluster_and_keeps_what_it_knows() {
+    fn the_file_follows_membership_changes_and_keeps_other_entries() {
         let record = |id: &str, port: u16| NodeRecord {
             id: id.to_owned(),
             roles: vec!["message".to_owned()],

@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_level_that_has_risen_is_not_forgotten_when_a_node_does_not_know_it_yet() {
+    fn a_stale_survey_does_not_lower_the_cluster_version() {
         let at = |level| ClusterVersions {
             level,
             newest: 2,
