@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cargo_started_is_started_by_cargo_again_and_anything_else_as_it_was_typed() {
+    fn the_command_uses_cargo_run_only_if_cargo_started_the_process() {
         let mut by_cargo = called("target/release/throng");
         assert_eq!(by_cargo.command(["up"]), "target/release/throng up");
         by_cargo.package = Some("/src/throng".into());
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_without_a_path_is_good_where_the_shell_finds_it() {
+    fn a_bare_program_name_is_kept_only_if_it_is_on_the_path() {
         let bin = tempfile::tempdir().expect("a folder");
         std::fs::write(bin.path().join("throng"), "").expect("written");
         let mut by_name = called("throng");
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_spaces_or_quotes_is_one_word_to_a_shell() {
+    fn arguments_with_spaces_or_quotes_are_shell_quoted() {
         let line = called("./throng").command(["chat", "--cluster", "/srv/ann's data", ""]);
         assert_eq!(line, r"./throng chat --cluster '/srv/ann'\''s data' ''");
     }

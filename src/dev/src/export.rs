@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn fences_stand_behind_the_entries_they_follow() {
+    fn fences_are_printed_in_log_order_between_the_entries() {
         let info = info();
         let mut printer = Printer {
             out: Vec::new(),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_javascript_rounds_are_there_as_text_too() {
+    fn numbers_that_javascript_rounds_are_also_printed_as_strings() {
         let info = info();
         let mut printer = Printer {
             out: Vec::new(),

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_command_is_told_the_nearest_one() {
+    fn a_misspelt_command_gets_the_nearest_one_as_a_suggestion() {
         assert!(unknown("recat").contains("did you mean /react?"));
         assert!(unknown("Kick").contains("did you mean /kick?"));
         for far in ["etc", "tmp", "x", ""] {

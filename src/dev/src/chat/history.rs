@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn history_ends_where_deliveries_begin_whatever_was_read_first() {
+    fn a_prefetched_page_is_used_only_up_to_the_start_of_the_subscription() {
         assert_eq!(shown(5..8, 7, (EPOCH, 7)), Some(vec![5, 6, 7]));
         assert_eq!(
             shown(5..8, 7, (EPOCH, 5)),
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_hidden_is_asked_for_again_where_the_first_answer_ends_or_is_of_another_log() {
+    fn prefetched_hidden_messages_are_used_only_if_complete_and_of_the_same_epoch() {
         let hidden = |seqs: &[u64], more| {
             let hidden = Hidden {
                 epoch: EPOCH,

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_come_as_they_are_whatever_ends_them() {
+    async fn a_line_ends_with_lf_crlf_or_the_end_of_input() {
         let typed = all(b"caf\xc3\xa9\r\n\nlast", false).await;
         let lines: Vec<&str> = typed
             .iter()
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_byte_order_mark_is_no_part_of_the_first_line() {
+    async fn a_byte_order_mark_is_stripped_from_the_first_line_only() {
         let typed = all(b"\xef\xbb\xbf/who\n\xef\xbb\xbfx\n", false).await;
         assert!(
             matches!(&typed[0], Typed::Line(line) if line == "/who"),
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_that_is_not_whole_is_told_and_the_next_one_is_read() {
+    async fn a_truncated_or_invalid_line_is_rejected_and_reading_continues() {
         let spoilt = |typed: &Typed| match typed {
             Typed::Spoilt(line, why) => (line.chars().count(), why.clone()),
             other => panic!("{other:?}"),

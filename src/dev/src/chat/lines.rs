@@ -442,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_or_a_modification_of_one_mentions_whom_its_line_names() {
+    fn mention_commands_apply_to_a_message_or_an_edit() {
         let mentions = |all, users: &[&str]| Mentions {
             all,
             users: users.iter().map(|name| UserId::new(name).unwrap()).collect(),
@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_is_not_understood_is_not_sent_as_a_message() {
+    fn an_invalid_command_is_not_sent_as_a_message() {
         let long = format!("/kick {}", "x".repeat(65));
         for line in [
             "/",
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_names_its_message_and_takes_the_rest_of_the_line_as_it_is() {
+    fn a_change_takes_a_message_number_and_the_rest_of_the_line_verbatim() {
         let expand = |set: &[(&str, &str)], remove: &[&str]| Change::Expand {
             set: set
                 .iter()

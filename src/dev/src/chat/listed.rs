@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_truncated_or_partial_list_says_so() {
+    fn a_truncated_or_partial_list_is_labelled() {
         for (truncated, partial) in [(false, false), (true, false), (false, true)] {
             let mut list = ChannelList::default();
             list.apply(List {

@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_the_world_are_printed_as_they_are() {
+    fn ordinary_names_in_any_script_are_printed_unchanged() {
         for name in [
             "ann",
             "Ann Lee",
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unusual_is_seen_and_can_be_typed() {
+    fn unusual_names_are_quoted_and_round_trip() {
         for (name, printed) in [
             ("demo (the app)", "\"demo (the app)\""),
             ("demo\u{a0}(the app)", "\"demo\\u{a0}(the app)\""),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_looks_like_the_app_or_like_somebody_else() {
+    fn a_name_cannot_impersonate_the_app_or_another_user() {
         let mut names = Names::default();
         let mut of = |name: &str, number| names.of(&UserId::new(name).unwrap(), UserNumber(number));
         assert_eq!(of("demo", 0), "demo (the app)");

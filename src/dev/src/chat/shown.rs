@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_chat_says_of_a_message_stands_before_what_its_sender_says() {
+    fn annotations_precede_the_senders_text() {
         let mut shown = Shown::default();
         assert_eq!(shown.line_of(&entry(1, ("ann", 1), "hello")), "ann: hello");
         assert_eq!(
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reaction_is_shown_with_who_really_set_it() {
+    fn a_reaction_is_attributed_to_its_actual_sender() {
         let mut shown = Shown::default();
         let (eve, app) = (("eve", 3), ("demo", 0));
         let forged = change(EntryKind::Expand, eve, &[("👍/bob", "")]);
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_is_shown_with_who_sent_it_and_steers_nothing() {
+    fn a_signal_shows_its_sender_and_cannot_control_the_terminal() {
         let signal = |content_type: &str, body: &'static [u8]| Signalled {
             group: GroupId::new("town").unwrap(),
             channel: None,

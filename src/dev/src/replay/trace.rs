@@ -108,7 +108,7 @@ mod tests {
     const TWO: &str = "{\"n\":0,\"ch\":\"a\",\"u\":\"zoë\",\"len\":1,\"t\":5}\n{\"n\":1,\"ch\":\"a\",\"u\":\"x\",\"len\":2}\n";
 
     #[test]
-    fn a_trace_is_the_same_however_it_was_saved() {
+    fn a_trace_parses_alike_in_every_encoding_and_with_gzip() {
         let lines = read(TWO, None).expect("a trace").lines;
         assert_eq!((lines.len(), &*lines[0].u), (2, "zoë"));
         let windows = TWO.replace('\n', "\r\n");
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_cannot_be_played_is_named_with_the_reason() {
+    fn an_invalid_line_is_reported_with_its_number_and_the_reason() {
         let after = |line: &str| read(format!("{TWO}\n{line}\n"), None).expect_err("refused");
         for (line, why) in [
             ("{}", "missing field `n`"),

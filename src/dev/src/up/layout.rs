@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_a_build_without_server_api_gets_one() {
+    fn a_layout_of_an_older_build_gets_a_server_api() {
         let dir = tempfile::tempdir().expect("a folder");
         let mut old = hold(dir.path(), Size::of(1, 1), false).expect("held").layout;
         (old.api_key, old.cores[0].server_api) = (None, None);
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_keeps_the_shards_that_it_began_with() {
+    fn a_cluster_keeps_its_initial_shard_counts() {
         let dir = tempfile::tempdir().expect("a folder");
         assert_eq!(
             hold(dir.path(), Size::of(3, 1), false)
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_in_use_of_a_newer_format_or_of_another_size_is_refused() {
+    fn a_directory_that_is_locked_newer_or_of_another_size_is_refused() {
         let dir = tempfile::tempdir().expect("a folder");
         let held = hold(dir.path(), Size::of(3, 1), false).expect("held");
         let again = hold(dir.path(), Size::of(3, 1), false).expect_err("locked");
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn fresh_empties_only_what_is_ours() {
+    fn fresh_refuses_a_directory_with_foreign_files() {
         let dir = tempfile::tempdir().expect("a folder");
         let first = hold(dir.path(), Size::of(3, 1), false).expect("held").layout;
         let second = hold(dir.path(), Size::of(3, 1), true).expect("held").layout;

@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_not_among_those_that_the_system_hands_out() {
+    fn an_overlap_with_the_ephemeral_port_range_is_detected() {
         assert!(is_beside_ours("32768\t60999\n"));
         assert!(is_beside_ours("1024 19999"));
         assert!(!is_beside_ours("1024\t65535\n"));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_else_is_given_the_port_of_a_process_that_is_down() {
+    fn the_ports_of_a_stopped_process_stay_reserved() {
         let _alone = NO_FORK.blocking_lock();
         let dir = tempfile::tempdir().expect("a folder");
         let held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_that_another_program_has_is_given_up_and_the_others_stay() {
+    async fn only_ports_that_another_program_has_taken_are_replaced() {
         let _alone = NO_FORK.lock().await;
         let dir = tempfile::tempdir().expect("a folder");
         let mut held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
