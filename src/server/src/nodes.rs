@@ -508,7 +508,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn clients_are_sent_to_edges_where_these_are_reached() {
+    async fn clients_are_redirected_only_to_reachable_edge_addresses() {
         let dir = tempfile::tempdir().expect("a folder");
         let mut file: GatewayFile = crate::config::parsed_example();
         file.tls.development_ca = Some(dir.path().to_owned());

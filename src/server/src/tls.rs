@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_that_are_named_win_over_a_development_ca_each_pair_by_itself() {
+    fn each_set_of_configured_files_overrides_the_development_ca() {
         let dir = tempfile::tempdir().expect("a folder");
         let own = |name: &str| Some(PathBuf::from(name));
         let mut tls = TlsFiles {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_pair_is_refused_with_what_is_missing() {
+    fn an_incomplete_pair_is_refused_with_the_missing_key() {
         let tls = TlsFiles {
             development_ca: Some("tls".into()),
             client_cert: Some("api.pem".into()),

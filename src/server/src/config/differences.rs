@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_differ_are_named_with_the_entry_they_are_in() {
+    fn a_differing_setting_is_reported_with_its_array_entry() {
         let old: GatewayFile = parsed_example();
         let mut new = old.clone();
         new.edges.reverse();

@@ -146,7 +146,7 @@ mod tests {
 
     /// `throng up` writes its files this way, with the unset settings left out.
     #[test]
-    fn a_file_is_read_as_it_was_written() {
+    fn a_serialized_file_round_trips() {
         fn round_trip<T: NodeFile + PartialEq + std::fmt::Debug>(file: T) {
             let text = toml::to_string(&file).expect("serialized");
             assert_eq!(toml::from_str(&text), Ok(file), "{text}");

@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_is_refused_in_one_line_with_the_place_in_it() {
+    fn an_invalid_file_is_refused_in_one_line_with_the_location() {
         let refused = |text: &str| {
             let mut overlay = Overlay::default();
             // A key that the file does not have moves all lines after it.
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_variable_is_as_one_that_is_not_set() {
+    fn an_empty_variable_counts_as_unset() {
         let schema = CoreFile::schema();
         let keys = schema.keys().into_iter();
         let vars = keys.map(|key| (schema.variable(&key.path).into(), OsString::new()));
@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_given_by_a_flag_as_in_the_file() {
+    fn a_flag_takes_a_list_in_toml_syntax() {
         let wish = |value: &str| {
             let mut overlay = Overlay::default();
             overlay.flag("leaders.prefer", value);
@@ -486,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_of_the_wrong_type_or_of_no_key_is_refused() {
+    fn a_flag_with_a_wrong_type_or_an_unknown_key_is_refused() {
         let mut overlay = Overlay::default();
         overlay.flag("id", "two");
         assert_eq!(
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_that_is_not_utf_8_matters_for_a_setting_alone() {
+    fn a_non_utf_8_variable_is_refused_only_if_it_is_a_setting() {
         use std::os::unix::ffi::OsStringExt as _;
         let latin = || OsString::from_vec(b"Jos\xe9".to_vec());
         let environment =
@@ -521,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_name_of_a_file_is_none() {
+    fn an_empty_path_counts_as_unset() {
         let text = example().replace("# client_cert = \"/etc/throng/api.pem\"", "client_cert = \"\"");
         assert_ne!(text, example());
         let mut overlay = Overlay::default();
@@ -531,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_laid_over_is_refused_where_it_has_no_place() {
+    fn an_override_that_is_empty_or_does_not_fit_the_schema_is_refused() {
         let refused = |key: &str, value: &str, text: &str| {
             let mut overlay = Overlay::default();
             overlay.flag(key, value);

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_another_cluster_node_or_ca_is_refused_with_what_to_do() {
+    fn a_directory_of_another_cluster_node_or_ca_is_refused_with_a_remedy() {
         let dir = tempfile::tempdir().expect("a folder");
         let (ours, others) = (ca(dir.path(), "a.pem", &["AA"]), ca(dir.path(), "b.pem", &["BB"]));
         let owner = |cluster, node, ca: &Path| Owner::new(cluster, node, ca);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ca_may_be_replaced_in_its_place_or_by_way_of_both() {
+    fn a_ca_may_be_rotated_in_place_or_through_a_bundle_of_both() {
         let dir = tempfile::tempdir().expect("a folder");
         let data = dir.path().join("core-1");
         fs::create_dir(&data).expect("made");
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_of_an_older_up_belongs_to_whom_its_configuration_says() {
+    fn a_store_of_an_older_up_takes_its_owner_from_the_configuration() {
         let dir = tempfile::tempdir().expect("a folder");
         fs::create_dir(dir.path().join("store")).expect("made");
         let text = "id = 3\ncluster = \"throng\"\ndata = \"gone\"\nnodes = []\n[tls]\ndevelopment_ca = \"gone/tls\"\n";

@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_taken_address_is_told_with_its_own_protocol_and_key() {
+    async fn an_address_in_use_is_reported_with_its_protocol_and_key() {
         let held = TcpListener::bind("127.0.0.1:0").expect("a port");
         let addr = held.local_addr().expect("bound");
         let observe = format!("TCP {addr} (nodes.observe)");
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_is_listened_at_where_this_machine_has_it() {
+    async fn a_host_name_is_resolved_to_the_listen_address() {
         let entry = |addr: &str| NodeEntry {
             id: 1,
             addr: addr.parse().expect("an address"),
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_stands_for_a_loopback_address_is_told_of() {
+    fn a_host_name_that_resolves_to_loopback_gets_a_warning() {
         let advice = |address: &str, found: &str| {
             let (address, found) = (address.parse().expect("valid"), found.parse().expect("valid"));
             unreachable(&address, found, OF_CORE[0])
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_of_another_machine_is_told_with_its_protocol_and_key() {
+    fn an_address_of_another_machine_is_reported_with_its_protocol_and_key() {
         let ports = ports("192.0.2.1:7101", "192.0.2.1:7201", "192.0.2.1:7401");
         let place = |addr: &str| ports.unusable(addr.parse().expect("valid"), "why").place;
         assert_eq!(place("192.0.2.1:7201"), "TCP 192.0.2.1:7201 (nodes.observe)");

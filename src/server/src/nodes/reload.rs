@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn development_certificates_are_renewed_without_a_signal_and_files_that_are_named_are_not() {
+    async fn only_development_certificates_are_renewed_without_a_signal() {
         let folder = tempfile::tempdir().expect("a folder");
         let ca = folder.path().join("ca.pem");
         // A core node that never answers.

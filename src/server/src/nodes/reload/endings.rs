@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_of_named_files_are_told_of_and_those_of_a_development_ca_are_not() {
+    fn only_certificates_from_configured_files_get_expiry_warnings() {
         let folder = tempfile::tempdir().expect("a folder");
         let ca = DevCa::open(folder.path()).expect("made");
         // It expires in a few minutes less than two weeks.

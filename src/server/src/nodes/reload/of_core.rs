@@ -130,7 +130,7 @@ mod tests {
     use crate::config::parsed_example;
 
     #[test]
-    fn a_node_is_where_it_listens_until_it_starts_again_and_others_are_where_they_are_said_to_be() {
+    fn a_reload_updates_peer_addresses_but_keeps_the_own_listen_address() {
         let began: CoreFile = parsed_example();
         let mut new = began.clone();
         for node in &mut new.nodes {

@@ -175,7 +175,7 @@ fn a_mistake_in_the_section_is_reported_with_its_line_and_without_credentials() 
 }
 
 #[test]
-fn a_common_slip_in_an_entry_gets_a_hint() {
+fn a_common_error_in_an_entry_gets_a_hint() {
     let dir = Directory::with_key(secret());
     let with = |line| format!("{RELAY}{line}");
     for (section, hint) in [
