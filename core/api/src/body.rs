@@ -53,7 +53,7 @@ impl Text {
     pub fn read(&self) -> Result<&str, ApiError> {
         let bytes = self.0.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.0);
         match bytes {
-            // JSON begins with two characters of ASCII: a zero is half of one that has more bytes than one.
+            // UTF-16 or UTF-32: a byte order mark, or a zero byte from the wide encoding of JSON's leading ASCII character.
             [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, _, ..] | [_, 0, ..] => {
                 return Err(ApiError::invalid(
                     "the body is in UTF-16 or UTF-32; send it in UTF-8",

@@ -47,7 +47,7 @@ impl Credential {
             let Self(key) = self;
             let known = api.keys.get(key.app(), Instant::now());
             let is_known = known.as_ref().is_some_and(|keys| key.is_among(keys));
-            // An app that is not known and a key that is not its own get the same answer.
+            // An unknown app and a wrong key get the same error.
             if !is_known && !key.is_among(&confirmed(api, key.app(), known.is_some()).await?) {
                 return Err(ApiError::unauthorized("the API key is unknown or revoked"));
             }
@@ -72,7 +72,7 @@ fn presented(headers: &HeaderMap) -> Result<Key, ApiError> {
 /// just been created.
 async fn confirmed(api: &Api, app: &AppId, anew: bool) -> Result<Vec<ApiKey>, ApiError> {
     let came = Instant::now();
-    // Wrong keys must not become as many reads of a quorum: one asks, and the answer is for all that wait.
+    // Single flight: concurrent requests with wrong keys share one quorum read.
     let _turn = match anew {
         true => Some(api.keys.turn().await),
         false => None,
@@ -80,7 +80,7 @@ async fn confirmed(api: &Api, app: &AppId, anew: bool) -> Result<Vec<ApiKey>, Ap
     if let Some(keys) = api.keys.since(app, came) {
         return Ok(keys);
     }
-    // Before the question: what is removed while it is answered counts as removed after it.
+    // Taken before the query, so that the TTL also bounds a revocation that happens during it.
     let asked = Instant::now();
     match api
         .ask(Request::Meta(MetaRequest::ApiKeys { app: app.clone() }))

@@ -347,7 +347,7 @@ pub fn position(field: &str, place: &str) -> Result<Position, ApiError> {
             seq: Seq(seq.parse().ok()?),
         })
     });
-    // One text for one place.
+    // Only the canonical form is accepted: no sign and no leading zeros.
     let position = position.filter(|at: &Position| self::place(at.epoch, at.seq) == place);
     position.ok_or_else(|| {
         ApiError::invalid("a message's place must be its epoch and its seq, as in 1-42").in_fields(&[field])

@@ -206,7 +206,7 @@ pub async fn delete_channel(
     let app = caller.app.clone();
     let number = match found(&api, app, group.clone(), channel.clone()).await {
         Ok(info) => info.number,
-        // It was deleted before, for all that is known; no channel has this number.
+        // Treated as a retry of an earlier deletion. No channel has the number 0.
         Err(error) if error.code() == Code::ChannelUnknown => {
             // An earlier attempt may have failed before it removed the rate limits. For a member, the extra step would distinguish
             // this channel from a private one.

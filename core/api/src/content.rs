@@ -16,10 +16,10 @@ const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// Maximum length of an idempotency key; a UUID has 36 bytes.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 128;
 
-/// The client message id, derived deterministically from the idempotency key.
+/// The client message id: a hash of the idempotency key, or random if the request has none.
 pub fn client_message_id(headers: &HeaderMap) -> Result<ClientMessageId, ApiError> {
     let Some(key) = header(headers, IDEMPOTENCY_KEY)? else {
-        // All back ends of an app are one sender, for which 32 random bits beside the time would be few.
+        // All back ends of an app count as one sender, so the SDK's 32 random bits plus a timestamp could collide.
         return Ok(ClientMessageId(rand::random()));
     };
     let key = key.as_bytes();

@@ -79,7 +79,8 @@ pub async fn ask(
     }
 }
 
-/// Whether a user is on the list whose page after a number `question` reads. For an unknown list, the change itself gives the error.
+/// Whether a user is on a list. `question` builds the query for the page after a user number. An unknown list gives `false`, so that
+/// the caller's change reports the error.
 pub async fn is_listed(
     api: &Api,
     caller: &Caller,

@@ -15,7 +15,6 @@ use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};
 use crate::routes::{Routes, routes};
 use crate::{Api, unexpected};
 
-/// The endpoints.
 pub const ROUTES: Routes = routes![
     "delivery",
     get_group_delivery,

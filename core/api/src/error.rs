@@ -83,7 +83,7 @@ impl ApiError {
         self
     }
 
-    /// Gives a shard's refusal of the form `FIELD: problem` the path of the field in the request. Other errors stay as they are.
+    /// Rewrites a shard's error of the form `FIELD: problem` to name the field's full path in the request. Other errors are unchanged.
     pub fn within(mut self, parent: &str, field: &str) -> Self {
         if let Some(problem) = self.text.strip_prefix(&format!("{field}: ")) {
             self.text = format!("`{parent}.{field}`: {problem}");
@@ -119,7 +119,7 @@ impl ApiError {
 
     pub fn no_such_path(path: &str) -> Self {
         let text = match path.len() > 1 && path.ends_with('/') {
-            // Not taken for the path without it: where a name was left out by mistake something else would be meant.
+            // The slash is not stripped: if a name was omitted by mistake, the shorter path would address another resource.
             true => "the path ends with a slash; remove it or append the missing name",
             false => "there is no such path; see /openapi.json",
         };
@@ -148,7 +148,7 @@ impl From<Refusal> for ApiError {
             },
             Refusal::NotLeader { .. } => Self::new(Code::Unavailable, "no leader could be reached in time"),
             Refusal::GrantStale => Self::new(Code::Unavailable, "the user's rights are changing"),
-            // What a member is not let into is not there for them.
+            // To a member, an inaccessible channel must look like a nonexistent one.
             Refusal::NoAccess => Self::new(Code::ChannelUnknown, "there is no such channel"),
         }
     }
@@ -227,7 +227,7 @@ mod tests {
         for code in Code::ALL {
             let status = status(*code);
             assert!(status.is_client_error() || status.is_server_error(), "{code:?}");
-            // Whatever a client may ask again is told so by its status too.
+            // The status must imply a retry exactly if the code's class does.
             let passing = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
             assert!(
                 passing == (code.class() != Class::Fatal) || *code == Code::Timeout,

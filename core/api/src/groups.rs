@@ -317,7 +317,7 @@ pub async fn delete_group(
         Err(error) => return Err(error),
     };
     let request = FenceRequest::ChangeAccess {
-        // No group began at version 0.
+        // 0 matches no existing group: none is created at version 0.
         change: AccessChange::DeleteGroup {
             since: since.unwrap_or(0),
         },

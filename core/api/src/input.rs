@@ -45,7 +45,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Parameters<T> {
         match found {
             Ok(Query(parameters)) => Ok(Self(parameters)),
             Err(error) => {
-                // The integer parser's messages do not say what is expected.
+                // The integer parser's messages do not state the expected form.
                 let expected = "expected a non-negative integer, such as 42";
                 let why = error
                     .body_text()

@@ -76,7 +76,7 @@ impl Key {
             kid: self.kid.clone(),
             digest: [0; 32],
         };
-        // SHA-256 has 32 bytes.
+        // Cannot panic: a SHA-256 digest has 32 bytes.
         kept.digest.copy_from_slice(digest.as_ref());
         kept
     }

@@ -32,8 +32,8 @@ pub const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout from request head to response. A cluster without a leader returns an error within 10 s.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a signal for several shards waits for one of them to charge it before it also asks the next: far more than a shard with
-/// a leader takes.
+/// How long a signal for several shards waits for one of them to charge the rate limits before it hedges to the next. A shard with
+/// a leader responds far sooner.
 pub const SIGNAL_HEDGE_DELAY: Duration = Duration::from_secs(1);
 
 /// Grace period for in-flight requests at shutdown. The node drains concurrently, within three seconds.

@@ -137,7 +137,7 @@ pub async fn add_members(
 ) -> Result<Json<Joined>, ApiError> {
     check_user_count(&new.users)?;
     let (api, app) = (&api, &caller.app);
-    // First: users are not made known for a group that does not exist.
+    // Checked first, so that no user is registered for a group that does not exist.
     let group_there = GroupRequest::Info.of(app, &group);
     match api.ask(group_there).await? {
         Reply::Group(_) => {}

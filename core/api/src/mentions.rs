@@ -114,7 +114,7 @@ pub async fn list_mentions(
     Parameters(wanted): Parameters<Wanted>,
 ) -> Result<Json<Mentions>, ApiError> {
     let limit = limit(wanted.limit, MENTIONS_PAGE_MAX, MENTIONS_PAGE_MAX)?;
-    // In this order: the grant is then of that version or a later one.
+    // The grant is read second, so that it is at least as new as the group version of the shard list.
     let (_, shards) = extent(&api, &caller.app, &group, Some(&user)).await?;
     let grant = grant(&api, &caller.app, &group, &user).await?;
     let since = wanted.since.unwrap_or_default();
@@ -155,7 +155,7 @@ async fn open_ones(
     .of(app, group);
     match api.ask(request).await? {
         Reply::Accessible(open) => {
-            // Another channel may have the name since.
+            // Compared by number, because the name may now belong to another channel.
             mentions.retain(|mention| open.iter().any(|info| info.number == mention.number));
             Ok(mentions)
         }
@@ -181,7 +181,7 @@ async fn known(
     match api.cluster.ask(request).await {
         Ok(Reply::Mentions(page)) => Ok((shard, Some(page))),
         Ok(other) => Err(unexpected(&other)),
-        // Whoever asks on does so with a new grant.
+        // A stale grant counts as a missing shard: the next request fetches a fresh one.
         Err(Refusal::GrantStale | Refusal::NotLeader { .. }) => Ok((shard, None)),
         Err(Refusal::Code { code, .. }) if code.class() == Class::Retryable => Ok((shard, None)),
         Err(refusal) => Err(refusal.into()),

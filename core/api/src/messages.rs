@@ -240,7 +240,7 @@ pub async fn send_message(
         .as_deref()
         .and_then(|qualities| qualities.said.quote.as_ref());
     let unquotable = quoted.is_some_and(|quote| quote.channel.is_some() && quote.number == ChannelNumber(0));
-    // What stands for a channel that is not there refuses every message: no disk need write this one.
+    // Number 0 stands for an unknown channel. The shard will reject the message, so its body need not reach the Raft log.
     let body = match info.number {
         ChannelNumber(0) => Bytes::new(),
         _ => body,

@@ -18,7 +18,6 @@ use crate::error::ApiError;
 use crate::routes::{Routes, routes};
 use crate::{Api, profiles, unexpected};
 
-/// The endpoints.
 pub const ROUTES: Routes = routes![
     "notifications",
     global::get_user_notifications,

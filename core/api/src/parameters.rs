@@ -87,7 +87,7 @@ pub async fn measured(
     while bytes < OBJECT_BYTES_MIN {
         bytes += match request.body_mut().frame().await {
             Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
-            // It does not come whole.
+            // A read error counts as a body, so the request is rejected.
             Some(Err(_)) => OBJECT_BYTES_MIN,
             None => {
                 request.headers_mut().remove(header::TRANSFER_ENCODING);

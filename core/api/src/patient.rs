@@ -74,7 +74,7 @@ impl<S: AsyncRead + Unpin> Patient<S> {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
                     left = left.saturating_sub(buffer.filled().len());
                 }
-                // It has ended, or is gone.
+                // End of stream, or a read error.
                 Poll::Ready(_) => break,
             }
         }
@@ -135,7 +135,7 @@ mod tests {
     async fn who_does_not_read_is_given_up_and_who_reads_slowly_is_not() {
         let (near, mut far) = duplex(10);
         let mut stream = Patient::new(near, PATIENCE, Unread::default());
-        // Ten bytes each time, a little before the end of the patience.
+        // Reads ten bytes shortly before each timeout.
         let reading = tokio::spawn(async move {
             let mut got = [0; 10];
             for _ in 0..3 {

@@ -25,7 +25,7 @@ pub async fn number(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber,
     }
 }
 
-/// The numbers of users in their order, allocated for those who are new.
+/// The users' numbers, in the same order. New users are registered.
 pub async fn numbers(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<UserNumber>, ApiError> {
     let app = app.clone();
     match api
@@ -37,8 +37,8 @@ pub async fn numbers(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<U
     }
 }
 
-/// Those of the users who exist, with their numbers, in no particular order. Unlike [`numbers`], it registers no name. It uses the push
-/// engine's batched lookup, which takes one request per shard and needs cluster version 3.
+/// The existing users among `users`, with their numbers, in no particular order. Unlike [`numbers`], it registers no name. It uses the
+/// push engine's batched lookup, which takes one request per shard and needs cluster version 3.
 pub async fn existing_users(
     api: &Api,
     app: &AppId,
@@ -94,7 +94,7 @@ pub async fn number_or_nobody(api: &Api, app: &AppId, user: &UserId) -> Result<U
     }
 }
 
-/// The number of a user who must exist.
+/// A user's number; `target_unknown` if the user does not exist.
 pub async fn existing_number(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
     let number = number_or_nobody(api, app, user).await?;
     if number == UserNumber::default() {
@@ -106,7 +106,7 @@ pub async fn existing_number(api: &Api, app: &AppId, user: &UserId) -> Result<Us
     Ok(number)
 }
 
-/// The number of a user who must be a member; a mistyped name does not create a user.
+/// A presumed member's number; `not_member` if the name is unknown, so that a typo creates no user.
 pub async fn known_number(
     api: &Api,
     app: &AppId,

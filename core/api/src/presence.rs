@@ -22,7 +22,6 @@ use crate::people::number_or_nobody;
 use crate::routes::{Routes, routes};
 use crate::{Api, unexpected};
 
-/// The endpoints.
 pub const ROUTES: Routes = routes!["presence", set_presence_visibility, query_presence];
 
 /// The visibility of presence in a group.
@@ -54,7 +53,7 @@ pub enum PresenceState {
     Online,
     /// The user has none.
     Offline,
-    /// The cluster cannot tell.
+    /// The state cannot be determined.
     Unknown,
 }
 

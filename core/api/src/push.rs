@@ -17,7 +17,6 @@ use crate::Api;
 use crate::error::ApiError;
 use crate::routes::{Routes, routes};
 
-/// The endpoints.
 pub(crate) const ROUTES: Routes = routes![
     "push",
     policy::get_push_policy,

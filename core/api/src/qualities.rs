@@ -123,7 +123,7 @@ impl MessageQualities {
                 let position = changes::position("qualities.quote.place", &place)?;
                 let found = match &channel {
                     None => None,
-                    // If there is none, the message may be stored already, which its shard alone knows.
+                    // A missing channel is no error yet: this may be the retry of a stored message, which only its shard can detect.
                     Some(channel) => quotable(api, app, group, channel, sender).await?,
                 };
                 let mut number = ChannelNumber(0);

@@ -74,7 +74,7 @@ pub async fn remove_members(
         return Err(ApiError::invalid(text).in_fields(&["joined_after_ms"]));
     }
     let members = match existing_users(api, app, removal.users).await {
-        // The lookup's own refusal names push.
+        // The lookup's own error text refers to push, which would mislead here.
         Err(error) if error.code() == Code::NotSupported => {
             let text = "bulk removal needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
             return Err(ApiError::new(Code::NotSupported, text));

@@ -46,7 +46,7 @@ async fn run(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) 
             drop(place);
         });
     }
-    // New connections are refused from here on, not left to wait.
+    // Close the listener, so that new connections are refused instead of queued.
     drop(port);
     connections.close();
     let _ = timeout(GOODBYE, connections.wait()).await;
@@ -60,7 +60,7 @@ async fn next(
 ) -> Option<(TcpHandshake, OwnedSemaphorePermit)> {
     loop {
         let accepted = async {
-            // Whoever finds no room waits in the socket's queue. The semaphore is never closed.
+            // At the limit, new connections wait in the accept queue. The semaphore is never closed.
             let place = Arc::clone(room).acquire_owned().await.map_err(io::Error::other)?;
             Ok::<_, io::Error>((port.accept().await?, place))
         };
@@ -70,10 +70,10 @@ async fn next(
         };
         match accepted {
             Ok(accepted) => return Some(accepted),
-            // A client that is gone again, which holds nobody else up.
+            // The client disconnected before the accept. This needs no backoff.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
-                // No file descriptor left, say: in a moment there may be one.
+                // Such as running out of file descriptors, which may be temporary: back off.
                 tracing::warn!(%error, "cannot accept a Server API connection");
                 tokio::select! {
                     () = sleep(Duration::from_secs(RETRY_AFTER_S)) => {}

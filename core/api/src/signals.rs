@@ -92,26 +92,26 @@ pub async fn send_signal(
         body,
     };
     let users = match new.users {
-        // Nobody named is not everybody.
+        // Internally an empty list means everybody, so it must not be passed on.
         Some(users) if users.is_empty() => {
             return Err(ApiError::invalid("`users` is empty; omit it to signal everybody"));
         }
         users => users.unwrap_or_default(),
     };
-    // Judged before anybody is looked up.
+    // Placeholders let the number of recipients be validated before any lookup.
     content.users.resize(users.len(), Default::default());
     content.check().map_err(|(code, text)| {
         ApiError::new(code, text).in_fields(fields::of_invalid_signal(&content, body_field))
     })?;
     let (app, sender) = (&caller.app, new.sender.as_ref());
     let (places, by) = match new.channel {
-        // Only members are told which channels there are.
+        // The grant comes first, so that a non-member cannot probe which channels exist.
         Some(channel) => {
             let by = by(&api, app, &group, sender).await?;
             let info = written(&api, app, &group, &channel, sender).await?;
             (vec![SignalTarget::of_channel(&api, app, info, &users).await?], by)
         }
-        // Later than who is a member: whoever was muted before is refused.
+        // The grant is fetched after the recipient lookup, so that it reflects any mute until then.
         None => {
             let places = places(&api, app, &group, &users).await?;
             (places, by(&api, app, &group, sender).await?)
@@ -207,7 +207,7 @@ async fn places(
     group: &GroupId,
     named: &[UserId],
 ) -> Result<Vec<SignalTarget>, ApiError> {
-    // Neither message shards nor session shards can say that there is no such group.
+    // Only the management shard knows whether the group exists, so it is queried even without recipients.
     let request = GroupRequest::MembersAmong {
         users: numbers(api, app, named).await?,
     }

@@ -60,7 +60,7 @@ pub async fn make_token(
         return Err(ApiError::invalid(text).in_fields(&["seconds"]));
     }
     let app = caller.app;
-    // A user who registered the name before it was reserved keeps it.
+    // The reserved name stays valid if it was registered before its reservation.
     if user.as_str() == ERASED_NAME && number_or_nobody(&api, &app, &user).await? == UserNumber::default() {
         let text = format!("the name {ERASED_NAME} is reserved; choose another");
         return Err(ApiError::invalid(text));

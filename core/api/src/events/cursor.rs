@@ -22,7 +22,7 @@ const PREFIX: &str = "c1_";
 /// The most management and message shards of a cluster.
 const POSITIONS_MAX: usize = 2 * SHARDS_PER_PLANE_MAX as usize;
 
-/// The problem of a cursor that this cluster has not issued yet.
+/// The error text for a cursor that lies in this cluster's future.
 pub(super) const FROM_THE_FUTURE: &str =
     "the cursor is from the future: the cluster has not reached its position";
 
@@ -41,7 +41,6 @@ pub struct Cursor {
 /// Events after a cursor may be lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
-    /// The cause.
     pub reason: GapReason,
     /// The cursor after the gap.
     pub resume: Cursor,
@@ -80,7 +79,7 @@ fn owner(identity: ClusterIdentity, app: &AppId) -> [u8; 8] {
 }
 
 impl Cursor {
-    /// The cursor of a time.
+    /// A cursor that starts every shard at `floor_ms`.
     pub(super) fn at_time(identity: ClusterIdentity, app: &AppId, floor_ms: u64) -> Self {
         Self {
             owner: owner(identity, app),

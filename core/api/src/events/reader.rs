@@ -35,9 +35,8 @@ pub struct Reader {
 /// Consecutive events of a stream.
 #[derive(Debug)]
 pub struct Batch {
-    /// The events.
     pub events: Vec<Event>,
-    /// The cursor after them.
+    /// The cursor after the last event.
     pub cursor: Cursor,
     /// Whether more events may be available at once.
     pub has_more: bool,
@@ -48,7 +47,7 @@ pub struct Batch {
 /// The reason why a stream cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadError {
-    /// The cluster has refused.
+    /// The cluster refused the request.
     Refused(Refusal),
     /// The start is invalid, for this reason.
     Invalid(&'static str),
@@ -71,7 +70,6 @@ struct Peek {
 }
 
 impl Reader {
-    /// The reader of an app.
     pub fn new(cluster: Arc<dyn Cluster>, app: AppId) -> Self {
         Self { cluster, app }
     }
@@ -95,7 +93,7 @@ impl Reader {
                 }
             }
             "now" => {
-                // The time holds for a shard that does not respond, whose clock may be behind.
+                // The time is the fallback for a shard that does not respond. Its clock may be behind.
                 let mut cursor = at_time(overview.now_ms.saturating_sub(SKEW_MS_MAX));
                 let queries = overview
                     .shards

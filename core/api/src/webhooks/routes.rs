@@ -375,7 +375,7 @@ async fn rotate_webhook_secret(webhook: Addressed, Spoken(rotation): Spoken<Webh
     let same = current.filter(|current| Secret::canonical(&current.secret) == secret);
     let secret = same.map_or(secret, |current| current.secret);
     let previous_until_ms = match overlap_s {
-        // Whatever the clock of the delivering node says.
+        // 0 ends the previous secret at once, regardless of the delivering node's clock.
         0 => 0,
         _ => webhook.reader.overview().await?.now_ms + overlap_s * 1_000,
     };

@@ -23,10 +23,9 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     fn post(&self, request: Request<Bytes>) -> BoxFuture<'_, Result<ReceiverResponse, String>>;
 }
 
-/// The parts of a receiver's response that count.
+/// The parts of a receiver's response that affect delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiverResponse {
-    /// The status.
     pub status: StatusCode,
     /// The value of `Retry-After`.
     pub retry_after: Option<Duration>,

@@ -1,4 +1,4 @@
-//! What back ends ask for, and what is refused.
+//! The main endpoints (groups, channels, members, messages, roles, signals) and their errors.
 
 use axum::body::Body;
 use axum::http::{Request as HttpRequest, StatusCode};
@@ -12,7 +12,7 @@ use crate::support::{World, assert_error};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_back_end_makes_a_group_fills_it_and_shows_it() {
     let world = World::start().await;
-    // Done again it changes nothing.
+    // The second run changes nothing.
     assert_eq!((world.town().await, world.town().await), (2, 0));
     let group = world.get("/v1/groups/town").await;
     assert_eq!(
@@ -84,7 +84,7 @@ async fn groups_are_listed_over_all_shards_and_go_when_they_are_deleted() {
     assert_eq!(deleted["done"], true);
     let refused = world.send("ann", "late", "2").await;
     assert_error(&refused, StatusCode::NOT_FOUND, "group_unknown");
-    // Who did not hear the answer asks again; one that never was is another matter.
+    // A retry returns the original result, whereas a group that never existed is an error.
     let again = world.delete("/v1/groups/town").await;
     assert_eq!(
         json!([again["version"], again["done"], again["existed"]]),
@@ -118,7 +118,7 @@ async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels
     );
     let none = format!("{hall}/messages/1-99");
     assert_eq!(world.refused("GET", &none, Value::Null).await, (404, 403));
-    // In which nothing need be said.
+    // A recall needs no body.
     let recalled = world.ask("POST", &format!("{place}/recall"), Value::Null).await;
     assert_eq!(recalled.0, StatusCode::OK, "{}", recalled.1);
 
@@ -136,7 +136,7 @@ async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels
     );
     let nowhere = "/v1/groups/town/channels/nowhere";
     assert_eq!(world.refused("GET", nowhere, Value::Null).await, (404, 301));
-    // Where members decide nothing nobody is taken for the app.
+    // An unknown parameter is rejected, so a misplaced `by` cannot run with the app's rights.
     for (method, path) in [
         ("DELETE", "/v1/groups/town?by=eve"),
         ("PUT", "/v1/groups/town/members/eve/roles?by=eve"),
@@ -193,7 +193,7 @@ async fn messages_are_sent_once_and_read_in_pages() {
         (&after["messages"][1]["text"], &after["messages"][1]["sender"]),
         (&json!("message 2"), &json!("ann"))
     );
-    // The largest body there may be, each byte of which JSON writes with two.
+    // The largest allowed body, which JSON escaping doubles.
     let quotes = json!({"sender": "eve", "text": "\"".repeat(128 * 1024)});
     world.post(path, quotes).await;
     world.node.stop().await;
@@ -221,7 +221,7 @@ async fn who_is_muted_or_removed_sends_nothing() {
     let again = world.delete("/v1/groups/town/members/bob").await;
     assert_eq!(
         again["version"], removed["version"],
-        "it answers for the same removal"
+        "a retry returns the original removal"
     );
     let bob = members.iter().find(|member| member["user"] == "bob").unwrap();
     let by_since = format!("/v1/groups/town/members/bob?since={}", bob["since"]);
@@ -230,7 +230,7 @@ async fn who_is_muted_or_removed_sends_nothing() {
     let group = world.get("/v1/groups/town").await;
     assert_eq!(group["members"], 2);
 
-    // Who comes back is not removed by the same request asked once more.
+    // With `since`, a late retry does not remove the rejoined member.
     world
         .post("/v1/groups/town/members", json!({"users": ["bob"]}))
         .await;
@@ -248,7 +248,7 @@ async fn who_is_muted_or_removed_sends_nothing() {
 async fn a_key_is_of_one_app_and_ends_when_it_is_removed() {
     let world = World::with_town().await;
     let [first, second] = world.keys.clone();
-    // Another app has no such group, and makes one of its own under the same name.
+    // The group is invisible to another app.
     let answer = world
         .with_key(&second, "GET", "/v1/groups/town", Value::Null)
         .await;
@@ -259,7 +259,7 @@ async fn a_key_is_of_one_app_and_ends_when_it_is_removed() {
 
     let rotated = Key::random(first.app().clone(), "next");
     world.add_key(&rotated).await;
-    // The keys of the app were asked for a moment ago, without the one that was made since.
+    // The app's keys were just cached without the new key, which must work at once all the same.
     for key in [&first, &rotated] {
         let (status, _) = world.with_key(key, "GET", "/v1/groups/town", Value::Null).await;
         assert_eq!(status, StatusCode::OK);
@@ -282,7 +282,7 @@ async fn a_key_is_of_one_app_and_ends_when_it_is_removed() {
     world.node.stop().await;
 }
 
-/// A request that is refused, with the status and the code.
+/// An invalid request (method, path, body), with the expected status and error code.
 type Bad = (&'static str, String, Value, (u16, u64));
 
 fn bad(method: &'static str, path: &str, body: Value, expected: (u16, u64)) -> Bad {
@@ -387,13 +387,13 @@ async fn what_cannot_be_is_refused_with_its_code() {
         assert_eq!(
             refused,
             (400, 105),
-            "no edge takes a token of {user} for {seconds} s"
+            "no edge would accept a token of {user} for {seconds} s"
         );
     }
-    // None of it has made users, members or channels.
+    // The rejected requests have created no member or channel.
     let group = world.get("/v1/groups/town").await;
     assert_eq!((&group["members"], &group["channels"]), (&json!(3), &json!(1)));
-    // A mistyped name has no number: asked for as a member it would have got one.
+    // Nor have they registered the mistyped user name.
     let known = Request::User(UserRequest::KnownNumber {
         app: world.keys[0].app().clone(),
         user: UserId::new("nobody").unwrap(),
@@ -605,7 +605,7 @@ async fn a_back_end_reads_where_a_member_was_mentioned() {
         (&rest["mentions"][0]["sender"], &rest["more"]),
         (&json!("ann"), &json!(false))
     );
-    // Ann is not told of what she said.
+    // Ann's own message does not mention her.
     let anns = world.get("/v1/groups/town/members/ann/mentions").await;
     assert_eq!(anns["mentions"].as_array().unwrap().len(), 1);
     world.post(hall, to_all("three")).await;
@@ -742,7 +742,7 @@ async fn what_a_request_does_not_read_is_refused_and_not_ignored() {
     let kept = world.get(&place).await;
     assert_eq!((&kept["text"], &kept["hole"]), (&json!("hello"), &Value::Null));
 
-    // What need not be said may be `null`; what is said must say one thing.
+    // Duplicate keys are rejected; an optional body may be `null`.
     let say = |path: String, body: &'static str| {
         let request = HttpRequest::post(path)
             .header("authorization", format!("Bearer {}", world.keys[0].reveal()))
@@ -858,7 +858,7 @@ async fn a_deleted_channel_leaves_its_name() {
         (&group["default_channel"], &group["channels"]),
         (&Value::Null, &json!(1))
     );
-    // Nobody is told of a mention there; what quoted it is stored, and nothing new quotes it.
+    // The deleted channel's mentions are gone. The retry of a stored quote succeeds, and a new quote fails.
     let bobs = "/v1/groups/town/members/bob/mentions";
     let mentioned = world.get(bobs).await;
     assert_eq!(mentioned["mentions"], json!([]));

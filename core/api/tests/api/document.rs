@@ -1,4 +1,4 @@
-//! The OpenAPI document: sound by the rules of OpenAPI, and neither more nor less than what is served.
+//! The OpenAPI document is valid, and lists exactly the routes that are served.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::World;
 
-/// What code that was generated from the document calls its functions by. None of them ever goes or means something else.
+/// Released operation ids. Generated clients name their functions after them, so none may disappear or change its meaning.
 const RELEASED: [&str; 45] = [
     "add_members",
     "archive_channel",
@@ -57,11 +57,11 @@ const RELEASED: [&str; 45] = [
     "unmute_member",
 ];
 
-/// What is asked by one method of one path.
+/// One method of one path.
 pub struct Operation {
     pub method: String,
     pub path: String,
-    /// The item of the document.
+    /// The OpenAPI operation object.
     pub says: Value,
 }
 
@@ -70,7 +70,7 @@ impl Operation {
         self.says["operationId"].as_str().unwrap()
     }
 
-    /// Its parameters, each with where it stands.
+    /// The location (`in`) and name of each parameter.
     fn parameters(&self) -> Vec<(&str, &str)> {
         let given = self.says["parameters"].as_array().into_iter().flatten();
         given
@@ -82,7 +82,7 @@ impl Operation {
         self.parameters().contains(&(place, name))
     }
 
-    /// The fields of the object that it reads as its body.
+    /// The field names of the request body.
     pub fn fields(&self, document: &Value) -> BTreeSet<String> {
         let schema = &self.says["requestBody"]["content"]["application/json"]["schema"];
         let mut named = references(schema);
@@ -106,7 +106,6 @@ pub async fn document(world: &World) -> Value {
     document
 }
 
-/// All that it names.
 pub fn operations(document: &Value) -> Vec<Operation> {
     let mut operations = Vec::new();
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -135,7 +134,7 @@ fn references(part: &Value) -> Vec<String> {
     }
 }
 
-/// The names in braces of a path.
+/// The parameter names in a path pattern.
 fn in_braces(path: &str) -> BTreeSet<&str> {
     path.split('{')
         .skip(1)
@@ -157,7 +156,7 @@ async fn the_document_is_sound_and_its_names_stay() {
     let mut ids = BTreeMap::new();
     for operation in &operations {
         let (id, name) = (operation.id(), format!("{} {}", operation.method, operation.path));
-        assert_eq!(ids.insert(id, name.clone()), None, "two are called {id}");
+        assert_eq!(ids.insert(id, name.clone()), None, "duplicate operation id {id}");
         assert!(operation.says["summary"].is_string(), "{name}");
         let parameters = operation.parameters();
         let declared: BTreeSet<_> = parameters.iter().collect();
@@ -233,7 +232,7 @@ async fn responses_are_open_and_inputs_are_not_nullable() {
     world.node.stop().await;
 }
 
-/// The patterns of all paths that a router has. It tells them to who debugs it, and to nobody else.
+/// The router's path patterns, parsed from its `Debug` output because axum has no accessor for them.
 fn served(world: &World) -> BTreeSet<String> {
     let shown = format!("{:?}", world.router);
     let quoted = shown.split('"').skip(1).step_by(2);
@@ -258,7 +257,7 @@ async fn what_is_served_is_in_the_document_and_what_is_in_it_is_served() {
             let named = operations
                 .iter()
                 .find(|one| one.path == *path && one.method == method);
-            // Without a key what there is is refused for that alone, but for what says that it needs none.
+            // Without a key, every operation returns 401, except those that override `security`.
             let expected = match named.map(|operation| operation.says["security"].is_array()) {
                 None => StatusCode::METHOD_NOT_ALLOWED,
                 Some(true) => StatusCode::OK,

@@ -1,5 +1,4 @@
-//! HTTP as back ends and what is between them and us speak it, byte by byte over TLS: each way of saying a thing works, or is
-//! told what to say instead.
+//! Raw HTTP/1 over TLS, in the variants that back ends and proxies send. Each one works, or fails with an error that names the fix.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,10 +15,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::support::World;
 
-/// For one answer.
+/// The timeout for one response.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A Server API at a port, with the group `town`.
+/// A listening Server API, with the group `town`.
 struct Served {
     world: World,
     trust: TcpTrust,
@@ -28,7 +27,7 @@ struct Served {
     serving: JoinHandle<()>,
 }
 
-/// An answer, read to its end.
+/// A complete HTTP response.
 #[derive(Debug)]
 struct Answer {
     status: u16,
@@ -48,7 +47,6 @@ impl Answer {
             .to_owned()
     }
 
-    /// The value of a header.
     fn header(&self, name: &str) -> Option<&str> {
         let mut lines = self.head.lines().filter_map(|line| line.split_once(": "));
         lines
@@ -57,7 +55,7 @@ impl Answer {
     }
 }
 
-/// One answer, of a request by `HEAD` without the body that is promised.
+/// Reads one response. A response to `HEAD` has no body, despite its `Content-Length`.
 async fn answer(stream: &mut (impl AsyncRead + Unpin), of_head: bool) -> Answer {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -98,7 +96,7 @@ impl Served {
         self.world.keys[0].reveal()
     }
 
-    /// Says a request, whose lines are given with `KEY` for the header that has it, in a connection of its own.
+    /// Sends a request on a new connection. `KEY` in `head` stands for the `Authorization` header.
     async fn say(&self, head: &str, body: &[u8]) -> Answer {
         let mut link = self.trust.connect(self.at).await.unwrap();
         let of_head = head.starts_with("HEAD ");
@@ -110,7 +108,7 @@ impl Served {
         head.replace("KEY", &key).replace('\n', "\r\n") + "\r\n\r\n"
     }
 
-    /// Sends a message with some headers beside those that every request has.
+    /// Posts a message with additional headers.
     async fn post(&self, headers: &str, body: &[u8]) -> Answer {
         let length = body.len();
         let head = format!(
@@ -159,7 +157,7 @@ async fn who_speaks_http_without_tls_is_told_to_speak_https() {
         assert!(answer.text().contains("https://"), "{answer:?}");
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0, "the connection ends");
     }
-    // What is neither is left to TLS, which refuses it.
+    // Input that is neither HTTP nor TLS goes to the TLS handshake, which rejects it.
     let mut stream = TcpStream::connect(served.at).await.unwrap();
     stream.write_all(&[0; 64]).await.unwrap();
     let mut alert = Vec::new();
@@ -203,7 +201,7 @@ async fn a_body_is_taken_as_text_in_utf_8_and_told_what_else_it_is() {
         ("Content-Type: application/x-www-form-urlencoded", hello),
         ("Content-Type: nonsense\nContent-Type: text/plain", hello),
         ("Content-Encoding: identity", hello),
-        // RFC 8259, 11: JSON has no such parameter, and whoever reads it goes by the bytes.
+        // RFC 8259, 11: JSON defines no `charset` parameter, so it is ignored.
         ("Content-Type: application/json; charset=iso-8859-1", hello),
     ] {
         let taken = served.post(headers, body).await;
@@ -332,11 +330,11 @@ async fn connections_go_on_as_their_client_asks() {
     let get = |rest: &str| served.lines(&format!("GET /v1/groups/town HTTP/{rest}"));
     let mut link = served.trust.connect(served.at).await.unwrap();
 
-    // Who asks first whether to send the body is told to, and then answered.
+    // `Expect: 100-continue` gets the interim response, and then the final one.
     let head = served.lines(&format!("{post}\nExpect: 100-continue"));
     assert_eq!(said(&mut link, &head, b"", false).await.status, 100);
     assert_eq!(said(&mut link, "", body, false).await.status, 200);
-    // A refusal leaves the connection to the next request.
+    // The connection stays usable after an error response.
     assert_eq!(
         said(&mut link, &served.lines(&post), b"[\"text: hello\"]  ", false)
             .await
@@ -349,7 +347,7 @@ async fn connections_go_on_as_their_client_asks() {
             .status,
         200
     );
-    // HTTP/1.0 goes on where it is asked to, and ends otherwise.
+    // HTTP/1.0 keeps the connection only with `Connection: keep-alive`.
     for _ in 0..2 {
         let kept = said(&mut link, &get("1.0\nKEY\nConnection: keep-alive"), b"", false).await;
         assert_eq!(kept.status, 200);

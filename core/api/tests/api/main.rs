@@ -1,4 +1,4 @@
-//! The Server API over a real core node, asked without a network but where the network is what is asked about.
+//! The Server API over a real core node. Tests call the router directly, unless the network is their subject.
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 

@@ -1,10 +1,10 @@
-//! Every list is read to its end in one way: by asking for what comes after `next`.
+//! All lists paginate alike: `next` is the cursor of the following page.
 
 use serde_json::{Value, json};
 
 use crate::support::World;
 
-/// All of a list, two at a time. The parameter that `next` is for is `after`, but for messages from the newest on.
+/// Reads a whole list in pages of two. `parameter` takes the cursor: `after`, or `before` for messages read backwards.
 pub async fn all(world: &World, path: &str, list: &str, parameter: &str) -> Vec<Value> {
     let (mut read, mut from) = (Vec::new(), String::new());
     loop {
@@ -100,7 +100,7 @@ async fn an_expansion_is_read_to_its_end() {
     let (_, sent) = world.send("ann", "hello", "1").await;
     let place = sent["place"].as_str().unwrap();
     let path = format!("/v1/groups/town/channels/hall/messages/{place}/expansion");
-    // Far more than one page may have.
+    // 60 such values far exceed the size of one page.
     let long = "x".repeat(4_096);
     for number in 0..3 {
         let keys = (0..20).map(|key| (format!("{number}-{key:02}"), json!(long)));

@@ -1,5 +1,4 @@
-//! For a member who is not let into a private channel there is none: whatever is asked for them is refused as it is with a name
-//! that no channel has.
+//! To a member without access, a private channel is indistinguishable from a nonexistent one.
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
@@ -8,8 +7,8 @@ use throng_protocol::cluster::{MetaRequest, Request};
 use crate::document::{document, operations};
 use crate::support::World;
 
-/// Every operation that takes a user who asks and a channel, with its body: `USER` is who asks, `CHANNEL` the channel. The rest is in the
-/// OpenAPI document.
+/// Every operation with an acting user and a channel, and its body with the placeholders `USER` and `CHANNEL`. Methods and paths come
+/// from the OpenAPI document.
 const ASKED: [(&str, &str); 16] = [
     ("archive_channel", ""),
     ("delete_channel", ""),
@@ -29,7 +28,7 @@ const ASKED: [(&str, &str); 16] = [
     ("set_retention", r#"{"max_entries": 1000}"#),
 ];
 
-/// The names of the requests that a node was asked for, but for those that are the same for every request or read what the node has itself.
+/// The top-level variant names of cluster requests, without reads of the cluster map and of API keys.
 fn steps(asked: &[Request]) -> Vec<String> {
     let named = asked.iter().filter(|request| {
         !matches!(
@@ -48,7 +47,7 @@ fn steps(asked: &[Request]) -> Vec<String> {
 async fn a_channel_that_is_closed_to_a_member_is_refused_as_one_that_is_not_there() {
     let world = World::with_town().await;
     let town = "/v1/groups/town";
-    // Bob may do everything that members may, eve sends nothing; neither is on the list, and mallory is no member.
+    // Bob has all relevant permissions and eve is muted; neither is on the access list. Mallory is not a member.
     let all = json!({"permissions": ["send", "expand", "manage", "modify_others", "recall_others", "delete_messages"]});
     world.put(&format!("{town}/roles/steward"), all).await;
     world

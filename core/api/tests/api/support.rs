@@ -1,4 +1,4 @@
-//! A core node with two apps, whose back ends ask it.
+//! The test fixture: a core node with two apps, and helpers that call its Server API.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const CLUSTER: &str = "test";
 const ME: NodeId = NodeId(1);
 pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// A node that carries requests out, and what they were.
+/// A [`Cluster`] over a real node that records requests and can simulate shard failures.
 #[derive(Debug)]
 pub struct OfNode {
     back_ends: BackEnds,
@@ -38,7 +38,7 @@ pub struct OfNode {
 }
 
 impl OfNode {
-    /// What was asked since this was asked before.
+    /// Takes the requests recorded since the last call.
     pub fn asked(&self) -> Vec<Request> {
         std::mem::take(&mut self.asked.lock())
     }
@@ -66,7 +66,7 @@ impl Cluster for OfNode {
     }
 }
 
-/// A cluster of one node with two apps, and the key of a back end of each.
+/// A single-node cluster with two apps, and an API key for each.
 pub struct World {
     pub router: Router,
     pub cluster: Arc<OfNode>,
@@ -183,7 +183,7 @@ impl World {
         assert_eq!(removed, Ok(Reply::Done));
     }
 
-    /// Waits until a key is taken, or is not.
+    /// Waits until a key is accepted or, with `false`, rejected.
     pub async fn until_taken(&self, key: &Key, taken: bool) {
         let is_awaited = |status, _: &Value| (status == StatusCode::OK) == taken;
         let (status, answer) = self.poll(key, "/v1/groups/town", is_awaited).await;
@@ -240,12 +240,12 @@ impl World {
         self.raw(request.body(Body::from(body)).unwrap()).await
     }
 
-    /// As a back end of the first app.
+    /// Calls the API with the first app's key.
     pub async fn ask(&self, method: &str, path: &str, body: Value) -> (StatusCode, Value) {
         self.with_key(&self.keys[0], method, path, body).await
     }
 
-    /// What must be granted.
+    /// Makes a call that must return 200, and returns the response body.
     pub async fn done(&self, method: &str, path: &str, body: Value) -> Value {
         let (status, answer) = self.ask(method, path, body).await;
         assert_eq!(status, StatusCode::OK, "{method} {path}: {answer}");
@@ -272,7 +272,7 @@ impl World {
         self.done("PATCH", path, body).await
     }
 
-    /// What must be refused, with its status and code.
+    /// Makes a call that must fail, and returns the status and the error code.
     pub async fn refused(&self, method: &str, path: &str, body: Value) -> (u16, u64) {
         let (status, answer) = self.ask(method, path, body.clone()).await;
         assert!(!status.is_success(), "{method} {path} {body}: {answer}");
@@ -303,7 +303,7 @@ impl World {
         self.raw(request.unwrap()).await
     }
 
-    /// A group `town` of ann, bob and eve with the channel `hall`; how many of them were let in.
+    /// Creates the group `town` of ann, bob and eve with the channel `hall`. Returns the number of added members.
     pub async fn town(&self) -> u64 {
         self.put("/v1/groups/town", json!({"creator": "ann"})).await;
         self.put("/v1/groups/town/channels/hall", Value::Null).await;
