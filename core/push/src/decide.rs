@@ -46,9 +46,8 @@ pub struct Notice {
 /// The state of the app and the group that applies to every user.
 #[derive(Debug, Clone, Copy)]
 pub struct Rules<'a> {
-    /// The group.
     pub group: &'a GroupId,
-    /// Its notification defaults.
+    /// The group's notification defaults.
     pub defaults: &'a GroupDefaults,
     /// The app's default level.
     pub app_default: Option<NotifyLevel>,

@@ -11,7 +11,7 @@ pub const PAGE_AGE_MAX: Duration = Duration::from_secs(3);
 /// The first page of a round uses the messages of its load if that began at most this long ago.
 pub const LOAD_AGE_MAX: Duration = Duration::from_millis(500);
 
-/// The most messages that a round counts for one subject in one channel. A notification then says "99+ more".
+/// The most messages that a round counts for one subject in one channel. A notification then shows "99+ more".
 pub const SUBJECT_MESSAGES_MAX: usize = 100;
 
 /// The size of a round's messages from which it is split: about 40,000 short messages that each mention another user.

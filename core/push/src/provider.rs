@@ -49,12 +49,10 @@ pub trait Provider: fmt::Debug + Send + Sync + 'static {
 pub struct Transcript(Mutex<String>);
 
 impl Transcript {
-    /// Appends text.
     pub fn write(&self, text: &str) {
         self.0.lock().push_str(text);
     }
 
-    /// The text.
     pub fn into_text(self) -> String {
         self.0.into_inner()
     }
@@ -71,7 +69,6 @@ pub struct ProviderEntry {
     pub badges: bool,
     /// Its limits and options.
     pub options: Options,
-    /// The service.
     pub provider: Arc<dyn Provider>,
 }
 
@@ -233,23 +230,18 @@ pub struct Notification {
 /// The message that a notification shows and opens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushedMessage {
-    /// Its group.
     pub group: GroupId,
-    /// Its channel.
     pub channel: ChannelId,
-    /// That channel's number.
+    /// The number of `channel`.
     pub channel_number: ChannelNumber,
-    /// That channel's message shard.
+    /// The message shard of `channel`.
     pub shard: ShardId,
-    /// Its position.
     pub position: Position,
-    /// Its time, in Unix milliseconds.
+    /// The message's time, in Unix milliseconds.
     pub at_ms: u64,
-    /// The sender.
     pub sender: UserId,
     /// The sender's display name, or else the user id.
     pub sender_name: String,
-    /// Its content type.
     pub content_type: String,
     /// The push text or the start of the body; `None` if previews are hidden or it has no text.
     pub text: Option<String>,
@@ -260,9 +252,7 @@ pub struct PushedMessage {
 /// A notification's place on a device. A later push to the same target replaces the earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
-    /// The user's number.
     pub number: UserNumber,
-    /// The device's name.
     pub device: DeviceId,
     /// The stable id of the group or channel, with a separate one for mentions: at most 32 characters of base64url.
     pub collapse_id: Arc<str>,
@@ -273,7 +263,6 @@ pub struct Target {
 pub struct Push {
     /// The device and the stable id.
     pub target: Target,
-    /// The user.
     pub user: UserId,
     /// The device's registration.
     pub registration: Device,
@@ -281,6 +270,5 @@ pub struct Push {
     pub registered_ms: u64,
     /// The user's badge count, in rounds of at most a page of users.
     pub badge: Option<u64>,
-    /// The content.
     pub notification: Arc<Notification>,
 }

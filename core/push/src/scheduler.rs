@@ -39,9 +39,7 @@ pub struct Turn {
     pub key: RoundKey,
     /// The round's log range.
     pub spans: Arc<Spans>,
-    /// The providers.
     pub providers: Vec<ProviderId>,
-    /// The users.
     pub work: Work,
 }
 

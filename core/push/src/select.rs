@@ -76,11 +76,9 @@ pub(crate) fn is_expired(ts: Ts, now_ms: u64) -> bool {
 /// A channel with selected messages.
 #[derive(Debug)]
 pub struct SelectedChannel {
-    /// Its number.
     pub number: ChannelNumber,
-    /// Its name.
     pub name: ChannelId,
-    /// The epoch of its log.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
     /// The round's range of its log.
     pub span: Span,
@@ -136,7 +134,6 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// An empty selection.
     pub fn new(kind: RoundKind) -> Self {
         Self {
             kind,
@@ -220,7 +217,6 @@ impl Selection {
         }
     }
 
-    /// The kind of the round.
     pub fn kind(&self) -> RoundKind {
         self.kind
     }
@@ -241,7 +237,7 @@ impl Selection {
         Some((at, &self.messages[*self.channels[at].positions.get(&seq)?]))
     }
 
-    /// Whether no message can notify anybody.
+    /// Whether all messages are excluded, so that the round notifies no user.
     pub fn is_empty(&self) -> bool {
         self.messages.iter().all(|message| message.excluded.is_some())
     }
@@ -251,7 +247,7 @@ impl Selection {
         self.dropped
     }
 
-    /// The only users whom older ordinary messages of a channel could still matter to; `None` if they could to anybody.
+    /// The only users that older ordinary messages of a channel could still notify; `None` if they could notify any user.
     pub(crate) fn uncovered(&self, channel: ChannelNumber) -> Option<&[UserId]> {
         let list = self
             .lists
@@ -289,7 +285,7 @@ fn due_subjects(kind: RoundKind, message: &Candidate, span: Span, now_ms: u64) -
             let targets = targets.map(|target| Subject::Target(*target));
             mentions(true).chain(targets).collect()
         }
-        // For all who may read it, a targeted message is named.
+        // A targeted message belongs to the named round for all its readers.
         _ if !message.targets.is_empty() => Vec::new(),
         RoundKind::Wide => mentions(false).collect(),
         RoundKind::Ordinary if is_new && !audiences.any(|audience| *audience == Audience::Everybody) => {

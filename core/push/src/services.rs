@@ -57,7 +57,6 @@ pub struct Service {
     pub rate: u32,
     /// Whether pushes carry badge counts by default. A personal badge prevents batching.
     pub badges: bool,
-    /// Its constructor.
     pub build: Build,
 }
 
@@ -107,7 +106,6 @@ impl fmt::Debug for Context<'_> {
 /// A credential that many requests share.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AccessToken {
-    /// The token.
     pub value: String,
     /// Its age at which it is renewed, in seconds: well before it expires.
     pub renew_after_s: u64,

@@ -17,7 +17,7 @@ use crate::limits::RANGE_MESSAGES_MAX;
 use crate::select::{Filter, Selection, Subject};
 
 impl Reader {
-    /// Reads a round's messages; `None` if they notify nobody.
+    /// Reads a round's messages; `None` if they notify no user.
     pub async fn load(&self, key: &RoundKey, spans: &Spans) -> Result<Option<LoadedRound>, Refusal> {
         let (loaded_at, now_ms) = (Instant::now(), self.cluster.now_ms());
         let mut pending = ranges(key.kind, spans, now_ms);
@@ -80,7 +80,7 @@ impl Reader {
         }))
     }
 
-    /// Stops reading the channels whose older messages can notify nobody else. `with_devices` caches the users known to have a device.
+    /// Stops reading the channels whose older messages can notify no further user. `with_devices` caches the users known to have a device.
     async fn stop_at_full_channels(
         &self,
         pending: &mut PendingMessages,
@@ -141,7 +141,7 @@ impl Reader {
         preferences.level(0, None).level
     }
 
-    /// The senders of some messages who are members.
+    /// Those senders of some messages that are members.
     async fn senders(
         &self,
         group: &GroupId,

@@ -95,7 +95,7 @@ impl Reader {
         }
     }
 
-    /// The numbers of those of the users who exist.
+    /// The numbers of the existing users among `users`.
     pub(super) async fn numbers(&self, users: Vec<UserId>) -> Result<Vec<(UserNumber, UserId)>, Refusal> {
         let mut by_shard = BTreeMap::<ShardId, Vec<UserId>>::new();
         for user in users {

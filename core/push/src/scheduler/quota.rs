@@ -69,8 +69,8 @@ impl Usage {
         (self.others, self.peers) = (sent, (count, self.own));
     }
 
-    /// The part of what is left that this worker may use before it reads the others' counts again. Meanwhile each of them may use
-    /// two such parts.
+    /// The part of the remaining quota that this worker may use before it reads the others' counts again. Meanwhile each of them may
+    /// use two such parts.
     pub fn share(&self, kind: RoundKind) -> u64 {
         let (count, own_before) = self.peers;
         let (left, used) = (self.left(kind), self.own.saturating_sub(own_before));

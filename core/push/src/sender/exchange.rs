@@ -92,7 +92,7 @@ impl<'a> Exchange<'a> {
         }
     }
 
-    /// Sends one request. `None` asks for another.
+    /// Sends one request. `None` means that another attempt is needed.
     async fn attempt(&mut self, lease: &Lease<'_>) -> Result<Option<Vec<Verdict>>, Stop> {
         let (call, pushes, random) = (self.call, self.pushes, self.random.clone());
         let (service, token) = (&*call.service, self.token().await?);

@@ -201,7 +201,7 @@ impl<'a> Delivery<'a> {
         self.pushes
             .extract_if(failed_at..end, |_| !later.next().is_some_and(is_failed))
             .for_each(drop);
-        // A batch that waits for permits asks for a save again, which now frees these.
+        // A batch that waits for permits requests another save, which now frees these.
         self.worker.shared.budget.wake_waiters();
     }
 

@@ -48,7 +48,7 @@ pub struct Script {
     pub has_second_message: bool,
     /// If set, the first message is recalled.
     pub is_recalled: bool,
-    /// The users who have read the first message.
+    /// The readers of the first message.
     pub readers: BTreeSet<u64>,
     /// The time that a withdrawal takes to reach the provider.
     pub withdrawal_delay: Duration,
@@ -65,7 +65,7 @@ pub struct Script {
     pub rejects: bool,
     /// The provider calls the tokens of these users invalid.
     pub suspects: BTreeSet<u64>,
-    /// The first batch takes this long. Its first push is accepted whatever the token, and the others are rejected.
+    /// The first batch takes this long. Its first push is accepted regardless of the token, and the others are rejected.
     pub first_batch_delay: Option<Duration>,
     /// If set, all users are active.
     pub are_active: bool,
