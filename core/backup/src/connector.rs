@@ -94,7 +94,6 @@ impl Operation {
 }
 
 impl Connector {
-    /// A connector for the object of `config`.
     pub fn new(config: &Config, credentials: AwsCredentialProvider) -> Result<Self, Error> {
         let http = http_client::build(&config.url, config.ca_file.as_deref(), config.proxy.clone())?;
         Ok(Self {

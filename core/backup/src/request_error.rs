@@ -126,7 +126,7 @@ impl Refusal {
         codes.contains(&self.code.as_str())
     }
 
-    /// What happened, and what to do next.
+    /// The cause and the remedy.
     fn advice(&self, region: &str) -> (String, String) {
         let other_region = self.region.as_ref().filter(|named| *named != region);
         if let Some(other) = other_region.filter(|_| self.may_be_misdirected()) {

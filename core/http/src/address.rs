@@ -32,7 +32,7 @@ pub fn is_loopback(url: &Url) -> bool {
     }
 }
 
-/// Whether an address is globally routable. An IPv6 address that carries an IPv4 address is judged by that.
+/// Whether an address is globally routable. An IPv6 address that embeds an IPv4 address is classified by the latter.
 pub(crate) fn is_global(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => is_global_v4(address),

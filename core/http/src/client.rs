@@ -51,7 +51,7 @@ impl Client {
         response.await.unwrap_or(Err(Error::Timeout(limits.timeout)))
     }
 
-    /// Sends a request, and returns the head of the response, whatever its body does. An error does not name the proxy.
+    /// Sends a request and returns the response head, even if reading the body fails. An error does not name the proxy.
     pub async fn send_for_head(
         &self,
         request: Request<Bytes>,

@@ -26,7 +26,7 @@ const HTTP2_IDLE_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 /// The proxy of a client.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Proxy {
-    /// Connects directly, whatever the environment says.
+    /// Connects directly, ignoring the proxy variables.
     Never,
     /// By `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`. A server on loopback is reached directly.
     FromEnvironment,
