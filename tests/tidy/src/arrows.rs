@@ -1,11 +1,11 @@
-//! The one direction of dependencies between our packages.
+//! The allowed dependencies between workspace packages.
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Finding;
 use crate::manifest::{Kind, Manifest};
 
-/// Every package and the packages of ours it may depend on, in any table of its manifest.
-/// A new arrow is a design decision: it comes with its reason in docs/internals/decisions.md, in a commit of its own.
+/// Every package, and the workspace packages that it may depend on in any table of its manifest.
+/// A new dependency is a design decision: give its reason in docs/internals/decisions.md, in a separate commit.
 pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-protocol", &[]),
     ("throng-transport", &["throng-protocol"]),
@@ -31,7 +31,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-pages",
         ],
     ),
-    // Requests go to whoever carries them out: the binary gives it a core node.
+    // It executes requests through a trait, which the binary implements with a core node.
     (
         "throng-server-api",
         &["throng-protocol", "throng-transport", "throng-http"],
@@ -41,7 +41,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // Outgoing HTTP. TLS configurations come from the transport.
     ("throng-http", &["throng-transport"]),
     ("throng-client", &["throng-protocol", "throng-transport"]),
-    // An implementation of the SDK's store. Whoever wants none builds no SQLite.
+    // A store for the SDK. It is a separate package, so that other applications do not build SQLite.
     ("throng-client-sqlite", &["throng-protocol", "throng-client"]),
     // The SDK for other languages, with its store.
     ("throng-ffi", &["throng-client", "throng-client-sqlite"]),
@@ -119,22 +119,22 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-replay", &["throng-protocol", "throng-client"]),
     (
         "throng-cluster",
-        // It reads what nodes that are gone have left on disk; a running system it knows from outside.
+        // It reads the data directories of stopped nodes; a running cluster is a black box to it.
         &[
             "throng-protocol",
             "throng-state",
             "throng-raft-store",
             "throng-client",
-            // One tool for all that is done to a system from outside.
+            // It hosts the command for power-cut tests, so that all fault tests share one binary.
             "throng-power",
-            // Whether one order explains what processes answered.
+            // Checks recorded histories for linearizability.
             "throng-lin",
             "throng-harness",
         ],
     ),
     // It also drives released binaries, so it shares no types with the product.
     ("throng-harness", &["throng-http", "throng-tools"]),
-    // The simulation puts a whole system together from its parts.
+    // The simulation assembles a whole cluster from its parts.
     (
         "throng-sim",
         &[
@@ -150,7 +150,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-lin",
         ],
     ),
-    // A judge must not share code, and so bugs, with the implementations.
+    // A checker must not share code, and so bugs, with the implementations.
     ("throng-conformance", &[]),
     ("throng-lin", &[]),
     ("throng-sdk-tests", &[]),
@@ -184,8 +184,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("throng-tools", &[]),
-    // Bare quinn is compared with under the settings that links have; the kernels of the fan-out are
-    // counted alone.
+    // The baseline runs plain quinn with the transport's settings, and the fan-out is also measured in isolation.
     (
         "throng-bench",
         &[
@@ -193,7 +192,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-transport",
             "throng-client",
             "throng-fanout",
-            // `commit --dedupe-keys` fills the stores of nodes that do not run, and `unread` runs a replica by itself.
+            // `commit --dedupe-keys` fills the stores of stopped nodes, and `unread` runs a standalone replica.
             "throng-state",
             "throng-raft-store",
             // `push` runs a node and its engine in one process, and sends to the replay's relay.
@@ -210,12 +209,11 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Packages every other may depend on. The macro of deliberate mistakes is the word `false` in every
-/// normal build; where a mistake is made is where it is planted.
+/// Packages that every other may depend on. The macro for injected bugs expands to `false` in normal builds.
 pub const ALLOWED_FOR_ALL: &[&str] = &["throng-planted"];
 
-/// Arrows for tests alone: the whole-process tests live beside the binary they run, and the Server API is
-/// tested over a real core node. Tests that drive tools beside Rust ask one package for them.
+/// Dependencies for tests only: the process tests are in the package of the binary that they run, the Server API is tested
+/// over a real core node, and tests detect external tools through `throng-tools`.
 pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     (
         "throng",
@@ -235,7 +233,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-admin", &["throng-gateway"]),
     ("throng-cli", &["throng-protocol"]),
     ("throng-s3-store", &["throng-backup", "throng-transport"]),
-    // A page that an edge makes of what it keeps is compared with the one that the shard reads.
+    // Pages served from the history cache are compared with the shard's own.
     ("throng-state", &["throng-pages", "throng-tools"]),
     ("throng-protocol", &["throng-tools"]),
     ("throng-fanout", &["throng-tools"]),
@@ -246,7 +244,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-transport", &["throng-tools"]),
     ("throng-core", &["throng-tools"]),
     ("throng-server-api", &["throng-core", "throng-push"]),
-    // Other languages load the library, and talk to a whole system.
+    // Other languages load the FFI library and connect to a real cluster.
     (
         "throng-sdk-tests",
         &[
@@ -259,12 +257,11 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Packages of the outer side and what they must not reach, even through others.
+/// Edge and client packages, which must not depend on a core package, even transitively.
 const APART: &[&str] = &["throng-gateway", "throng-client", "throng-replay"];
 const INNER: &[&str] = &["throng-core", "throng-state", "throng-raft-store"];
 
-/// Arrows that are not in the table, packages the table does not know, and ways from the edge or a
-/// client into the core.
+/// Dependencies and packages that are missing from the table, and transitive dependencies of edge or client packages on the core.
 #[must_use]
 pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
     let ours: BTreeSet<&str> = packages.iter().map(|package| package.name.as_str()).collect();
@@ -272,7 +269,7 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
     for package in packages {
         let Some((_, allowed)) = ALLOWED.iter().find(|(name, _)| *name == package.name) else {
             found.push(format!(
-                "{}: package `{}` is not in the table of arrows; add it to tests/tidy/src/arrows.rs and to docs/internals/decisions.md",
+                "{}: package `{}` is not in the table of dependencies; add it to tests/tidy/src/arrows.rs and to docs/internals/decisions.md",
                 package.path, package.name
             ));
             continue;
@@ -287,8 +284,8 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
             let for_all = ALLOWED_FOR_ALL.contains(&target);
             if ours.contains(target) && !allowed.contains(&target) && !in_tests && !for_all {
                 found.push(format!(
-                    "{}: `{}` must not depend on `{target}`; move what it needs to a package both may use \
-                     (mostly throng-protocol), or argue for the arrow in docs/internals/decisions.md and add it to tests/tidy/src/arrows.rs",
+                    "{}: `{}` must not depend on `{target}`; move the shared code to a package both may use \
+                     (mostly throng-protocol), or justify the dependency in docs/internals/decisions.md and add it to tests/tidy/src/arrows.rs",
                     package.path, package.name
                 ));
             }
@@ -298,7 +295,7 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
     found
 }
 
-/// Ways from an outer package to an inner one over any number of steps.
+/// Indirect dependencies of an edge or client package on a core package.
 fn ways_inside(packages: &[Manifest]) -> Vec<Finding> {
     let targets: BTreeMap<&str, Vec<&str>> = packages
         .iter()

@@ -1,5 +1,5 @@
-//! protocol/SPEC.md numbers its normative sentences; protocol/clauses.toml names, for each MUST, the
-//! side that it binds and its conformance cases, or else a reason and a positive and a negative test.
+//! Traceability of the specification. protocol/SPEC.md numbers its normative clauses; for each MUST, protocol/clauses.toml names
+//! the side that it binds and its conformance cases, or else a reason and a positive and a negative test.
 //!
 //! An id is `AREA-SECTION-Xn`: two to four capitals, a section number, M, S or Y and a number. A
 //! clause begins with its id in brackets; elsewhere an id is a mention.
@@ -14,7 +14,7 @@ use crate::{File, Finding, Tree};
 const SPEC: &str = "protocol/SPEC.md";
 const TABLE: &str = "protocol/clauses.toml";
 
-/// Files whose mentions of clauses must be known; this package's made-up ids aside.
+/// Extensions of the files that may mention only existing clauses. This package is exempt, because its tests use fake ids.
 const READ: &[&str] = &["rs", "py", "md", "json", "fbs", "toml"];
 const OWN_FOLDER: &str = "tests/tidy/";
 
@@ -58,10 +58,10 @@ impl Tests {
     }
 }
 
-/// All findings about clauses.
+/// MUST clauses without tests, stale entries of the table, unknown ids, and unnumbered MUSTs.
 ///
 /// # Errors
-/// When the specification or the table is missing, or the table is not what it should be.
+/// When the specification or the table is missing or malformed.
 pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
     let spec = tree
         .text(SPEC)
@@ -85,7 +85,7 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
     }
     for (id, tests) in &table {
         if !defined.contains(id.as_str()) {
-            found.push(format!("{TABLE}: {id} is no clause of {SPEC}"));
+            found.push(format!("{TABLE}: {id} is not a clause of {SPEC}"));
         }
         for name in tests.positive.iter().chain(&tests.negative) {
             found.extend(missing_test(tree, name).map(|why| format!("{TABLE}: {id} names `{name}`, {why}")));
@@ -104,7 +104,7 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
             .filter(|id| !defined.contains(id))
         {
             found.push(format!(
-                "{}: mentions {id}, which is no clause of {SPEC}",
+                "{}: mentions {id}, which is not a clause of {SPEC}",
                 file.path
             ));
         }
@@ -113,7 +113,7 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
     Ok(found)
 }
 
-/// The ids that begin a clause, and findings about ids that do so twice.
+/// The ids that begin a clause, and a finding for each duplicate.
 fn defined(spec: &str) -> (BTreeSet<&str>, Vec<Finding>) {
     let mut ids = BTreeSet::new();
     let mut found = Vec::new();
@@ -145,7 +145,7 @@ fn unnumbered(spec: &str) -> Vec<Finding> {
         } else if starts_block {
             in_clause = false;
         }
-        // The paragraph that explains the words cites their standard or writes them as code.
+        // The paragraph that defines the keywords is exempt.
         let explains = line.contains("RFC 2119") || line.contains("is a MUST");
         if !in_clause && !explains && !lines_with(line, "MUST").is_empty() {
             found.push(format!(
@@ -199,7 +199,7 @@ fn id_length(bytes: &[u8]) -> Option<usize> {
     (digits > 0 && !bytes.get(end).is_some_and(|byte| is_word(*byte))).then_some(end)
 }
 
-/// Why `name` (`path::function`) is no test, or nothing when it is one.
+/// Why `name` (`path::function`) is not a test; `None` if it is one.
 fn missing_test(tree: &Tree, name: &str) -> Option<String> {
     let Some((path, function)) = name.split_once("::") else {
         return Some("which is not `path::function`".to_owned());
@@ -220,7 +220,7 @@ fn missing_rust_test(file: &File, function: &str) -> Option<String> {
     let Some(line) = lines_with(&code, &format!("fn {function}(")).first().copied() else {
         return Some("which the file does not define".to_owned());
     };
-    // Attributes stand right above the function, after the end of the item before it.
+    // The attributes are the lines between the previous item and the function.
     let above: Vec<&str> = code.lines().take(line - 1).collect();
     let attributes = above.iter().rev().map(|line| line.trim()).take_while(|line| {
         line.is_empty() || line.starts_with("#[") || line.ends_with(")]") || line.ends_with(',')
@@ -228,7 +228,7 @@ fn missing_rust_test(file: &File, function: &str) -> Option<String> {
     let marked = attributes
         .into_iter()
         .any(|line| line.contains("test]") || line.contains("test("));
-    (!marked).then(|| "which is a function and no test".to_owned())
+    (!marked).then(|| "which is not a test".to_owned())
 }
 
 #[cfg(test)]
@@ -279,7 +279,7 @@ mod tests {
                 "remove `positive`",
             ),
             ("brief_is_taken", "brief_is", "does not define"),
-            ("brief_is_taken", "helper", "no test"),
+            ("brief_is_taken", "helper", "not a test"),
             ("check_long", "check", "does not define"),
             ("a/b.rs", "a/gone.rs", "does not exist"),
         ] {
@@ -293,7 +293,7 @@ mod tests {
         assert!(
             judged(GOOD_SPEC, &foreign)
                 .iter()
-                .any(|found| found.contains("ZZ-9.9-M1 is no clause"))
+                .any(|found| found.contains("ZZ-9.9-M1 is not a clause"))
         );
     }
 

@@ -1,9 +1,9 @@
-//! Each vendor crate that shapes the design has one home.
+//! Confines each architecturally significant third-party crate to the packages and files that wrap it.
 use crate::manifest::Manifest;
 use crate::rust::{code, lines_with};
 use crate::{Finding, Tree};
 
-/// Vendor crates and the packages that may depend on them.
+/// Third-party crates and the packages that may depend on them.
 const HOMES: &[(&str, &[&str])] = &[
     // throng-bench compares with bare quinn, and with peers over TLS. throng-conformance has independent transports.
     (
@@ -64,7 +64,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("mimalloc", &["throng", "throng-bench"]),
 ];
 
-/// Names that only some source files may write, as (name, files or folders, what to do elsewhere).
+/// Paths that only some source files may use, as (path, allowed files or directories, advice for other files).
 const NAMED_IN: &[(&str, &[&str], &str)] = &[
     (
         "openraft",
@@ -81,7 +81,7 @@ const NAMED_IN: &[(&str, &[&str], &str)] = &[
     (
         "tokio_util::codec",
         &["protocol/transport/"],
-        "framing is throng-transport's; use its links",
+        "framing belongs to throng-transport; use its links",
     ),
     (
         "quinn",
@@ -110,7 +110,7 @@ const NAMED_IN: &[(&str, &[&str], &str)] = &[
     ),
 ];
 
-/// Vendor crates in the manifest of a package that is not their home.
+/// Dependencies on a confined crate from a package that is not listed for it.
 #[must_use]
 pub fn in_manifests(packages: &[Manifest]) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -121,7 +121,7 @@ pub fn in_manifests(packages: &[Manifest]) -> Vec<Finding> {
                 && !homes.contains(&package.name.as_str())
             {
                 found.push(format!(
-                    "{}: `{vendor}` lives in {} only; ask that package for what you need",
+                    "{}: `{vendor}` is confined to {}; use the wrapper there",
                     package.path,
                     homes.join(" and ")
                 ));
@@ -131,7 +131,7 @@ pub fn in_manifests(packages: &[Manifest]) -> Vec<Finding> {
     found
 }
 
-/// Vendor names in source files outside their home.
+/// Uses of a confined path outside its allowed files.
 #[must_use]
 pub fn in_sources(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -166,7 +166,7 @@ mod tests {
     fn a_vendor_away_from_home_is_found() {
         let found = in_manifests(&[one("throng-gateway", "[dependencies]\nquinn.workspace = true")]);
         assert!(
-            found[0].contains("`quinn` lives in throng-transport and throng-bench and"),
+            found[0].contains("`quinn` is confined to throng-transport and throng-bench and"),
             "{found:?}"
         );
         assert!(

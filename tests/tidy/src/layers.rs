@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::{Finding, Tree, rust};
 
-/// The source folders that have layers, each with all its top-level modules from the lowest to the highest.
+/// The layered source directories, each with all its top-level modules from the lowest to the highest.
 pub const LAYERS: &[(&str, &[&str])] = &[
     (
         "core/src/",

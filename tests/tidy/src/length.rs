@@ -1,11 +1,11 @@
-//! Files stay small enough to be held in mind: 500 lines is the aim, 800 the limit.
+//! File length: 500 lines is the target, 800 the limit.
 //! Test modules and test files do not count.
 use crate::rust::without_tests;
 use crate::{Finding, Tree};
 
-/// The length to aim at; `too_long(tree, LINES_AIM)` lists what is over it.
+/// The target length. Longer files get a note, but do not fail.
 pub const LINES_AIM: usize = 500;
-/// The length no file passes.
+/// The hard limit.
 pub const LINES_MAX: usize = 800;
 
 /// Source files with more than `limit` lines before their tests.
@@ -16,7 +16,7 @@ pub fn too_long(tree: &Tree, limit: usize) -> Vec<Finding> {
         let lines = without_tests(&file.text).lines().count();
         if lines > limit {
             found.push(format!(
-                "{}: {lines} lines, more than {limit}; split it by idea into `name.rs` and `name/`",
+                "{}: {lines} lines, more than {limit}; split it by topic into `name.rs` and `name/`",
                 file.path
             ));
         }

@@ -1,9 +1,8 @@
-//! The rules about the source tree of throng that no compiler holds, one rule per module.
+//! Lints for the source tree that the compiler cannot enforce, one per module.
 //!
-//! A rule is a pure function from the files of the tree to findings: sentences that say what is
-//! wrong, where, and what to do. `tests/tree.rs` applies every rule to the checkout; each module's
-//! own tests show that a violation is caught. Nothing here formats, fixes or builds anything,
-//! except `tests/generated.rs`, which runs the FlatBuffers compiler.
+//! A lint is a pure function from the files of the tree to findings. `tests/tree.rs` runs every lint on the checkout, and each
+//! module's unit tests show that a violation is caught. Nothing here formats, fixes or builds anything, except
+//! `tests/generated.rs`, which runs the FlatBuffers compiler.
 pub mod arrows;
 pub mod clauses;
 pub mod frozen;
@@ -31,5 +30,5 @@ pub mod words;
 
 pub use tree::{File, Tree};
 
-/// What a rule found: one sentence that names the place and says what to do.
+/// A violation: one sentence with its location, the problem and the fix.
 pub type Finding = String;

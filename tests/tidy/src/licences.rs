@@ -1,5 +1,5 @@
-//! Licence expressions of our dependencies against the list in deny.toml. For `OR` one side must be
-//! allowed, for `AND` both; an exception (`WITH`) is part of the licence's name.
+//! Checks the SPDX licence expressions of dependencies against the allowlist in deny.toml. `OR` needs one allowed side and
+//! `AND` both; an exception (`WITH`) is part of the licence's name.
 use anyhow::Context as _;
 use serde::Deserialize;
 
@@ -20,7 +20,7 @@ struct Package {
 /// Packages in the output of `cargo metadata` whose licence is not on deny.toml's list.
 ///
 /// # Errors
-/// When either input is not what it should be.
+/// When either input is malformed.
 pub fn findings(metadata: &str, deny: &str) -> anyhow::Result<Vec<Finding>> {
     let metadata: Metadata =
         serde_json::from_str(metadata).context("reading the output of cargo metadata")?;

@@ -1,15 +1,15 @@
-//! What may stand in Cargo.lock: packages from the default registry, and none of the banned ones.
-//! The same words stand in deny.toml for `cargo deny`; this rule needs no tool.
+//! Cargo.lock has only packages from the default registry, and none that deny.toml bans.
+//! `cargo deny` checks the same, but this lint needs no extra tool.
 use anyhow::Context as _;
 
 use crate::Finding;
 
 const DEFAULT_REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
-/// Packages that are locked against a rule of deny.toml.
+/// Locked packages that are banned or come from another source.
 ///
 /// # Errors
-/// When either file is not the TOML it should be.
+/// When either file is malformed.
 pub fn findings(lock: &str, deny: &str) -> anyhow::Result<Vec<Finding>> {
     let lock: toml::Table = lock.parse().context("parsing Cargo.lock")?;
     let deny: toml::Table = deny.parse().context("parsing deny.toml")?;
@@ -33,7 +33,7 @@ pub fn findings(lock: &str, deny: &str) -> anyhow::Result<Vec<Finding>> {
             .unwrap_or_default();
         if banned.contains(&name) {
             found.push(format!(
-                "Cargo.lock: `{name}` is banned by deny.toml; `cargo tree -i {name}` says who asks for it"
+                "Cargo.lock: `{name}` is banned by deny.toml; `cargo tree -i {name}` shows its dependents"
             ));
         }
         let source = package.get("source").and_then(toml::Value::as_str);

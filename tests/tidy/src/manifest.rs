@@ -1,14 +1,14 @@
-//! A `Cargo.toml` as far as the rules need it. Cargo checks the rest.
+//! Parses the parts of a `Cargo.toml` that the lints need. Cargo validates the rest.
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
 
 use crate::Tree;
 
-/// Which table of the manifest a dependency stands in.
+/// The manifest table that declares a dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// `[dependencies]`, also for one target only.
+    /// `[dependencies]`, including target-specific ones.
     Normal,
     /// `[dev-dependencies]`, or an optional dependency of the feature `process-tests`.
     Dev,
@@ -19,9 +19,8 @@ pub enum Kind {
 /// One dependency line.
 #[derive(Debug, Clone)]
 pub struct Dependency {
-    /// The package depended on, whatever it is renamed to.
+    /// The real package name, even if the dependency is renamed.
     pub package: String,
-    /// The table it stands in.
     pub kind: Kind,
     /// Whether the line is `NAME.workspace = true`.
     pub from_workspace: bool,
@@ -32,18 +31,16 @@ pub struct Dependency {
 /// One package of the workspace.
 #[derive(Debug, Clone)]
 pub struct Manifest {
-    /// Where the manifest is, such as `core/Cargo.toml`.
+    /// The path from the root, such as `core/Cargo.toml`.
     pub path: String,
-    /// The package's name.
     pub name: String,
     /// The whole document.
     pub document: toml::Table,
-    /// All dependencies.
     pub dependencies: Vec<Dependency>,
 }
 
 impl Manifest {
-    /// The package's folder from the root, empty for the root package.
+    /// The package's directory from the root; empty for the root package.
     #[must_use]
     pub fn folder(&self) -> &str {
         self.path.trim_end_matches("Cargo.toml").trim_end_matches('/')
@@ -53,7 +50,7 @@ impl Manifest {
 /// The packages of the workspace in `tree`: the root package and every member.
 ///
 /// # Errors
-/// When a manifest is missing or is no TOML.
+/// When a manifest is missing or malformed.
 pub fn packages(tree: &Tree) -> anyhow::Result<Vec<Manifest>> {
     let root = document(tree, "Cargo.toml")?;
     let workspace = root
@@ -82,11 +79,11 @@ pub fn packages(tree: &Tree) -> anyhow::Result<Vec<Manifest>> {
 fn document(tree: &Tree, path: &str) -> anyhow::Result<toml::Table> {
     let text = tree
         .text(path)
-        .with_context(|| format!("{path} is a member and does not exist"))?;
+        .with_context(|| format!("the manifest {path} does not exist"))?;
     text.parse().with_context(|| format!("parsing {path}"))
 }
 
-/// Dependency names of the workspace that stand for a package of another name.
+/// The real package name of each renamed workspace dependency.
 fn renamed(workspace: &toml::Table) -> BTreeMap<String, String> {
     let dependencies = workspace.get("dependencies").and_then(toml::Value::as_table);
     dependencies
@@ -166,7 +163,7 @@ fn collect(table: &toml::Table, names: &BTreeMap<String, String>, into: &mut Vec
 pub(crate) mod tests {
     use super::*;
 
-    /// A workspace of one made-up package for the tests of the rules.
+    /// The manifest of a fake package, for the lints' tests. `rest` follows its `name` line.
     pub(crate) fn one(name: &str, rest: &str) -> Manifest {
         let text = format!("[package]\nname = \"{name}\"\n{rest}");
         let tree = Tree::of(&[

@@ -1,9 +1,9 @@
-//! What every manifest says the same way.
+//! Settings that all manifests must share.
 use crate::Finding;
 use crate::manifest::Manifest;
 
-/// Packages that could be published, skip the workspace's lints, carry a version of their own, or
-/// have a name that shadows Rust's.
+/// Packages that could be published, skip the workspace's lints, do not inherit its metadata or dependency versions, or
+/// are named `core`.
 #[must_use]
 pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
     let mut found = Vec::new();

@@ -1,26 +1,26 @@
-//! ARCHITECTURE.md is the map of the packages, and a wrong map is worse than none.
+//! ARCHITECTURE.md lists every package.
 use crate::manifest::Manifest;
 use crate::{Finding, Tree};
 
-/// Packages whose folder the map does not name.
+/// Packages whose directory ARCHITECTURE.md does not name.
 #[must_use]
 pub fn findings(tree: &Tree, packages: &[Manifest]) -> Vec<Finding> {
     let Some(text) = tree.text("ARCHITECTURE.md") else {
-        return vec!["ARCHITECTURE.md does not exist; it is the map of the packages".to_owned()];
+        return vec!["ARCHITECTURE.md does not exist; it must list the packages".to_owned()];
     };
     packages
         .iter()
         .filter(|package| !package.folder().is_empty() && !names(text, package.folder()))
         .map(|package| {
             format!(
-                "ARCHITECTURE.md does not name `{}/`; say what lives there and what never will",
+                "ARCHITECTURE.md does not name `{}/`; describe its contents and its invariant",
                 package.folder()
             )
         })
         .collect()
 }
 
-/// Whether `folder` stands in `text` as a path of its own, not as the start or end of a longer one.
+/// Whether `folder` occurs in `text` as a whole path, not as the prefix or suffix of a longer one.
 fn names(text: &str, folder: &str) -> bool {
     let glued = |byte: &u8| crate::rust::is_word(*byte) || *byte == b'-';
     text.match_indices(folder).any(|(at, _)| {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use crate::rust::is_word;
 use crate::{Finding, Tree};
 
-/// Endings that Prometheus's text format adds to a registered name.
+/// Suffixes that Prometheus's text format adds to a registered name.
 const ADDED: &[&str] = &["_total", "_bucket", "_sum", "_count"];
 
-/// Names in Markdown that look like metrics and stand in no string of the source.
+/// Names in Markdown that look like metrics but match no string literal of the source.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     let crates: BTreeSet<String> = crate::arrows::ALLOWED

@@ -129,7 +129,7 @@ fn features(tree: &Tree) -> anyhow::Result<Features> {
     toml::from_str(text).context(FEATURES)
 }
 
-/// The frames in the SPEC's table of types that are no response: requests and events.
+/// The frames in the SPEC's table of types that are not responses: requests and events.
 fn frames(spec: &str) -> BTreeSet<&str> {
     let table = spec
         .lines()
@@ -170,7 +170,7 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
         }
     }
     for frame in covered.difference(&frames) {
-        found.push(format!("{FEATURES}: `{frame}` is no request or event of {SPEC}"));
+        found.push(format!("{FEATURES}: `{frame}` is not a request or event of {SPEC}"));
     }
     for sdk in &SDKS {
         let declared = sdk.declared(tree);

@@ -1,43 +1,43 @@
-//! Nothing in the tree depends on one machine or on where its packages are downloaded from.
+//! Portability: no file depends on one machine's paths or package registry.
 use crate::{Finding, Tree};
 
-/// Texts that no file holds. Written in halves, so that this file does not hold them either.
+/// Banned strings, each with its reason. They are split, so that this file does not match them itself.
 const BANNED: &[(&str, &str)] = &[
     (
         concat!("/wo", "rk/"),
-        "a path of one machine; write it relative to the checkout",
+        "a machine-specific path; write it relative to the checkout",
     ),
     (
         concat!("/tmp/", "throng"),
-        "a path of one machine; use a temporary folder of the process",
+        "a machine-specific path; use a per-process temporary directory",
     ),
     (
         concat!("/ho", "me/"),
-        "a path of one machine; write it relative to the checkout",
+        "a machine-specific path; write it relative to the checkout",
     ),
     (
         concat!("--index", "-url"),
-        "which registry is used is the machine's business",
+        "a registry override; leave that to the machine's configuration",
     ),
     (
         concat!("--extra-index", "-url"),
-        "which registry is used is the machine's business",
+        "a registry override; leave that to the machine's configuration",
     ),
     (
         concat!("replace", "-with"),
-        "which registry is used is the machine's business",
+        "a registry override; leave that to the machine's configuration",
     ),
     (
         concat!("npm_config", "_registry"),
-        "which registry is used is the machine's business",
+        "a registry override; leave that to the machine's configuration",
     ),
     (
         concat!("GOPROXY", "="),
-        "which registry is used is the machine's business",
+        "a registry override; leave that to the machine's configuration",
     ),
 ];
 
-/// Lines that name a machine's paths or registries.
+/// Lines with a machine-specific path or registry setting.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();

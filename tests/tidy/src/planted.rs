@@ -1,18 +1,17 @@
-//! Deliberate mistakes: each that is planted is listed with what notices it, and each that is listed
-//! is planted.
+//! Injected bugs (`planted!`): the sites in the source match the documented table, and the release checks run each bug.
 use std::collections::BTreeMap;
 
 use crate::{Finding, Tree};
 
 const TABLE: &str = "docs/develop/testing.md";
 const SITE: &str = "planted!(\"";
-/// Where the macro is defined and tested, and this file: neither plants anything.
+/// The macro's own package and this one mention the macro without injecting a bug.
 const NOT_READ: &[&str] = &["tests/planted/", "tests/tidy/"];
 
 /// The lists of injected bugs that `.ci/release` runs.
 const RUNNERS: [&str; 2] = ["tests/sim/src/planted.rs", ".ci/common.sh"];
 
-/// Mistakes without a line in the table, lines without a mistake, and sites in tests.
+/// Bugs without a row in the table, rows without a bug, and injection sites in test code.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -24,7 +23,7 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
         for name in names(&file.text) {
             if file.is_test() {
                 found.push(format!(
-                    "{}: plants `{name}` in a test; plant it in the product",
+                    "{}: injects `{name}` in a test; inject it in product code",
                     file.path
                 ));
             }
@@ -35,14 +34,14 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
     for (name, path) in &planted {
         if !listed.contains(name) {
             found.push(format!(
-                "{path}: plants `{name}`, which the table of injected bugs in {TABLE} does not list"
+                "{path}: injects `{name}`, which the table of injected bugs in {TABLE} does not list"
             ));
         }
     }
     for name in listed {
         if !planted.contains_key(name) {
             found.push(format!(
-                "{TABLE}: lists the mistake `{name}`, which is planted nowhere"
+                "{TABLE}: lists the bug `{name}`, which is injected nowhere"
             ));
         }
     }
@@ -60,7 +59,7 @@ pub fn never_run(tree: &Tree) -> Vec<Finding> {
     listed.into_iter().map(finding).collect()
 }
 
-/// The names planted in a source.
+/// The names of the bugs that a source file injects.
 fn names(text: &str) -> Vec<&str> {
     let sites = text.match_indices(SITE).map(|(at, _)| &text[at + SITE.len()..]);
     sites
@@ -85,7 +84,7 @@ mod tests {
     use super::*;
 
     const DOCS: &str =
-        "## Injected bugs\n\n| name | mistake |\n|---|---|\n| `forgets` | it forgets |\n\n## Other\n";
+        "## Injected bugs\n\n| name | bug |\n|---|---|\n| `forgets` | it forgets |\n\n## Other\n";
 
     fn judged(source: &str, docs: &str) -> Vec<Finding> {
         findings(&Tree::of(&[("core/src/a.rs", source), (TABLE, docs)]))
@@ -106,7 +105,7 @@ mod tests {
                 .iter()
                 .any(|found| found.contains("does not list"))
         );
-        assert!(judged("fn f() {}\n", DOCS)[0].contains("planted nowhere"));
+        assert!(judged("fn f() {}\n", DOCS)[0].contains("injected nowhere"));
     }
 
     #[test]

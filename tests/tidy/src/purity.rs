@@ -1,10 +1,10 @@
-//! Pure packages perform no IO and read no clock, randomness or global: `now` and seeds come in,
-//! effects go out. Every replica and every simulation depends on it.
+//! Pure (sans-IO) packages perform no IO and read no clock, randomness or global state: they take `now` and seeds as arguments,
+//! and return effects. The determinism of replicas and of the simulation depends on it.
 use crate::manifest::{Kind, Manifest};
 use crate::rust::{code, lines_with, without_tests};
 use crate::{Finding, Tree};
 
-/// The pure packages and their folders of source.
+/// The pure packages and their source directories.
 const PURE: &[(&str, &str)] = &[
     ("throng-protocol", "protocol/src/"),
     ("throng-state", "core/state/src/"),
@@ -21,19 +21,19 @@ const PURE_MODULES: &[&str] = &[
     "core/push/src/withdrawal",
 ];
 
-/// What their source must not name, and what to do instead.
+/// Names that pure code must not use, each with advice.
 const BANNED: &[(&str, &str)] = &[
     (
         "std::net",
         "addresses are strings or bytes here; sockets belong to throng-transport",
     ),
     ("std::fs", "files belong to throng-raft-store and the binary"),
-    ("std::thread", "threads belong to the shells"),
+    ("std::thread", "threads belong to the IO layer"),
     ("std::env", "settings are arguments"),
     ("std::process", "processes belong to the binary"),
     ("Instant::now", "take `now` as an argument"),
     ("SystemTime", "take `now` as an argument"),
-    ("tokio", "return effects; the shell awaits"),
+    ("tokio", "return effects, which the IO layer executes"),
     ("rand::", "take a seed or the random bytes as an argument"),
     ("HashMap", "its order differs between replicas; use BTreeMap"),
     ("HashSet", "its order differs between replicas; use BTreeSet"),
@@ -51,7 +51,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("core/push/src/services/keys.rs", "ring::rand::SystemRandom"),
 ];
 
-/// The vendor crates a pure package may use: none performs IO.
+/// The third-party crates that a pure package may use: none performs IO.
 const VENDORS: &[&str] = &[
     "bytes",
     "crc32fast",
@@ -65,7 +65,7 @@ const VENDORS: &[&str] = &[
     "thiserror",
 ];
 
-/// Impure names in the sources of pure packages, tests and generated code aside.
+/// Banned names in pure packages and modules, except in tests and generated code.
 #[must_use]
 pub fn in_sources(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();

@@ -1,8 +1,8 @@
-//! Rust text without what is not code, so that rules do not trip over comments and strings.
+//! Blanks the comments and literals in Rust source, so that lints match only code.
 //!
 //! This is a scanner for comments, strings and test modules, not a parser.
 
-/// `text` with comments and the insides of strings and characters blanked; lines stay where they are.
+/// `text` with comments and string and character literals replaced by spaces. Line numbers are preserved.
 #[must_use]
 pub fn code(text: &str) -> String {
     let bytes = text.as_bytes();
@@ -26,7 +26,7 @@ pub fn code(text: &str) -> String {
     String::from_utf8_lossy(&kept).into_owned()
 }
 
-/// Where the comment, string or character that starts at `at` ends.
+/// The end of the comment or literal that starts at `at`; `None` if none starts there.
 fn not_code(bytes: &[u8], at: usize) -> Option<usize> {
     let rest = &bytes[at..];
     let after_word = at > 0 && is_word(bytes[at - 1]);
@@ -102,7 +102,7 @@ fn raw_string(bytes: &[u8], start: usize) -> Option<usize> {
     Some(find(bytes, open + 1, &close).map_or(bytes.len(), |at| at + close.len()))
 }
 
-/// A character literal; a lifetime is code.
+/// The end of a character literal; `None` for a lifetime.
 fn character(bytes: &[u8], start: usize) -> Option<usize> {
     let next = *bytes.get(start + 1)?;
     if next == b'\\' {
@@ -118,7 +118,7 @@ fn character(bytes: &[u8], start: usize) -> Option<usize> {
     (bytes.get(start + 1 + width) == Some(&b'\'')).then_some(start + width + 2)
 }
 
-/// The part of `text` before its test module, which by custom is the last item of a file.
+/// The part of `text` before its test module, which by convention is the last item of a file.
 #[must_use]
 pub fn without_tests(text: &str) -> &str {
     &text[..tests_start(text)]
@@ -134,7 +134,7 @@ fn tests_start(text: &str) -> usize {
     let mut at = 0;
     while let Some(offset) = text[at..].find("#[cfg(test)]") {
         let after = text[at + offset + "#[cfg(test)]".len()..].trim_start();
-        // Only an inline module: `mod tests;` is a file of its own, `fn` a helper among the code.
+        // Only an inline module counts: `mod tests;` is a separate file, and a `fn` is a helper within the code.
         let inline = after
             .lines()
             .take(3)
@@ -147,8 +147,7 @@ fn tests_start(text: &str) -> usize {
     text.len()
 }
 
-/// The numbers (from 1) of the lines of `code` that contain `pattern` with no identifier glued to
-/// an end of the pattern that is itself part of one.
+/// The 1-based numbers of the lines of `code` that contain `pattern`, other than as part of a longer identifier.
 #[must_use]
 pub fn lines_with(code: &str, pattern: &str) -> Vec<usize> {
     code.lines()

@@ -3,7 +3,7 @@
 use crate::rust::{code, lines_with};
 use crate::{File, Finding, Tree};
 
-/// Files that may say `unsafe`, and why.
+/// Files that may use `unsafe`, and why.
 const UNSAFE_IN: &[(&str, &str)] = &[
     ("raft-store/src/lmdb.rs", "opening a memory map is unsafe in heed"),
     (
@@ -12,29 +12,29 @@ const UNSAFE_IN: &[(&str, &str)] = &[
     ),
     (
         "tests/sim/src/entropy.rs",
-        "a function of the C library is replaced, which takes a pointer and a name",
+        "overriding libc's `getrandom` needs an unmangled symbol and raw pointers",
     ),
 ];
 
-/// What no code says, and what to do instead.
+/// Banned constructs, each with advice.
 const BANNED: &[(&str, &str)] = &[
     (
         "#[ignore",
-        "a test that does not run holds nothing; make it fast or delete it",
+        "an ignored test checks nothing; make it fast or delete it",
     ),
     ("unbounded_channel", "every queue has a named bound and a policy"),
     ("todo!", "finish it, or do not start it"),
     ("unimplemented!", "finish it, or do not start it"),
 ];
 
-/// All findings of these rules.
+/// Violations of the module's rules.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     for file in tree.rust() {
         if file.path.ends_with("/mod.rs") {
             found.push(format!(
-                "{}: write `name.rs` beside the folder `name/` instead",
+                "{}: write `name.rs` beside the directory `name/` instead",
                 file.path
             ));
         }
@@ -47,7 +47,7 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
         if !UNSAFE_IN.iter().any(|(path, _)| *path == file.path) {
             for line in lines_with(&code, "unsafe") {
                 found.push(format!(
-                    "{}:{line}: `unsafe` outside the listed files; use a safe way, or give the reason in tests/tidy/src/source.rs",
+                    "{}:{line}: `unsafe` outside the listed files; use a safe alternative, or give the reason in tests/tidy/src/source.rs",
                     file.path
                 ));
             }
@@ -74,7 +74,7 @@ fn has_module_doc(file: &File) -> bool {
         .is_some_and(|line| line.starts_with("//!"))
 }
 
-/// Files listed as places of `unsafe` that have none.
+/// Files on the `unsafe` allowlist that no longer use it.
 #[must_use]
 pub fn stale(tree: &Tree) -> Vec<Finding> {
     UNSAFE_IN
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn mod_rs_is_found() {
-        assert!(findings(&Tree::of(&[("core/src/a/mod.rs", "//! Doc.\n")]))[0].contains("beside the folder"));
+        assert!(findings(&Tree::of(&[("core/src/a/mod.rs", "//! Doc.\n")]))[0].contains("beside the directory"));
     }
 
     #[test]

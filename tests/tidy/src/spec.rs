@@ -1,7 +1,7 @@
-//! protocol/SPEC.md is read by people who have nothing else: what a program can hold of that.
+//! Checks that protocol/SPEC.md is self-contained and readable, since implementers have no other source.
 //!
-//! Clauses are short, tables whole, links stay within what implementers get, every field of the schema is explained,
-//! every code has a clause that gives it, and order in a log is told by one pair of words, "before" and "after".
+//! Clauses are short, tables are intact, links stay within the published files, every field of the schema is explained,
+//! every error code names a clause that returns it, and log order is described only by "before" and "after".
 use std::collections::BTreeSet;
 
 use anyhow::Context as _;
@@ -11,13 +11,13 @@ use crate::{Finding, Tree};
 const SPEC: &str = "protocol/SPEC.md";
 const SCHEMA: &str = "protocol/schema/client.fbs";
 
-/// Most words of a clause: what can be read once.
+/// The longest clause, in words, that can be understood in one reading.
 const CLAUSE_WORDS_MAX: usize = 50;
 
-/// What links may lead to: all of it comes with the text, and none of it is the source of an implementation.
+/// Allowed prefixes of link targets: the files that ship with the specification, anchors and URLs, but no implementation's source.
 const LINKED: &[&str] = &["schema/", "vectors/", "clauses.toml", "#", "https://"];
 
-/// Words that say less than another one, and that one.
+/// Ambiguous words, each with its replacement.
 const WORDS: &[(&str, &str)] = &[("behind", "after")];
 
 const FIELDS: &str = "## Appendix C.";
@@ -30,7 +30,7 @@ const ALL: [&str; 2] = ["all", "all others"];
 /// In the table of codes: marks a code that is never the response to a client frame.
 const SERVER_API_ONLY: &str = "Server API only";
 
-/// All findings about the text.
+/// Violations in the specification, and banned words in the schema.
 ///
 /// # Errors
 /// When the text or the schema is missing.
@@ -53,7 +53,7 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
     Ok(found)
 }
 
-/// Clauses with more words than can be read once.
+/// Clauses with more than [`CLAUSE_WORDS_MAX`] words.
 fn long_clauses(spec: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut clause: Option<(&str, usize)> = None;
@@ -83,7 +83,7 @@ fn words(path: &str, text: &str) -> Vec<Finding> {
         let said: BTreeSet<&str> = said.split(|letter: char| !letter.is_alphanumeric()).collect();
         for (word, better) in WORDS.iter().filter(|(word, _)| said.contains(word)) {
             found.push(format!(
-                "{path}:{}: says \"{word}\", where \"{better}\" says it",
+                "{path}:{}: uses \"{word}\"; write \"{better}\"",
                 number + 1
             ));
         }
@@ -91,7 +91,7 @@ fn words(path: &str, text: &str) -> Vec<Finding> {
     found
 }
 
-/// Rows of a table that no header stands above: a blank line has torn it.
+/// Table rows without a header above them, as when a blank line splits a table.
 fn torn_tables(spec: &str) -> Vec<Finding> {
     let lines: Vec<&str> = spec.lines().collect();
     let is_row = |at: usize| lines.get(at).is_some_and(|line| line.starts_with('|'));
@@ -110,12 +110,12 @@ fn links(spec: &str) -> Vec<Finding> {
     targets
         .filter(|target| !LINKED.iter().any(|allowed| target.starts_with(allowed)))
         .map(|target| {
-            format!("{SPEC}: links to {target}, which implementers do not need; say it in the text")
+            format!("{SPEC}: links to {target}, which does not ship with the specification; explain it in the text")
         })
         .collect()
 }
 
-/// Mentions of sections that there are not.
+/// References to sections that do not exist.
 fn sections(spec: &str) -> Vec<Finding> {
     let numbered = |line: &str| {
         let heading = line.strip_prefix("## ").or_else(|| line.strip_prefix("### "))?;
@@ -150,7 +150,7 @@ fn rows<'a>(spec: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
         .collect()
 }
 
-/// Frame types are listed without a gap: a number that is not used says so.
+/// The table of frame types has no gap: an unused number has a row too.
 fn types(spec: &str) -> Vec<Finding> {
     let numbers = rows(spec, TYPES)
         .into_iter()
@@ -165,7 +165,7 @@ fn types(spec: &str) -> Vec<Finding> {
         .collect()
 }
 
-/// Codes that no clause gives.
+/// Error codes whose row names no existing clause.
 fn codes(spec: &str) -> Vec<Finding> {
     let given = |cell: &str| {
         let mut ids = cell.split([',', ' ']);
@@ -173,11 +173,11 @@ fn codes(spec: &str) -> Vec<Finding> {
     };
     let rows = rows(spec, CODES).into_iter();
     rows.filter(|row| !row.last().is_some_and(|cell| given(cell)))
-        .map(|row| format!("{SPEC}: no clause is named that gives the code {}", row.join(" ")))
+        .map(|row| format!("{SPEC}: no clause is named that returns the code {}", row.join(" ")))
         .collect()
 }
 
-/// Fields of the schema that the table of fields does not explain, and rows of it for fields there are not.
+/// Schema fields without a row in the table of fields, and rows for fields that do not exist.
 fn fields(spec: &str, schema: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     let of_schema = schema_fields(schema);
@@ -202,7 +202,7 @@ fn fields(spec: &str, schema: &str) -> Vec<Finding> {
         for table in tables.iter().filter(|table| !ALL.contains(table)) {
             if !of_schema.contains(&(table, field)) {
                 found.push(format!(
-                    "{SPEC}: the table of fields has `{field}` of `{table}`, the schema has not"
+                    "{SPEC}: the table of fields has `{field}` of `{table}`, which the schema lacks"
                 ));
             }
         }
@@ -210,7 +210,7 @@ fn fields(spec: &str, schema: &str) -> Vec<Finding> {
     found
 }
 
-/// Tables and their fields.
+/// All (table, field) pairs of the schema.
 fn schema_fields(schema: &str) -> BTreeSet<(&str, &str)> {
     let mut fields = BTreeSet::new();
     let mut table = None;
@@ -273,7 +273,7 @@ See [the schema](schema/client.fbs) and §2.2.
         let long = format!("It MUST be\n  brief{}.", " and brief".repeat(25));
         for (from, to, told) in [
             ("It MUST be brief.", long.as_str(), "ZZ-1.1-M1 has 54 words"),
-            ("brief", "behind", ":3: says \"behind\""),
+            ("brief", "behind", ":3: uses \"behind\""),
             (
                 "| 1 | `A` |\n",
                 "| 1 | `A` |\n\n",

@@ -23,9 +23,7 @@ pub enum Tier {
 /// One test executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// Its tier.
     pub tier: Tier,
-    /// Its package.
     pub package: String,
     /// `lib` or `bin` for unit tests, or the name of an integration test.
     pub target: String,
@@ -134,7 +132,7 @@ pub fn findings(table: &str, metadata: &str) -> anyhow::Result<Vec<Finding>> {
     }
     found.extend(rows.iter().map(|row| {
         format!(
-            "{TABLE}: `{} {}` is listed twice or is no target",
+            "{TABLE}: `{} {}` is listed twice or is not a target",
             row.package, row.target
         )
     }));
@@ -227,7 +225,7 @@ mod tests {
             (
                 "# a comment",
                 "quick a gone",
-                "`a gone` is listed twice or is no target",
+                "`a gone` is listed twice or is not a target",
             ),
             ("# a comment", "quick a lib", "`a lib` is listed twice"),
         ] {

@@ -1,26 +1,25 @@
 //! The files of the checkout, read once and handed to every rule.
 //!
-//! In a git checkout these are the files git knows or would add; elsewhere, all files outside
-//! build folders. Files that are not UTF-8 carry no text and no rule reads them.
+//! In a git checkout these are the tracked and the untracked but not ignored files; elsewhere, all files outside
+//! build directories. Files that are not UTF-8 have an empty text.
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context as _;
 
-/// Folders that hold no source, wherever they are.
+/// Directory names that are skipped at any depth outside a git checkout.
 const NOT_SOURCE: &[&str] = &["target", ".git", "node_modules", ".venv", "__pycache__", "data"];
 
-/// One file: its path from the root of the checkout, with `/`, and its text.
+/// A file of the checkout.
 #[derive(Debug, Clone)]
 pub struct File {
-    /// The path from the root, such as `core/src/lib.rs`.
+    /// The path from the root with `/` as separator, such as `core/src/lib.rs`.
     pub path: String,
     /// The content, empty for files that are not UTF-8.
     pub text: String,
 }
 
 impl File {
-    /// A file made up by a test or read from disk.
     #[must_use]
     pub fn new(path: &str, text: &str) -> Self {
         Self {
@@ -37,7 +36,7 @@ impl File {
             .is_some_and(|(_, end)| end == extension)
     }
 
-    /// Whether a program wrote this file.
+    /// Whether this is generated Rust code.
     #[must_use]
     pub fn is_generated(&self) -> bool {
         self.path.ends_with("_generated.rs")
@@ -61,7 +60,7 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// A tree made up by a test: pairs of path and text.
+    /// A fake tree for tests, from pairs of path and text.
     #[must_use]
     pub fn of(files: &[(&str, &str)]) -> Self {
         Self {
@@ -69,7 +68,7 @@ impl Tree {
         }
     }
 
-    /// Reads the checkout that holds this package.
+    /// Reads the checkout that contains this package.
     ///
     /// # Errors
     /// When a listed file cannot be read.
@@ -81,7 +80,7 @@ impl Tree {
         let mut files = Vec::new();
         for path in paths {
             let full = root.join(&path);
-            // Listed but deleted in the work tree, or a link to a folder.
+            // Tracked but deleted in the work tree, or a symlink to a directory.
             if !full.is_file() {
                 continue;
             }
@@ -103,7 +102,7 @@ impl Tree {
             .map(|file| file.text.as_str())
     }
 
-    /// The Rust files that people write.
+    /// The hand-written Rust files.
     pub fn rust(&self) -> impl Iterator<Item = &File> {
         self.files
             .iter()
@@ -120,7 +119,7 @@ pub fn root() -> PathBuf {
         .map_or_else(|| here.to_path_buf(), Path::to_path_buf)
 }
 
-/// The files git knows or would add; nothing when the root is not the top of a git checkout.
+/// The tracked and the untracked but not ignored files; `None` unless `root` is the top of a git checkout.
 fn listed_by_git(root: &Path) -> Option<Vec<String>> {
     let git = |arguments: &[&str]| {
         let output = Command::new("git")

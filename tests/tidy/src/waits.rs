@@ -1,4 +1,4 @@
-//! Tests await events; they do not sleep and hope.
+//! Tests await events instead of sleeping, which would make them flaky.
 use crate::rust::{code, lines_with, only_tests};
 use crate::{File, Finding, Tree};
 
@@ -6,7 +6,7 @@ use crate::{File, Finding, Tree};
 const ALLOWED: &[(&str, &str)] = &[
     (
         "core/tests/cluster/support.rs",
-        "asks again, before a deadline, for what nodes do in their own time: elect, apply, answer",
+        "polls conditions and metrics before a deadline, since elections and applies send no notification",
     ),
     (
         "core/tests/cluster/slow_motion.rs",
@@ -14,7 +14,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "core/api/src/patient.rs",
-        "for how long a stream is waited for is what is tested; the clock is paused",
+        "tests the write timeout; the clock is paused",
     ),
     (
         "core/api/tests/api/support.rs",
@@ -50,11 +50,11 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "gateway/tests/edge/policy_reads.rs",
-        "the expiry of a cached policy and the rate of entries are what is tested",
+        "tests the expiry of a cached policy and the rate of entries",
     ),
     (
         "protocol/transport/src/hedge.rs",
-        "a slow call is what is tested; the clock is paused",
+        "tests slow calls; the clock is paused",
     ),
     (
         "core/api/tests/api/call_limit.rs",
@@ -66,15 +66,15 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "clients/rust/tests/sdk.rs",
-        "that a held server writes nothing more is no event: two equal counts in a row say it",
+        "a server blocked by backpressure causes no event: two equal byte counts in a row show it",
     ),
     (
         "clients/rust/tests/sdk/moves.rs",
-        "what a client does as hours pass, and does not do, is what is tested; the clock is paused",
+        "tests a client's behaviour over minutes and hours; the clock is paused",
     ),
     (
         "clients/rust/tests/sdk/away.rs",
-        "what a client does as hours pass, and does not do, is what is tested; the clock is paused",
+        "tests a client's behaviour over minutes and hours; the clock is paused",
     ),
     (
         "clients/rust/tests/sdk/lists.rs",
@@ -82,7 +82,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "clients/rust/tests/sdk/profiles.rs",
-        "cache expiry and late callers are what is tested; the clock is paused",
+        "tests cache expiry and late callers; the clock is paused",
     ),
     (
         "docs/events-search.py",
@@ -114,15 +114,15 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "tests/cluster/e2e/phone.rs",
-        "that a client in the background sends nothing is no event",
+        "the silence of a client in the background causes no event",
     ),
     (
         "protocol/transport/src/pool/dial.rs",
-        "for how long a link is away, and for how long anybody waits for it, is what is tested; the clock is paused",
+        "tests the timing of outages and connection attempts; the clock is paused",
     ),
     (
         "core/src/raft/pacing.rs",
-        "for how long a commit waits for entries is what is tested; the clock is paused",
+        "tests how long a commit index waits for entries; the clock is paused",
     ),
     (
         "core/src/raft/snapshot_sender.rs",
@@ -130,15 +130,15 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "core/src/raft/group_commit.rs",
-        "for how long a crowd is waited for is what is tested; the clock is paused",
+        "tests how long a batch waits for further proposals; the clock is paused",
     ),
     (
         "raft-store/tests/storage/raft.rs",
-        "asks again, before a deadline, while an election or a lease is not over",
+        "retries before a deadline during elections, and crashes replicas at random times",
     ),
     (
         "raft-store/tests/storage/sim_disk.rs",
-        "how long a write lingers is what is tested; the clock is paused",
+        "tests how long a lingering write is delayed; the clock is paused",
     ),
     (
         "core/tests/cluster/forwarding.rs",
@@ -146,7 +146,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "gateway/tests/edge/way.rs",
-        "how long a way takes, and for how long it is cut, are what is tested",
+        "simulates the latency and outages of the link to the core",
     ),
     (
         "tests/sim/src/clients.rs",
@@ -154,23 +154,23 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "tests/sim/src/clients/unread.rs",
-        "a simulated client waits before it asks for its list again; the time is simulated",
+        "a simulated client waits before it requests its list again; the time is simulated",
     ),
     (
         "tests/sim/src/clients/back_end.rs",
-        "waits in simulated time before it asks the next node for a shard's leader",
+        "waits in simulated time before it retries at the next node",
     ),
     (
         "tests/sim/src/exchange.rs",
-        "waits in simulated time before it asks again how far a change of the nodes is",
+        "waits in simulated time between polls of a membership change",
     ),
     (
         "tests/sim/src/levels.rs",
-        "waits in simulated time before it asks again whether the level can rise",
+        "waits in simulated time between attempts to raise the cluster version",
     ),
     (
         "tests/sim/src/net/tests.rs",
-        "that time passes at the rate of a host's clock is what is tested; the time is simulated",
+        "tests the drift of a host's clock; the time is simulated",
     ),
     (
         "tests/sim/src/rate_limits.rs",
@@ -202,7 +202,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "tests/python/client.py",
-        "waits the time that a retryable answer names before it asks again",
+        "waits for `retry_after_ms` before it retries",
     ),
     (
         "tests/push/harness/cluster.py",
@@ -210,10 +210,10 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
 ];
 
-/// Folders that are test code as a whole.
+/// Directories that contain only test code.
 const TEST_FOLDERS: &[&str] = &["tests/"];
 
-/// Calls of `sleep` in test code outside the list.
+/// Calls of `sleep` in test files that are not allowlisted, and stale entries of the allowlist.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     found_with(tree, ALLOWED)
@@ -230,7 +230,7 @@ fn found_with(tree: &Tree, allowed: &[(&str, &str)]) -> Vec<Finding> {
             )),
             (false, false) => found.extend(lines.iter().map(|line| {
                 format!(
-                    "{}:{line}: a test sleeps; await the event (a frame, a line of output, a readiness answer), \
+                    "{}:{line}: a test sleeps; await the event (a frame, a line of output, a readiness response), \
                      or list the file with its reason in tests/tidy/src/waits.rs",
                     file.path
                 )

@@ -1,9 +1,8 @@
-//! The words of the protocol know nothing of how they travel or are stored: only then can one get a field without changing a wire or a
-//! folder.
+//! Domain types are separate from their encodings, so that one can gain a field without changing a wire or storage format.
 use crate::rust::{code, lines_with, without_tests};
 use crate::{Finding, Tree};
 
-/// Where the words are.
+/// The path prefix of the domain types.
 const WORDS: &str = "protocol/src/model";
 
 /// The modules of the model whose types are their own encoding.
@@ -19,7 +18,7 @@ const SERIALIZABLE: &[&str] = &[
     "user_state",
 ];
 
-/// The only ones of those that a domain type may import. `layers` keeps the wires out of the whole model.
+/// The only serializable modules that a domain type may import. `layers` keeps the wire formats out of the whole model.
 const IMPORTABLE: &[&str] = &["code", "ids"];
 
 /// Domain types that are serializable, or import a module of such types.

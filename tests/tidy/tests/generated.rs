@@ -1,7 +1,7 @@
-//! The committed FlatBuffers code is what the pinned compiler makes of the schema.
+//! Drift test: the committed FlatBuffers code equals the pinned compiler's output for the schema.
 //!
-//! The compiler is C++ and takes minutes to build the first time. It has a workspace and a target
-//! folder of its own, so it neither slows other builds nor waits for the lock of the running one.
+//! The compiler is C++ and takes minutes to build the first time. It has its own workspace and target
+//! directory, so it neither slows other builds nor waits for the running build's lock.
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -20,7 +20,7 @@ fn generated_code_is_what_the_schema_gives() {
     let first = committed.iter().zip(&written).find(|(old, new)| old != new);
     assert!(
         committed == written,
-        "{COMMITTED} differs from what {SCHEMA} gives, first in {first:?}; docs/develop/recipes.md has the command that generates it"
+        "{COMMITTED} differs from the code generated from {SCHEMA}, first in {first:?}; docs/develop/recipes.md has the command that generates it"
     );
 }
 
@@ -45,7 +45,7 @@ fn another_schema_gives_other_code() {
     assert!(significant(&written) != significant(&committed));
 }
 
-/// Runs the compiler on `schema`; nothing when this machine cannot build it.
+/// Runs the compiler on `schema`; `None` if this machine cannot build it.
 fn generate(schema: &Path, name: &str) -> Option<String> {
     let out = scratch(name);
     let output = compiler()?
@@ -86,11 +86,11 @@ fn compiler() -> Option<Command> {
         .then_some(cargo)
 }
 
-/// The target folder of the workspace, where cargo put this test's scratch folder.
+/// The workspace's target directory, which is the parent of `CARGO_TARGET_TMPDIR`.
 fn target() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR"))
         .parent()
-        .expect("cargo puts it into the target folder")
+        .expect("it is inside the target directory")
         .to_path_buf()
 }
 
@@ -98,6 +98,6 @@ fn scratch(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"))
         .join("generated")
         .join(name);
-    std::fs::create_dir_all(&folder).expect("the scratch folder is ours");
+    std::fs::create_dir_all(&folder).expect("the scratch directory is writable");
     folder
 }

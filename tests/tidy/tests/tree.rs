@@ -1,4 +1,4 @@
-//! Every rule of this package against the checkout.
+//! Runs every lint of this package on the checkout.
 use std::process::Command;
 
 use throng_tidy::{
