@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_read_with_and_without_a_mark_and_another_encoding_is_named() {
+    fn a_byte_order_mark_is_ignored_and_an_error_names_any_other_encoding() {
         for same in [&b"{} "[..], b"\xEF\xBB\xBF{}", b"\xEF\xBB\xBF \r\n{}"] {
             assert_eq!(read(same).as_deref(), Ok("{}"));
         }
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_compressed_is_told_to_be() {
+    fn only_compressing_codings_count_as_compression() {
         let coding = |name: header::HeaderName, value: &'static str| {
             compressed(&HeaderMap::from_iter([(name, value.parse().unwrap())]))
         };

@@ -364,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_names_the_position_it_was_made_from_and_nothing_else_does() {
+    fn a_message_id_round_trips_and_only_its_canonical_form_parses() {
         let at = position("message", &place(Epoch(3), Seq(42))).unwrap();
         assert_eq!((at.epoch, at.seq), (Epoch(3), Seq(42)));
         for wrong in [

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_idempotency_key_is_one_id_and_no_key_is_a_new_one() {
+    fn an_idempotency_key_determines_the_id_which_is_otherwise_random() {
         let with = |key: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(IDEMPOTENCY_KEY, key.parse().unwrap());

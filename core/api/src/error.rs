@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_has_a_status_of_an_error() {
+    fn every_code_maps_to_an_error_status_that_matches_its_class() {
         for code in Code::ALL {
             let status = status(*code);
             assert!(status.is_client_error() || status.is_server_error(), "{code:?}");

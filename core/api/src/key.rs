@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_read_as_it_was_revealed_and_found_among_those_kept() {
+    fn a_key_round_trips_through_text_and_matches_only_its_stored_digest() {
         let (one, other) = (key(), key());
         assert_eq!(Key::parse(&one.reveal()), Some(one.clone()));
         assert!(one.is_among(&[other.kept(), one.kept()]));
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_none() {
+    fn a_malformed_key_does_not_parse() {
         let good = key().reveal();
         for bad in [
             "",

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_confirmed_stands_for_a_moment() {
+    fn cached_keys_expire_and_the_cache_is_bounded() {
         let (known, now) = (KnownKeys::default(), Instant::now());
         let app = |number: usize| AppId::new(&format!("app-{number}")).unwrap();
         assert_eq!(known.get(&app(1), now), None);

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_make_up_the_list() {
+    fn pages_concatenate_to_the_whole_list() {
         let list: Vec<String> = ["a", "b", "c", "d", "e"].map(str::to_owned).to_vec();
         for limit in 1..=6 {
             let (mut read, mut after) = (Vec::new(), None);

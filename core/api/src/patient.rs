@@ -132,7 +132,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
-    async fn who_does_not_read_is_given_up_and_who_reads_slowly_is_not() {
+    async fn a_stalled_reader_times_out_but_a_slow_one_does_not() {
         let (near, mut far) = duplex(10);
         let mut stream = Patient::new(near, PATIENCE, Unread::default());
         // Reads ten bytes shortly before each timeout.

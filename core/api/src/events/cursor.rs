@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn every_damage_of_the_text_is_detected() {
+    fn every_corruption_of_the_text_is_detected() {
         let text = cursor().to_string();
         assert_eq!(Cursor::parse(&text), Some(Ok(cursor())));
         for at in PREFIX.len()..text.len() {
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_holds_for_one_app_and_incarnation() {
+    fn a_cursor_is_valid_for_one_app_and_incarnation() {
         assert_eq!(cursor().check(identity(1, 5), &app("a"), SHARDS), Ok(()));
         for (identity, name) in [
             (identity(1, 5), "b"),

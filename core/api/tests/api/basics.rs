@@ -10,7 +10,7 @@ use throng_server_api::Key;
 use crate::support::{World, assert_error};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_back_end_makes_a_group_fills_it_and_shows_it() {
+async fn a_back_end_creates_configures_and_reads_a_group() {
     let world = World::start().await;
     // The second run changes nothing.
     assert_eq!((world.town().await, world.town().await), (2, 0));
@@ -56,7 +56,7 @@ async fn a_back_end_makes_a_group_fills_it_and_shows_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_are_listed_over_all_shards_and_go_when_they_are_deleted() {
+async fn groups_are_listed_across_shards_and_deleted_idempotently() {
     let world = World::with_town().await;
     let mut names: Vec<String> = (0..8).map(|n| format!("group {n}")).collect();
     for name in &names {
@@ -98,7 +98,7 @@ async fn groups_are_listed_over_all_shards_and_go_when_they_are_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels() {
+async fn single_resources_can_be_read_and_managing_a_channel_needs_permission() {
     let world = World::with_town().await;
     let hour = json!({"seconds": 3600});
     world.put("/v1/groups/town/members/bob/mute", hour).await;
@@ -155,7 +155,7 @@ async fn each_thing_is_shown_by_itself_and_members_who_may_decide_about_channels
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_are_sent_once_and_read_in_pages() {
+async fn messages_are_deduplicated_and_read_in_pages() {
     let world = World::with_town().await;
     for number in 1..=5 {
         let (status, sent) = world
@@ -200,7 +200,7 @@ async fn messages_are_sent_once_and_read_in_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_muted_or_removed_sends_nothing() {
+async fn a_muted_or_removed_member_cannot_send() {
     let world = World::with_town().await;
     let muted = world
         .put("/v1/groups/town/members/bob/mute", json!({"seconds": 3600}))
@@ -245,7 +245,7 @@ async fn who_is_muted_or_removed_sends_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_is_of_one_app_and_ends_when_it_is_removed() {
+async fn an_api_key_is_scoped_to_one_app_and_can_be_revoked() {
     let world = World::with_town().await;
     let [first, second] = world.keys.clone();
     // The group is invisible to another app.
@@ -369,7 +369,7 @@ fn bad_messages() -> Vec<Bad> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_is_refused_with_its_code() {
+async fn an_invalid_request_is_refused_with_its_status_and_code() {
     let world = World::with_town().await;
     for (method, path, body, expected) in [bad_groups(), bad_members(), bad_messages()].concat() {
         let refused = world.refused(method, &path, body).await;
@@ -406,7 +406,7 @@ async fn what_cannot_be_is_refused_with_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_archived_channel_is_read_and_written_by_the_app_alone() {
+async fn only_the_app_can_write_to_an_archived_channel() {
     let world = World::with_town().await;
     let (hall, archive) = (
         "/v1/groups/town/channels/hall/messages",
@@ -437,7 +437,7 @@ async fn an_archived_channel_is_read_and_written_by_the_app_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn how_long_a_channel_keeps_its_messages_is_said_and_listed() {
+async fn a_retention_policy_is_set_validated_and_listed() {
     let world = World::with_town().await;
     let retention = "/v1/groups/town/channels/hall/retention";
     let listed = async || {
@@ -473,7 +473,7 @@ async fn how_long_a_channel_keeps_its_messages_is_said_and_listed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_app_itself_speaks_in_its_own_name() {
+async fn the_app_sends_and_edits_system_messages() {
     let world = World::with_town().await;
     let hall = "/v1/groups/town/channels/hall/messages";
     world
@@ -507,7 +507,7 @@ async fn the_app_itself_speaks_in_its_own_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_do_what_their_roles_let_them() {
+async fn roles_determine_the_permissions_of_members() {
     let world = World::with_town().await;
     let (status, sent) = world.send("ann", "from ann", "1").await;
     assert_eq!(status, StatusCode::OK);
@@ -575,7 +575,7 @@ async fn members_do_what_their_roles_let_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_back_end_reads_where_a_member_was_mentioned() {
+async fn a_back_end_lists_the_mentions_of_a_member() {
     let world = World::with_town().await;
     let hall = "/v1/groups/town/channels/hall/messages";
     let to_all =
@@ -627,7 +627,7 @@ async fn a_back_end_reads_where_a_member_was_mentioned() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_private_channel_is_for_those_on_its_list() {
+async fn a_private_channel_admits_only_its_access_list() {
     let world = World::with_town().await;
     let access = "/v1/groups/town/channels/hall/access";
     let staff = "/v1/groups/town/user-groups/staff";
@@ -684,7 +684,7 @@ async fn a_private_channel_is_for_those_on_its_list() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_quotes_nothing_of_a_private_channel_that_is_not_theirs() {
+async fn a_member_cannot_quote_from_an_inaccessible_channel() {
     let world = World::with_town().await;
     let vault = "/v1/groups/town/channels/vault";
     world.put(&format!("{vault}?private=true"), Value::Null).await;
@@ -723,7 +723,7 @@ async fn a_member_quotes_nothing_of_a_private_channel_that_is_not_theirs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_request_does_not_read_is_refused_and_not_ignored() {
+async fn an_unexpected_body_or_a_duplicate_key_is_refused() {
     let world = World::with_town().await;
     let (_, sent) = world.send("ann", "hello", "1").await;
     let hall = "/v1/groups/town/channels/hall";
@@ -760,7 +760,7 @@ async fn what_a_request_does_not_read_is_refused_and_not_ignored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_on_a_list_is_refused() {
+async fn invalid_access_list_requests_are_refused() {
     let world = World::with_town().await;
     let access = "/v1/groups/town/channels/hall/access";
     let none = Value::Null;
@@ -831,7 +831,7 @@ async fn what_cannot_be_on_a_list_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_channel_leaves_its_name() {
+async fn a_deleted_channel_is_gone_and_its_name_can_be_reused() {
     let world = World::with_town().await;
     assert_eq!(world.send("ann", "hello", "1").await.0, StatusCode::OK);
     let (hall, default) = ("/v1/groups/town/channels/hall", "/v1/groups/town/default-channel");
@@ -910,7 +910,7 @@ async fn empty_targets_and_null_users_mean_everybody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_app_and_members_signal_and_who_is_muted_does_not() {
+async fn the_app_and_unmuted_members_can_send_signals() {
     let world = World::with_town().await;
     let path = "/v1/groups/town/signals";
     for signal in [

@@ -143,7 +143,7 @@ fn in_braces(path: &str) -> BTreeSet<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_document_is_sound_and_its_names_stay() {
+async fn the_document_is_valid_and_keeps_released_operation_ids() {
     let world = World::start().await;
     let document = document(&world).await;
     assert!(document["openapi"].as_str().unwrap().starts_with("3.1"));
@@ -241,7 +241,7 @@ fn served(world: &World) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_served_is_in_the_document_and_what_is_in_it_is_served() {
+async fn the_router_serves_exactly_the_operations_of_the_document() {
     let world = World::start().await;
     let document = document(&world).await;
     let operations = operations(&document);

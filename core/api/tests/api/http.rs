@@ -137,7 +137,7 @@ async fn said(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_speaks_http_without_tls_is_told_to_speak_https() {
+async fn plain_http_gets_an_error_that_suggests_https() {
     let served = Served::start().await;
     for (head, body) in [
         ("GET /v1/groups HTTP/1.1\nHost: x", &b""[..]),
@@ -167,7 +167,7 @@ async fn who_speaks_http_without_tls_is_told_to_speak_https() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_without_a_byte_in_it_is_none() {
+async fn an_empty_chunked_body_counts_as_no_body() {
     let served = Served::start().await;
     let chunked = "HTTP/1.1\nHost: x\nKEY\nTransfer-Encoding: chunked";
     for line in [
@@ -191,7 +191,7 @@ async fn a_body_without_a_byte_in_it_is_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_is_taken_as_text_in_utf_8_and_told_what_else_it_is() {
+async fn a_body_must_be_utf_8_and_an_error_names_any_other_encoding() {
     let served = Served::start().await;
     let hello = br#"{"text": "hello"}"#;
     let marked = [b"\xEF\xBB\xBF", &hello[..]].concat();
@@ -242,7 +242,7 @@ async fn a_body_is_taken_as_text_in_utf_8_and_told_what_else_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_header_that_is_there_twice_says_one_thing_or_is_refused() {
+async fn duplicate_headers_are_accepted_only_if_identical() {
     let served = Served::start().await;
     let (hello, key) = (
         br#"{"text": "hello"}"#,
@@ -272,7 +272,7 @@ async fn a_header_that_is_there_twice_says_one_thing_or_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn targets_are_read_as_they_may_be_written() {
+async fn all_valid_forms_of_a_request_target_are_accepted() {
     let served = Served::start().await;
     let creator = json!({"creator": "ann"});
     served.world.put("/v1/groups/gr%C3%B6%C3%9Fe%2F1", creator).await;
@@ -307,7 +307,7 @@ async fn targets_are_read_as_they_may_be_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_sends_too_much_or_without_a_key_still_hears_why() {
+async fn an_oversized_or_unauthorized_upload_still_receives_its_error() {
     let served = Served::start().await;
     let body = vec![b' '; 4 * 1024 * 1024];
     let length = body.len();
@@ -321,7 +321,7 @@ async fn who_sends_too_much_or_without_a_key_still_hears_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn connections_go_on_as_their_client_asks() {
+async fn keep_alive_and_expect_continue_are_supported() {
     let served = Served::start().await;
     let (body, length) = (br#"{"text": "hello"}"#, 17);
     let post = format!(

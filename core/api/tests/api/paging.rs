@@ -21,7 +21,7 @@ pub async fn all(world: &World, path: &str, list: &str, parameter: &str) -> Vec<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_list_is_read_to_its_end_by_next() {
+async fn every_list_paginates_by_next() {
     let world = World::with_town().await;
     let town = "/v1/groups/town";
     for number in 1..=5 {
@@ -64,7 +64,7 @@ async fn every_list_is_read_to_its_end_by_next() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_are_read_to_their_end_in_both_directions() {
+async fn messages_paginate_in_both_directions() {
     let world = World::with_town().await;
     let messages = "/v1/groups/town/channels/hall/messages";
     let empty = world.get(messages).await;
@@ -95,7 +95,7 @@ async fn messages_are_read_to_their_end_in_both_directions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_expansion_is_read_to_its_end() {
+async fn message_extensions_paginate_by_next() {
     let world = World::with_town().await;
     let (_, sent) = world.send("ann", "hello", "1").await;
     let place = sent["place"].as_str().unwrap();

@@ -44,7 +44,7 @@ fn steps(asked: &[Request]) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_channel_that_is_closed_to_a_member_is_refused_as_one_that_is_not_there() {
+async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
     let world = World::with_town().await;
     let town = "/v1/groups/town";
     // Bob has all relevant permissions and eve is muted; neither is on the access list. Mallory is not a member.
@@ -112,7 +112,7 @@ async fn a_channel_that_is_closed_to_a_member_is_refused_as_one_that_is_not_ther
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_lost_access_hears_again_what_became_of_a_message_and_nothing_else() {
+async fn after_losing_access_a_member_gets_acks_only_for_retries() {
     let world = World::with_town().await;
     let (_, sent) = world.send("bob", "in time", "1").await;
     let private = json!({"private": true});
