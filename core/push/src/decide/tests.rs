@@ -189,7 +189,7 @@ fn a_message_belongs_to_the_first_kind_that_applies() {
 }
 
 #[test]
-fn an_edit_notifies_only_those_whom_it_adds() {
+fn an_edit_notifies_only_newly_mentioned_users() {
     let edited =
         |mentions: &[(Audience, u64)]| Case::of([mentioning(1, mentions)]).with(|case| case.after = 4);
     assert_eq!(edited(&[(ann(), 5)]).rounds(), [(RoundKind::Named, true)]);

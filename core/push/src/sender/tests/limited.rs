@@ -56,7 +56,7 @@ async fn a_few_limited_users_cause_one_short_pause_and_cannot_renew_it() {
 }
 
 #[tokio::test]
-async fn users_who_are_limited_beside_an_accepted_push_cause_no_pause() {
+async fn limited_users_cause_no_pause_while_a_push_is_accepted() {
     let sender = limiting().await;
     assert_refused(&sender, 0..OUTAGE_USERS, &Verdict::Retry).await;
     assert_refused(&sender, 1..OUTAGE_USERS, &Verdict::Retry).await;

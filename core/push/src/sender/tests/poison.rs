@@ -28,7 +28,7 @@ async fn the_devices_of_one_user_do_not_outweigh_the_other_users() {
 }
 
 #[tokio::test]
-async fn a_user_who_fails_before_and_after_a_success_no_longer_blocks_the_round() {
+async fn a_user_failing_before_and_after_a_success_no_longer_blocks_the_round() {
     let (sender, poison) = poisoned(reply("500", "down")).await;
     for _ in 0..2 {
         assert_eq!(sender.send(&poison).await, Ok(vec![failed("down", None); 20]));
