@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arrow_of_the_table_passes() {
+    fn a_listed_dependency_passes() {
         assert_eq!(
             findings(&pair("throng-core", "throng-state")),
             Vec::<String>::new()
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn an_arrow_against_the_direction_is_found() {
+    fn an_unlisted_dependency_is_found() {
         let found = findings(&pair("throng-gateway", "throng-state"));
         assert!(
             found[0].contains("`throng-gateway` must not depend on `throng-state`"),
@@ -360,14 +360,14 @@ mod tests {
     }
 
     #[test]
-    fn an_arrow_for_tests_is_none_for_the_program() {
+    fn a_test_only_dependency_is_not_allowed_in_the_product() {
         assert!(findings(&pair("throng", "throng-cluster")).is_empty());
         let program = one("throng", "[dependencies]\nthrong-cluster.workspace = true");
         assert_eq!(findings(&[program, one("throng-cluster", "")]).len(), 1);
     }
 
     #[test]
-    fn a_way_from_a_client_into_the_core_over_two_steps_is_found() {
+    fn a_transitive_dependency_of_a_client_on_the_core_is_found() {
         let mut packages = pair("throng-client", "throng-transport");
         packages.extend(pair("throng-transport", "throng-core"));
         assert!(

@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_told_from_what_looks_like_one() {
+    fn strings_that_only_resemble_ids_are_ignored() {
         let text = "[DL-3.2-M1] UTF-8 SHA-256-bit XFR-2.1-M1x A-1-M1 DL-3.2-M12, RFC-9000-S";
         assert_eq!(
             mentions(text).into_iter().collect::<Vec<_>>(),

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn every_change_of_a_frozen_type_is_found_with_what_to_do_instead() {
+    fn every_change_of_a_frozen_type_is_found_with_advice() {
         for (old, new, change) in [
             ("repeat: bool", "repeat: bool, pub more: u8", "has gained `more`"),
             (

@@ -163,7 +163,7 @@ mod tests {
     use crate::manifest::tests::one;
 
     #[test]
-    fn a_vendor_away_from_home_is_found() {
+    fn a_confined_crate_in_another_package_is_found() {
         let found = in_manifests(&[one("throng-gateway", "[dependencies]\nquinn.workspace = true")]);
         assert!(
             found[0].contains("`quinn` is confined to throng-transport and throng-bench and"),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vendor_named_in_a_comment_is_no_finding() {
+    fn a_crate_named_in_a_comment_passes() {
         assert!(
             in_sources(&Tree::of(&[(
                 "core/src/lib.rs",

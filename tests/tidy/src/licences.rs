@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expressions_are_judged_as_written() {
+    fn expressions_follow_the_spdx_operators() {
         let allowed = ["MIT", "ISC", "Unicode-3.0"];
         for good in [
             "MIT",

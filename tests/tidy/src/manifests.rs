@@ -60,7 +60,7 @@ mod tests {
         [dependencies]\nbytes.workspace = true\n";
 
     #[test]
-    fn a_manifest_that_says_it_all_passes() {
+    fn a_complete_manifest_passes() {
         assert_eq!(findings(&[one("throng-core", GOOD)]), Vec::<String>::new());
     }
 

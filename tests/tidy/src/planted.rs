@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_that_is_listed_passes() {
+    fn a_listed_bug_passes() {
         assert_eq!(
             judged("if planted!(\"forgets\") {}\n", DOCS),
             Vec::<Finding>::new()
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_that_is_not_listed_and_one_that_is_not_planted_are_found() {
+    fn an_unlisted_bug_and_a_stale_row_are_found() {
         assert!(
             judged("if planted!(\"lies\") {}\n", DOCS)
                 .iter()
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_a_test_is_found() {
+    fn a_bug_injected_in_a_test_is_found() {
         let tree = Tree::of(&[
             ("core/tests/a.rs", "if planted!(\"forgets\") {}\n"),
             (TABLE, DOCS),

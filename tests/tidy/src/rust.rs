@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_test_module_is_told_from_the_code_before_it() {
+    fn the_test_module_is_separated_from_the_code_before_it() {
         let text =
             "fn a() {}\n#[cfg(test)]\nmod tests;\nfn b() {}\n#[cfg(test)]\nmod tests {\n fn c() {}\n}\n";
         assert!(without_tests(text).contains("fn b"));

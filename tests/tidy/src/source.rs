@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn unsafe_is_found_outside_its_place() {
+    fn unsafe_is_found_outside_the_allowlist() {
         let text = "//! Doc.\nfn f() { unsafe { g() } }\n";
         assert_eq!(findings(&Tree::of(&[("core/src/a.rs", text)])).len(), 1);
         assert!(findings(&Tree::of(&[("raft-store/src/lmdb.rs", text)])).is_empty());
     }
 
     #[test]
-    fn a_listed_place_without_unsafe_is_found() {
+    fn an_allowlisted_file_without_unsafe_is_found() {
         let unsafe_text = "//! Doc.\nfn f() { unsafe { g() } }\n";
         let mut files: Vec<(&str, &str)> = UNSAFE_IN.iter().map(|(path, _)| (*path, unsafe_text)).collect();
         assert!(stale(&Tree::of(&files)).is_empty());

@@ -264,7 +264,7 @@ See [the schema](schema/client.fbs) and §2.2.
     }
 
     #[test]
-    fn a_text_that_keeps_the_rules_passes() {
+    fn a_valid_specification_passes() {
         assert_eq!(judged(GOOD, TABLES), Vec::<String>::new());
     }
 

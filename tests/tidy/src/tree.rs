@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn test_files_are_told_by_their_place() {
+    fn test_files_are_recognised_by_their_path() {
         assert!(File::new("core/tests/election.rs", "").is_test());
         assert!(File::new("protocol/src/frames/message/tests.rs", "").is_test());
         assert!(!File::new("core/src/feed.rs", "").is_test());

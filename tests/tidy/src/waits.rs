@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn code_that_is_no_test_may_sleep() {
+    fn product_code_may_sleep() {
         assert!(
             found_with(
                 &Tree::of(&[("core/src/a.rs", "async fn f() { sleep(backoff).await }\n")]),
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listed_file_may_sleep_and_must() {
+    fn an_allowlisted_file_may_sleep_and_is_stale_if_it_does_not() {
         let listed = [("core/src/a.rs", "reason")];
         assert!(found_with(&Tree::of(&[("core/src/a.rs", SLEEPING)]), &listed).is_empty());
         assert!(

@@ -17,7 +17,7 @@ fn lower_layers_import_no_higher_ones() {
 }
 
 #[test]
-fn vendor_crates_stay_in_their_homes() {
+fn third_party_crates_stay_in_their_packages() {
     none(homes::in_manifests(&packages()));
     none(homes::in_sources(&files()));
 }
@@ -34,7 +34,7 @@ fn pure_packages_are_pure() {
 }
 
 #[test]
-fn words_know_no_wire() {
+fn domain_types_are_separate_from_their_encodings() {
     none(words::findings(&files()));
 }
 
@@ -71,7 +71,7 @@ fn files_are_short_enough() {
 }
 
 #[test]
-fn sources_keep_the_small_rules() {
+fn sources_have_module_docs_and_no_banned_constructs() {
     let files = files();
     none(source::findings(&files));
     none(source::stale(&files));
@@ -83,12 +83,12 @@ fn tests_do_not_sleep() {
 }
 
 #[test]
-fn no_file_names_a_machine() {
+fn no_file_has_a_machine_specific_path_or_registry() {
     none(places::findings(&files()));
 }
 
 #[test]
-fn planted_mistakes_are_listed_with_what_notices_them() {
+fn injected_bugs_are_documented_and_run() {
     none(planted::findings(&files()));
     none(planted::never_run(&files()));
 }
@@ -114,7 +114,7 @@ fn every_must_has_a_positive_and_a_negative_test() {
 }
 
 #[test]
-fn the_specification_is_enough_and_can_be_read_once() {
+fn the_specification_is_self_contained_and_readable() {
     none(spec::findings(&files()).unwrap());
 }
 
