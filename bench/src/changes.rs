@@ -1,9 +1,8 @@
-//! `throng-bench changes`: what a message to everybody and a change cost beside the same where nobody is and nothing
-//! quotes it.
+//! `throng-bench changes`: the cost of an @all message in a large group and of editing a much-quoted message, each relative to a baseline
+//! without members or quotes.
 //!
-//! A message is stored once and a quote holds no text, so neither the members of a group nor the quotes of a message
-//! may show in what it costs. Both halves of a round do the same work on the same cluster, one after the other, and
-//! swap their order in every other round; what counts is the processor time of all nodes for one of them.
+//! A message is stored once and a quote holds no text, so neither cost may depend on the number of members or quotes. Each round runs both
+//! cases on the same cluster, in alternating order, and compares the CPU time of all nodes per operation.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -19,9 +18,9 @@ use crate::fanout::machine;
 use crate::operator::Operator;
 use crate::report::{Findings, Outcome, spread};
 
-/// A message or a change may cost so many times what it costs where there is nothing.
+/// The highest allowed cost relative to the baseline.
 const RATIO_MAX: f64 = 1.1;
-/// Members who quote: messages of one into a channel are taken one after the other, and those of many share a commit.
+/// Concurrent senders of quotes. A client has one send per channel in flight, so it takes many to benefit from group commit.
 const QUOTERS: u64 = 64;
 
 /// The arguments of `throng-bench changes`.
@@ -43,21 +42,21 @@ pub struct ChangesArgs {
     program: Program,
 }
 
-/// What one of something costs, as the median of the rounds.
+/// The cost of one operation. Reports hold the median of the rounds.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 struct Cost {
-    /// Processor time of all nodes, milliseconds.
+    /// CPU time of all nodes.
     cpu_ms: f64,
-    /// Until its answer, milliseconds.
+    /// Mean latency.
     answer_ms: f64,
 }
 
-/// Something where much is, and the same where nothing is.
+/// The cost of an operation with many members or quotes (`full`), and of its baseline (`empty`).
 #[derive(Debug, Clone, Copy, Serialize)]
 struct Comparison {
     full: Cost,
     empty: Cost,
-    /// Processor time of the one in that of the other: the median of the rounds' ratios.
+    /// CPU time of `full` relative to `empty`: the median of the rounds' ratios.
     ratio: f64,
 }
 
@@ -65,16 +64,16 @@ struct Comparison {
 struct Report {
     members: u64,
     quotes: u64,
-    /// A message that mentions everybody, in the large group and in one without members.
+    /// An @all message, in the large group and in one that has only its owner.
     mention_all: Comparison,
-    /// A modification of the message that is quoted, and of one that is not.
+    /// An edit of the quoted message, and of one without quotes.
     modify_quoted: Comparison,
-    /// The most that either ratio may be.
+    /// The threshold for both ratios.
     ratio_max: f64,
     wall_s: f64,
 }
 
-/// Where one half of a comparison works.
+/// The channel of one side of a comparison.
 struct BenchChannel {
     client: Client,
     group: GroupId,
@@ -120,7 +119,7 @@ pub async fn run(args: ChangesArgs) -> Result<Outcome> {
     Outcome::new(&report, findings)
 }
 
-/// A group with one channel and one message.
+/// Creates a group with one channel and one message.
 async fn place(client: &Client, name: &str) -> Result<BenchChannel> {
     let (group, channel) = (GroupId::new(name)?, ChannelId::new("general")?);
     client.create_group(&group).await?;
@@ -137,7 +136,7 @@ async fn place(client: &Client, name: &str) -> Result<BenchChannel> {
     })
 }
 
-/// Sends messages that quote the one of a place, and looks whether all are there.
+/// Sends `count` quotes of the channel's first message, and checks that all are stored.
 async fn quote(factory: &Factory, place: &BenchChannel, count: u64) -> Result<()> {
     let mut quoting = tokio::task::JoinSet::new();
     let before = head(place).await?;
@@ -193,7 +192,7 @@ async fn modify(place: &BenchChannel) -> Result<()> {
     Ok(())
 }
 
-/// Does the same at both places, in rounds.
+/// Measures the operation `one` in both channels, in rounds of alternating order.
 async fn compare(
     args: &ChangesArgs,
     cluster: &Cluster,
@@ -201,7 +200,7 @@ async fn compare(
     one: impl AsyncFn(&BenchChannel) -> Result<()>,
 ) -> Result<Comparison> {
     let (mut of_full, mut of_empty) = (Vec::new(), Vec::new());
-    // What was not there before is made room for outside of the figures.
+    // Warm-up, so that one-time allocations are not measured.
     for place in [full, empty] {
         half(Duration::from_secs(1), cluster, place, &one).await?;
     }
@@ -224,7 +223,7 @@ async fn compare(
     })
 }
 
-/// One after the other for a while; what each took.
+/// Repeats `one` sequentially for `length`, and returns its mean cost.
 async fn half(
     length: Duration,
     cluster: &Cluster,

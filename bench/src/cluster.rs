@@ -45,7 +45,7 @@ pub struct Cluster {
     temp: TempDir,
 }
 
-/// The processes of a system that serve. The supervisor of throng's nodes is idle, and not among them.
+/// The server processes of a system. This excludes the idle supervisor of throng's nodes.
 #[derive(Debug)]
 pub struct Pids {
     pub edges: Vec<u32>,
@@ -73,7 +73,7 @@ impl Cluster {
         Self::start_on(program, &machine::all()?, &|command| command.args(flags))
     }
 
-    /// The same on these cores, and with any change to the command.
+    /// Like [`Self::start`], but pinned to `cpus`. `adjust` may change the command.
     pub fn start_on(
         program: &Path,
         cpus: &[usize],

@@ -1,8 +1,7 @@
-//! Acked messages a second, interleaved with raw appends of the same size, each synced.
+//! `throng-bench commit`: write throughput in acked messages/s, interleaved with a baseline of file appends with one fsync each.
 //!
-//! The ratio says how much group commit gives: one client is bound by round trips and syncs, many
-//! share them. With `--dedupe-keys` it says what idempotency costs that has been kept for long, see [`known`], and with `--versus`
-//! how a message compares with one of etcd or of an older build, see [`versus`].
+//! The ratio shows the gain from group commit: one client is bound by round trips and fsyncs, while many share them. `--dedupe-keys`
+//! measures the cost of many stored idempotency keys ([`known`]), and `--versus` compares with etcd or older builds ([`versus`]).
 
 mod etcd;
 mod known;
@@ -33,21 +32,21 @@ use crate::report::{Findings, Outcome, Spread, spread};
 /// The arguments of `throng-bench commit`.
 #[derive(Debug, clap::Args)]
 pub struct CommitArgs {
-    /// Folder of a running cluster; the baseline writes a file there too
+    /// Directory of a running cluster; the baseline also writes its file there
     #[arg(long, requires = "token", required_unless_present_any = ["dedupe_keys", "versus"])]
     cluster: Option<PathBuf>,
     /// A token of the cluster (`throng token`)
     #[arg(long, requires = "cluster")]
     token: Option<String>,
-    /// Compare a cluster that knows so many sent messages with one that knows none; both are started for it
+    /// Start two clusters, and compare one that stores this many idempotency keys with one that stores none
     #[arg(long, conflicts_with = "cluster")]
     dedupe_keys: Option<u64>,
-    /// Compare with `etcd` and with older builds of throng, named by their paths; all are started for it
+    /// Start and compare with `etcd`, or with older builds of throng given by their paths
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["cluster", "dedupe_keys"])]
     versus: Vec<Peer>,
     #[command(flatten)]
     program: Program,
-    /// Senders at once, each in a channel of its own; with --versus several numbers, one after the other
+    /// Concurrent senders, each in its own channel; --versus accepts a list of counts
     #[arg(long, value_delimiter = ',', default_value = "64")]
     clients: Vec<usize>,
     /// Bytes of a body
@@ -62,7 +61,7 @@ pub struct CommitArgs {
 }
 
 impl CommitArgs {
-    /// How many senders there are at once, where that is one number.
+    /// The number of concurrent senders. Fails if `--clients` lists several.
     fn senders(&self) -> Result<usize> {
         match self.clients[..] {
             [clients] => Ok(clients),
@@ -84,11 +83,11 @@ struct Report {
 }
 
 struct Load {
-    /// As many as it takes for all senders to wait for an ack at once.
+    /// Enough clients for all senders to have a request in flight at once.
     clients: Vec<Client>,
     group: GroupId,
     channels: Vec<ChannelId>,
-    /// The next key of a message.
+    /// The next idempotency key.
     ids: Arc<AtomicU64>,
 }
 
@@ -107,7 +106,7 @@ impl Load {
         clients.zip(&self.channels).map(sender).collect()
     }
 
-    /// The messages that its channels hold.
+    /// The total number of messages in the load's channels.
     async fn stored(&self) -> Result<u64> {
         let mut stored = 0;
         for channel in &self.channels {
@@ -214,13 +213,13 @@ async fn connect(cluster: &Path, token: &str, senders: usize) -> Result<Load> {
     })
 }
 
-/// Sends for a while from all channels at once; gives how many were acked.
+/// Sends to all channels concurrently for `--seconds`, and returns the number of acks.
 async fn send(load: &Load, args: &CommitArgs) -> Result<u64> {
     let sent = drive(load.senders(args.size), Duration::from_secs(args.seconds)).await?;
     Ok(sent.acked)
 }
 
-/// Appends with a sync each, as many as the time allows; a second.
+/// The baseline: appends to a file with an fdatasync after each write, and returns the appends per second.
 fn synced_appends(args: &CommitArgs, folder: &Path) -> Result<f64> {
     let path = folder.join("bench.tmp");
     let mut file = File::create(&path).context("making the baseline's file")?;

@@ -1,8 +1,7 @@
-//! Very many connections on one cluster: what an idle one costs, and that all of them stay.
+//! Benchmarks with very many connections: the memory of an idle one ([`idle`]), and whether all survive a light load ([`hold`]).
 //!
-//! Clients speak the protocol without the SDK and share UDP sockets, so that one process has room for
-//! tens of thousands beside the servers. They come from networks of their own, as an edge's bounds on
-//! the handshakes of one network ask of any crowd.
+//! Clients speak the protocol without the SDK and share UDP sockets, so that one process holds tens of thousands on the servers' machine.
+//! The sockets are in different loopback subnets, because an edge limits the handshakes per subnet.
 
 pub mod hold;
 pub mod idle;
@@ -17,7 +16,7 @@ use throng_client::{ChannelId, GroupId};
 use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
 
-/// The names of a crowd's groups begin with it.
+/// The prefix of the group names.
 const GROUP: &str = "crowd";
 /// The one channel of each group.
 const CHANNEL: &str = "general";
@@ -28,16 +27,14 @@ pub fn on_own_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     runtime.context("starting a runtime")?.block_on(work)
 }
 
-/// Members that connect before some of the others ping.
+/// Members that connect between two rounds of keep-alive pings.
 const CHUNK: usize = 200;
-/// Members that connect between two words about it.
+/// Members that connect between two progress messages.
 const TOLD_EVERY: usize = 10_000;
-/// Between two pings of a member that waits for others to connect: well below what an edge takes for
-/// silence.
+/// The ping interval of a connected member while others still connect: well below an edge's idle timeout.
 const PING_EVERY: Duration = Duration::from_secs(20);
 
-/// Connects members until there are so many. Those who are there stay so, however long it takes: they
-/// ping in turns, as people do who came at different times.
+/// Connects members until there are `count`. Meanwhile those already connected are kept alive by staggered pings.
 async fn gather<F>(crowd: &mut Vec<Member>, count: usize, mut connect: impl FnMut(usize) -> F) -> Result<()>
 where
     F: Future<Output = Result<Member>> + Send + 'static,
@@ -60,7 +57,7 @@ where
     Ok(())
 }
 
-/// Makes groups with one channel each, and tells their names.
+/// Creates groups with one channel each, and returns their names.
 async fn groups(factory: &Factory, count: usize) -> Result<Vec<String>> {
     let owner = factory.client("owner").await?;
     let names: Vec<String> = (0..count).map(|number| format!("{GROUP}-{number}")).collect();

@@ -1,9 +1,8 @@
-//! What a message to N subscribers costs: throng beside peers, in turns, in one run.
+//! `throng-bench fanout`: the cost of delivering a message to N subscribers, for throng and its peers in interleaved runs.
 //!
-//! Servers and load are processes of their own on processors of their own. Messages are due by the
-//! clock, whatever became of those before them. Ours runs as it ships: tokens, acks of clients, three
-//! replicas that sync to disk. Subscribers do not allow skipping. [`verdict`] has the thresholds. A run in which
-//! others took the machine is done again.
+//! Servers and load are separate processes, pinned to separate cores. The load is an open loop. throng runs as shipped: with tokens, client
+//! acks and three replicas that fsync. Subscribers do not allow skipping. [`verdict`] has the thresholds. A run is void and repeated if
+//! other processes use too much CPU time.
 
 pub mod bare;
 pub mod load;
@@ -33,7 +32,7 @@ use self::systems::{Kind, Server};
 use crate::cluster::Program;
 use crate::report::{Findings, Outcome};
 
-/// Times a run is done again because of others, before the machine is given up.
+/// Void runs that are repeated before the benchmark gives up.
 const VOID_MAX: usize = 5;
 
 /// Far longer than the timeouts of the load itself.
@@ -42,19 +41,19 @@ const STEP_TIME_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// The arguments of `throng-bench fanout`.
 #[derive(Debug, clap::Args)]
 pub struct FanoutArgs {
-    /// Clients that receive everything
+    /// Clients that receive every message
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=50_000))]
     subscribers: u32,
-    /// Clients that send, in turns
+    /// Clients that send, round-robin
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     publishers: u32,
-    /// Messages a second, of all publishers together
+    /// Messages/s of all publishers together
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     rate: u32,
     /// Bytes of a body
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(12..=131_072))]
     size: u32,
-    /// Seconds of each run for which messages are due
+    /// Duration of the load in each run
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=600))]
     seconds: u32,
     /// Rounds; every other one takes the systems in reverse order
@@ -63,12 +62,12 @@ pub struct FanoutArgs {
     /// Peers: quinn, quinn-few-acks, mosquitto-qos0, mosquitto-qos1, nats, centrifugo
     #[arg(long, value_delimiter = ',', default_value = "quinn")]
     versus: Vec<Kind>,
-    /// Of the machine's processors, what others may take while a run counts
+    /// The share of the machine's CPU capacity that other processes may use during a valid run
     #[arg(long, default_value_t = 0.2)]
     foreign_max: f64,
     #[command(flatten)]
     program: Program,
-    /// Folder for the figures of every run (`SCENARIO.json`) and a page with plots (`SCENARIO.html`)
+    /// Directory for the figures of every run (`SCENARIO.json`) and a page with plots (`SCENARIO.html`)
     #[arg(long)]
     out: Option<PathBuf>,
 }
@@ -125,8 +124,7 @@ impl FanoutArgs {
     }
 }
 
-/// The order in which a round takes what is measured, A B … B A: what drifts over time does so for all
-/// alike.
+/// The order of the subjects in a round. It alternates (A B … B A), so that drift over time affects all subjects equally.
 pub fn turns(round: usize, count: usize) -> impl Iterator<Item = usize> {
     (0..count).map(move |place| {
         if round.is_multiple_of(2) {
@@ -137,7 +135,7 @@ pub fn turns(round: usize, count: usize) -> impl Iterator<Item = usize> {
     })
 }
 
-/// Runs again while others take too much of the machine.
+/// Repeats `run` until other processes use at most `foreign_max` of the machine. Fails after too many void runs.
 pub fn undisturbed(
     run: impl Fn() -> Result<Sample>,
     foreign_max: f64,
@@ -160,7 +158,7 @@ pub fn undisturbed(
     }
 }
 
-/// One run: a fresh server, a load against it, and what both cost.
+/// Performs one run: starts a fresh server and a load, and measures the resources that both use.
 pub fn measure(
     system: Kind,
     program: &Path,
@@ -204,7 +202,7 @@ pub fn measure(
     })
 }
 
-/// What servers, load and machine have used up to a moment, or between two.
+/// Resource counters of the servers, the load and the machine: a reading, or the difference of two.
 #[derive(Debug)]
 struct Meters {
     at: Instant,
@@ -239,7 +237,7 @@ impl Meters {
         })
     }
 
-    /// Of all processors, what neither servers nor load have used.
+    /// The share of all cores that processes other than the servers and the load have used.
     fn foreign(&self) -> f64 {
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as f64;
         let foreign = self.totals.busy_s - self.servers_s - self.load_s;

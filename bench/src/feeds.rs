@@ -159,7 +159,7 @@ impl Stage {
         })
     }
 
-    /// Sends each message after the one before has reached everybody, so that no feed batches two.
+    /// Sends each message after the previous one has reached all subscribers, so that no feed batches two.
     async fn phase(&mut self, channel: &ChannelId, messages: u32) -> Result<Usage> {
         let (began, bytes) = (Instant::now(), self.egress().await?);
         let cpu_s = machine::cpu_s(&self.cores)?;

@@ -22,19 +22,18 @@ use crate::fanout::systems::Kind;
 use crate::fanout::verdict;
 use crate::report::{Findings, Outcome, spread};
 
-/// Of its processors, what a load may use: above it the load is what is late, and its point is told but
-/// no law is fitted to it.
+/// Above this utilization of its cores the load generator is the bottleneck, so the point is reported but left out of the fit.
 const LOAD_SHARE_MAX: f64 = 0.9;
-/// By how much the held-out point may differ from what the law says of it.
+/// The highest allowed relative error of the model's prediction for the held-out point.
 const ERROR_MAX: f64 = 0.15;
-/// What a delivery to the largest audience may cost, beside one to the smallest.
+/// The highest allowed cost of a delivery to the largest audience, relative to the smallest.
 const RATIO_MAX: f64 = 1.1;
 
-/// A shape of load: `SUBSCRIBERS@RATE` or `SUBSCRIBERS@RATE/GROUPS`.
+/// A load to measure: `SUBSCRIBERS@RATE` or `SUBSCRIBERS@RATE/GROUPS`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Point {
     subscribers: usize,
-    /// Messages a second, of all groups together.
+    /// Messages/s of all groups together.
     rate: u32,
     groups: usize,
 }
@@ -75,8 +74,8 @@ impl Point {
         }
     }
 
-    /// What a run of it asked for, over the time that it took: when messages are few, the last one is due
-    /// well before the end, and deliveries that are late stretch it.
+    /// The point's load, scaled to the run's actual duration `wall_s`. At a low rate the last message is due well before `seconds` have
+    /// passed, and late deliveries lengthen a run.
     fn load(self, seconds: f64, wall_s: f64) -> Load {
         Load {
             messages: f64::from(self.rate),
@@ -90,23 +89,23 @@ impl Point {
 /// The arguments of `throng-bench growth`.
 #[derive(Debug, clap::Args)]
 pub struct GrowthArgs {
-    /// What the law is fitted to
+    /// The points to which the model is fitted
     #[arg(
         long,
         value_delimiter = ',',
         default_value = "200@20,1000@1,1000@5,1000@20,5000@2,20000@1,1000@100/20,5000@100/500"
     )]
     points: Vec<Point>,
-    /// What the law must predict
+    /// The point that the model must predict
     #[arg(long, default_value = "10000@1")]
     hold_out: Point,
     /// Bytes of a body
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(12..=131_072))]
     size: u32,
-    /// Seconds of each run for which messages are due
+    /// Duration of the load in each run
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=600))]
     seconds: u32,
-    /// Of the machine's processors, what others may take while a run counts
+    /// The share of the machine's CPU capacity that other processes may use during a valid run
     #[arg(long, default_value_t = 0.2)]
     foreign_max: f64,
     /// Rounds; every other one takes the points in reverse order
@@ -114,22 +113,22 @@ pub struct GrowthArgs {
     rounds: u32,
     #[command(flatten)]
     program: Program,
-    /// Folder for the figures of every run (`growth.json`) and a page with plots (`growth.html`)
+    /// Directory for the figures of every run (`growth.json`) and a page with plots (`growth.html`)
     #[arg(long)]
     out: Option<PathBuf>,
 }
 
-/// A point and what it cost, medians of its runs.
+/// The costs of a point; medians of its runs.
 #[derive(Debug, Serialize)]
 struct Measured {
     point: Point,
-    /// What of the processor time of a delivery the edge used.
+    /// The edge's part of the CPU time per delivery.
     edge_us_per_delivery: f64,
-    /// Processors that all servers kept busy.
+    /// The mean number of cores that the servers kept busy.
     busy_cpus: f64,
-    /// What the law says of that.
+    /// The model's prediction of `busy_cpus`.
     predicted_cpus: f64,
-    /// Of the load's processors, what it used.
+    /// The load's utilization of its cores.
     load_share: f64,
     #[serde(skip)]
     load: Load,
@@ -142,12 +141,11 @@ struct Growth {
     points: Vec<Measured>,
     held_out: Measured,
     law: Law,
-    /// Measured over predicted for the held-out point, less one.
+    /// The relative error for the held-out point: measured ÷ predicted − 1.
     held_out_error: f64,
-    /// Processor time of a delivery to the largest audience of one group over the smallest's.
+    /// Among the single-group points, the CPU time per delivery of the largest audience relative to the smallest.
     growth_ratio: f64,
-    /// The edge's part of it, the largest audience over the smallest one that gets as many messages each:
-    /// without what a message and an idle core cost.
+    /// The same for the edge alone and at equal rates, which excludes the core nodes' idle and per-message costs.
     edge_growth_ratio: f64,
     one_million: Vec<Projection>,
     ten_million: Vec<Projection>,
@@ -254,7 +252,7 @@ fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result
     })
 }
 
-/// Of the points with one group, the largest audience's cost over the smallest audience's.
+/// Among the single-group points, the cost per delivery of the largest audience relative to the smallest.
 fn growth_ratio(points: &[Measured]) -> f64 {
     let of_one_group = || points.iter().filter(|one| one.point.groups == 1);
     let smallest = of_one_group().min_by_key(|one| (one.point.subscribers, one.point.rate));
@@ -265,8 +263,7 @@ fn growth_ratio(points: &[Measured]) -> f64 {
     }
 }
 
-/// Of the points with one group at the largest audience's rate, the largest's cost at the edge over the
-/// smallest's.
+/// The edge's cost per delivery of the largest single-group audience, relative to the smallest one at the same rate.
 fn edge_growth_ratio(points: &[Measured], held_out: &Measured) -> f64 {
     let of_one_group = || {
         points

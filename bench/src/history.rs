@@ -1,8 +1,8 @@
-//! `throng-bench history`: what it costs the core that many people read history at one edge.
+//! `throng-bench history`: the core's cost of serving many history readers at one edge, with and without the history cache.
 //!
-//! A cluster has two edges, of which one keeps what was read, on disk too, and the other nothing. A trace says how long channels are and where people
-//! read: each reader begins at a message that was drawn from it, and scrolls back. Both edges serve the same readers in turns, and what their core nodes
-//! use when nobody reads is taken off. At first everybody opens a channel that nobody has read, and at last the edge is killed and comes back.
+//! One edge has a cache in memory and on disk, and the other has none. A trace determines the channel sizes; each reader starts at a random
+//! message and scrolls back. The edges serve the same reads in alternating order, and the core's idle CPU time is subtracted. Before that,
+//! all readers open a cold channel at once. Afterwards, the caching edge is killed to test its disk cache.
 
 mod places;
 
@@ -27,19 +27,19 @@ use crate::fanout::load::throng::Factory;
 use crate::fanout::{machine, turns};
 use crate::report::{Findings, Outcome};
 
-/// What is to hold.
+/// The thresholds for the four ratios of [`Report`].
 const EDGE_BYTES_MIN: f64 = 0.9;
 const CORE_READS_MAX: f64 = 2.0;
 const DISK_MIN: f64 = 0.8;
 const CORE_CPU_MAX: f64 = 0.2;
 
-/// Entries of a page, as clients ask for them unless they are told otherwise.
+/// Entries per page: the clients' default.
 const PAGE: u32 = 100;
-/// Users who write: messages of one into a channel are taken one after the other.
+/// Concurrent writers. Many are needed because a client has one send per channel in flight.
 const WRITERS: usize = 64;
-/// Messages of the channel that nobody has read.
+/// Messages in the cold channel, which is in no cache.
 const COLD: usize = 1_000;
-/// How long it is measured what core nodes use when nobody reads.
+/// How long the core nodes' idle CPU usage is measured.
 const IDLE: Duration = Duration::from_secs(3);
 
 /// The pages that a core node has read for edges.
@@ -48,36 +48,36 @@ const PAGES_READ: &str = "throng_core_pages_read_total";
 /// The arguments of `throng-bench history`.
 #[derive(Debug, clap::Args)]
 pub struct HistoryArgs {
-    /// People who read
+    /// Readers at each edge
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=5_000))]
     clients: u32,
-    /// A trace, as `throng replay` takes it; without one, 35 channels whose sizes follow a power law
+    /// A trace in the format of `throng replay`; without one, 35 channels whose sizes follow a power law
     #[arg(long)]
     trace: Option<PathBuf>,
-    /// Messages of the trace that are sent, evenly spread, with some of each channel
+    /// Approximate number of messages to sample evenly from the trace; every channel gets some
     #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(100..))]
     messages: u32,
-    /// Pages that each of them reads, in each round
+    /// Pages that each reader requests in each round
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pages: u32,
     /// Rounds; the edges swap their order in every other one
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Decides where people read
+    /// The seed of the readers' starting positions
     #[arg(long, default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
     program: Program,
 }
 
-/// What reading at one edge took.
+/// The totals of all rounds at one edge.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 struct Reading {
     pages: u64,
     entries: u64,
-    /// Processor time of all core nodes, beyond what they use when nobody reads.
+    /// CPU time of all core nodes, minus their idle usage.
     core_cpu_s: f64,
-    /// Half of the pages came sooner.
+    /// The median latency of a page in the slowest round.
     p50_ms: f64,
     p99_ms: f64,
 }
@@ -89,18 +89,18 @@ struct Report {
     messages: usize,
     with_cache: Reading,
     without: Reading,
-    /// The part of all bytes of history that no core node was asked for.
+    /// The share of history bytes that the edge served without fetching them from the core.
     edge_bytes_ratio: f64,
-    /// How often core nodes read for one page that everybody opens at once.
+    /// The core's reads when all readers request the same cold page at once.
     core_reads_per_page: f64,
-    /// The part of what the memory had no more after a restart that was on disk.
+    /// After a restart, the share of the bytes missing from memory that came from the disk cache.
     disk_ratio_after_restart: f64,
-    /// Processor time of the core nodes with what is kept, to that without.
+    /// The core nodes' CPU time with the cache, relative to that without it.
     core_cpu_ratio: f64,
     wall_s: f64,
 }
 
-/// The people at one edge.
+/// An edge and its readers.
 struct Crowd {
     edge: Node,
     clients: Vec<Client>,
@@ -197,7 +197,7 @@ async fn page_bytes(edge: &Node) -> Result<PageBytes> {
     })
 }
 
-/// Sends the messages of the trace, and those of a channel that nobody reads for now.
+/// Creates the channels, and sends the messages of the trace and of the cold channel.
 async fn write(
     factory: &Arc<Factory>,
     group: &GroupId,
@@ -234,7 +234,7 @@ async fn write(
     Ok(())
 }
 
-/// Connects so many members to an edge.
+/// Connects `count` members to an edge.
 async fn crowd(factory: &Arc<Factory>, group: &GroupId, edge: Node, count: u32) -> Result<Crowd> {
     let clients = in_turns(count as usize, |number| {
         let (factory, group, addr) = (Arc::clone(factory), group.clone(), edge.addr.clone());
@@ -248,7 +248,7 @@ async fn crowd(factory: &Arc<Factory>, group: &GroupId, edge: Node, count: u32) 
     Ok(Crowd { edge, clients })
 }
 
-/// Everybody opens one channel at once; how often core nodes had to read for that.
+/// Makes all readers open the cold channel at once, and returns the number of pages that the core read.
 async fn open_at_once(crowd: &Crowd, cluster: &Cluster, group: &GroupId, cold: &ChannelId) -> Result<f64> {
     let before = cluster.core_total(PAGES_READ).await?;
     let mut opening = JoinSet::new();
@@ -272,7 +272,7 @@ async fn open_at_once(crowd: &Crowd, cluster: &Cluster, group: &GroupId, cold: &
     Ok((cluster.core_total(PAGES_READ).await? - before) as f64)
 }
 
-/// Lets everybody scroll back from a place; milliseconds that each page took, and how many entries came.
+/// Makes each client scroll back from its position. Returns the latency of each page in milliseconds, and the number of entries.
 async fn read(
     clients: &[Client],
     group: &GroupId,
@@ -318,7 +318,7 @@ async fn read(
     Ok((took, entries))
 }
 
-/// Kills the edge, and lets everybody read what they have read before when it is back. How much of that was on disk.
+/// Kills and restarts the edge, and repeats the reads of the first round. Returns the disk cache's share of the loaded bytes.
 async fn restart(
     cluster: &Cluster,
     crowd: &Crowd,
@@ -343,7 +343,7 @@ impl Reading {
         self.pages += took.len() as u64;
         self.entries += entries;
         self.core_cpu_s += core_cpu_s;
-        // Of the slowest round.
+        // Keep the percentiles of the slowest round.
         self.p50_ms = self.p50_ms.max(at(0.5));
         self.p99_ms = self.p99_ms.max(at(0.99));
     }

@@ -1,5 +1,5 @@
-//! The hot kernels, alone: what every message or every delivery runs through, some rounds of it and
-//! nothing else. For whoever counts instructions: `tests/guards.rs` does, and says which rise.
+//! Microbenchmarks of the code that runs for every message or delivery. Each kernel runs in isolation for a number of rounds, so that
+//! `tests/guards.rs` can count its instructions and detect regressions.
 
 use std::ops::ControlFlow;
 
@@ -22,38 +22,37 @@ use throng_state::outbox::Delivery;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply};
 
-/// Bytes of a body, as in the usual scenario.
+/// A body of the size that the other benchmarks use.
 const BODY: &[u8] = &[b'x'; 256];
-/// Sessions of the channel that is fanned out.
+/// Subscribers of the channel in the fan-out kernel.
 const SESSIONS: u64 = 100;
-/// Sessions a step of a round serves.
+/// Sessions per step of the delivery loop.
 const STEP: usize = 32;
-/// Bytes a session takes at once: more than a frame.
+/// A session's byte budget per turn: more than one frame.
 const TURN_BYTES: usize = 64 * 1024;
 
-/// What is run.
+/// The kernel to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kernel {
-    /// A command that appends a message is applied: once a message at each replica.
+    /// Applies an append command; runs once per message on each replica.
     Apply,
-    /// A delivery of one entry is encoded: once a message.
+    /// Encodes a `Deliver` frame with one entry; runs once per message.
     Encode,
-    /// A send is cut out of a stream and decoded: once a message.
+    /// Splits a `Send` frame off a stream and decodes it; runs once per message.
     Decode,
-    /// An entry comes from the feed and each of a hundred sessions takes it.
+    /// Delivers an entry from the feed to 100 sessions.
     Fanout,
-    /// A ping is read and answered by a session.
+    /// Makes a server session read a ping and answer it.
     Ping,
 }
 
-/// The arguments of a run.
+/// The arguments of `throng-bench kernel`.
 #[derive(Debug, clap::Args)]
 pub struct KernelArgs {
     kernel: Kernel,
     rounds: u64,
 }
 
-/// Runs it.
 pub fn run(args: &KernelArgs) -> Result<()> {
     match args.kernel {
         Kernel::Apply => apply(args.rounds),

@@ -1,7 +1,7 @@
-//! `throng-bench list`: what it costs to bring the list of all channels up to date after an absence.
+//! `throng-bench list`: the cost of refreshing the channel list after an absence.
 //!
-//! A user is in many groups. The list is read whole, as by a new device; then some channels get messages while the device is away, few and very
-//! many, and it is read again. Neither bytes nor requests may grow with the messages that were missed.
+//! A user in many groups first loads the whole list, as a new device does. Then a few channels get few or very many messages while the
+//! device is offline, and it refreshes the list. Neither bytes nor requests may grow with the number of missed messages.
 
 use std::fmt;
 use std::time::Instant;
@@ -18,11 +18,11 @@ use crate::fanout::load::in_turns;
 use crate::fanout::load::throng::Factory;
 use crate::report::{Findings, Outcome};
 
-/// More bytes than after the shortest absence, at most.
+/// The threshold for the bytes of the largest refresh after an absence, relative to the smallest.
 const RATIO_MAX: f64 = 1.1;
-/// Users who write: messages of one into a channel are taken one after the other, and those of many share a commit.
+/// Concurrent writers. A client has one send per channel in flight, so it takes many to benefit from group commit.
 const WRITERS: usize = 64;
-/// The part of all channels that has something new for a device that was away for a day.
+/// After a simulated day offline, one channel in this many has a new message.
 const DAY: usize = 10;
 
 /// The arguments of `throng-bench list`.
@@ -37,25 +37,25 @@ pub struct ListArgs {
     /// Channels that get messages while the user is away
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     changed: u32,
-    /// Messages that come meanwhile, one number for each absence
+    /// Missed messages, one number for each absence
     #[arg(long, value_delimiter = ',', default_value = "100,100000")]
     away: Vec<u32>,
     #[command(flatten)]
     program: Program,
 }
 
-/// What one refresh of the list took.
+/// The cost of one refresh of the list.
 #[derive(Debug, Clone, Copy, Serialize)]
 struct Refresh {
     /// Messages that were missed.
     missed: u32,
-    /// Rows that came.
+    /// Rows received.
     rows: usize,
-    /// Questions of the client.
+    /// List requests of the client.
     round_trips: u32,
-    /// Requests of the edge to core nodes for them.
+    /// The resulting requests of the edge to core nodes.
     requests: u64,
-    /// Bytes of questions and answers.
+    /// Encoded size of the requests and responses.
     bytes: usize,
     ms: f64,
 }
@@ -63,12 +63,12 @@ struct Refresh {
 #[derive(Debug, Serialize)]
 struct Report {
     channels: usize,
-    /// Of a device that knows nothing.
+    /// The first load of the list.
     new_device: Refresh,
-    /// Of one that knows the list, when every tenth channel has a new message.
+    /// A refresh after every tenth channel got a new message.
     known_device: Refresh,
     away: Vec<Refresh>,
-    /// The most bytes after an absence in the fewest.
+    /// The bytes of the largest refresh in `away`, relative to the smallest.
     ratio: f64,
     ratio_max: f64,
 }
@@ -134,7 +134,7 @@ pub async fn run(args: ListArgs) -> Result<Outcome> {
 }
 
 impl Reader {
-    /// Brings a list up to date.
+    /// Refreshes a list, and measures the cost.
     async fn refresh(&self, list: &mut ChannelList, missed: u32) -> Result<Refresh> {
         let (before, began) = (self.requests().await?, Instant::now());
         let (mut bytes, mut round_trips, mut rows) = (0, 0, 0);
@@ -167,7 +167,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Requests of the edge to core nodes that answer questions of clients, until now.
+    /// The edge's count of requests to core nodes on behalf of list requests.
     async fn requests(&self) -> Result<u64> {
         self.edge
             .metrics()
@@ -180,7 +180,7 @@ fn group(number: u32) -> Result<GroupId> {
     Ok(GroupId::new(&format!("group-{number}"))?)
 }
 
-/// Makes the groups with their channels.
+/// Creates the groups and their channels.
 async fn fill(factory: &Factory, args: &ListArgs) -> Result<Vec<(GroupId, ChannelId)>> {
     let client = factory.client("owner").await?;
     let making = in_turns(args.groups as usize, |number| {
@@ -202,7 +202,7 @@ async fn fill(factory: &Factory, args: &ListArgs) -> Result<Vec<(GroupId, Channe
     Ok(made)
 }
 
-/// Sends so many messages into channels, in turns.
+/// Sends `count` messages, round-robin over the channels.
 async fn write(factory: &Factory, channels: &[(GroupId, ChannelId)], count: u32) -> Result<()> {
     let mut writing = JoinSet::new();
     for writer in 0..WRITERS.min(count as usize) {

@@ -1,9 +1,9 @@
-//! `throng-bench`: load against a running cluster, beside a baseline in the same run.
+//! `throng-bench`: benchmarks that measure throng against a baseline in the same run.
 //!
-//! Claims about speed are ratios: these machines are shared, and absolute figures mean little. It
-//! refuses to report a run in which not everything it counts was really stored or delivered.
+//! Results are compared as ratios, because absolute figures mean little on shared machines. A run fails unless every counted message was
+//! really stored or delivered.
 //!
-//! Exit codes: 0 everything holds, 1 something does not, 2 usage, 3 could not run.
+//! Exit codes: 0 all thresholds are met, 1 a threshold is missed, 2 usage error, 3 could not run.
 
 mod changes;
 mod cluster;
@@ -33,14 +33,14 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-// The edge's, so that bare quinn has it as well.
+// The edge's allocator, so that the bare quinn server uses it too.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Something that is to hold does not.
+/// The exit code for a missed threshold.
 const DOES_NOT_HOLD: u8 = 1;
 
-/// Nothing can be said.
+/// The exit code for a run without a valid result.
 const COULD_NOT_RUN: u8 = 3;
 
 #[derive(Debug, Parser)]
@@ -55,47 +55,47 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// What a message to a million and a change under many quotes cost, beside the same where nothing is
+    /// The cost of @all in a very large group and of editing a much-quoted message, relative to a baseline
     Changes(changes::ChangesArgs),
-    /// Acked messages a second, beside appends with fdatasync on the same disk
+    /// Write throughput, relative to appends with fdatasync on the same disk
     Commit(commit::CommitArgs),
-    /// Processor time, memory and lateness of a message to many, beside peers
+    /// CPU time, memory and latency of fan-out, compared with other servers
     Fanout(fanout::FanoutArgs),
     /// Egress and CPU time of the core per edge and message
     Feeds(feeds::FeedsArgs),
     /// Bytes per subscriber and the age of the newest message on screens that allow skipping, at rising message rates
     Firehose(hot::firehose::FirehoseArgs),
-    /// How the cost of a delivery grows with audience, groups and rate, and what follows for ten million
+    /// The cost of a delivery by audience, groups and rate, with a projection to ten million clients
     Growth(growth::GrowthArgs),
-    /// What it costs the core that many people read history at one edge
+    /// The core's cost of serving many history readers at one edge, with and without the cache
     History(history::HistoryArgs),
     /// The costs of direct chats and capped groups: returning, a new device, delivery, records per message
     Inbox(inbox::InboxArgs),
     /// The accuracy of rate limits, and another app's latency under floods and overload
     Limits(limits::LimitsArgs),
-    /// What the list of all channels costs after an absence, whatever was missed
+    /// The cost of refreshing the channel list after an absence, by the number of missed messages
     List(list::ListArgs),
-    /// The list requests that ordinary events cause among live conversation lists, beside a release
+    /// The list requests that ordinary events cause among live conversation lists, compared with a release
     Lists(lists::ListsArgs),
-    /// The import of a very large group beside a release, and the cost of serving it
+    /// The import of a very large group compared with a release, and the cost of serving it
     Members(members::MembersArgs),
     /// The cost of push rounds in a very large group: records read, CPU time per device, delay of mentions
     Push(push::PushArgs),
     /// Compares the push scheduler and decision with an independent model, over a trace in its own time
     PushModel(push_model::PushModelArgs),
-    /// How many commands it costs session shards that many people read a lively channel
+    /// The commands on session shards that many readers of a busy channel cause
     Readers(readers::ReadersArgs),
     /// The cost of a message, and the busiest node's share of it, as core nodes are added
     Scale(scale::ScaleArgs),
-    /// Memory of an idle connection, as the slope between two crowds
+    /// Memory per idle connection, as the slope between two connection counts
     Idle(crowd::idle::IdleArgs),
-    /// Very many live connections, each with a message a minute
+    /// Very many concurrent connections, each with one message per minute
     Hold(crowd::hold::HoldArgs),
     /// The frames that viewers receive, and the accuracy of their counts, while many users type
     Typing(hot::typing::TypingArgs),
-    /// What counting the unread messages of a long channel costs, beside a short one
+    /// The cost of counting unread messages in a long channel, relative to a short one
     Unread(unread::UnreadArgs),
-    /// A hot kernel, some rounds of it (started by whoever counts its instructions)
+    /// Runs a hot kernel for some rounds (started by the test that counts its instructions)
     #[command(hide = true)]
     Kernel(kernels::KernelArgs),
     /// The load of a run (started by `fanout`)

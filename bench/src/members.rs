@@ -28,7 +28,7 @@ use crate::report::{Findings, Outcome};
 /// The last release without bulk import.
 const BASELINE: &str = "524a827";
 
-/// The size from which rate, disk and memory are judged. A larger import pauses here for the reference figures.
+/// The size from which the thresholds for rate, disk and memory apply. A larger import pauses here for the reference figures.
 const MILLION: u64 = 1_000_000;
 
 /// The imported group.
@@ -49,7 +49,7 @@ pub struct MembersArgs {
     /// The `throng` binary of 524a827 [default: built from the git history once with the release profile, and kept in target/released]
     #[arg(long, value_name = "BINARY")]
     baseline: Option<PathBuf>,
-    /// Measure only this build, and do not judge the import rate
+    /// Measure only this build, and do not check the import rate
     #[arg(long, conflicts_with = "baseline")]
     no_baseline: bool,
     #[command(flatten)]

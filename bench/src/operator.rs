@@ -1,5 +1,4 @@
-//! An operator's connection to the core nodes of a running cluster: fills groups with more members than a back end
-//! would let in one by one.
+//! An admin connection to the core nodes of a running cluster. It looks up shard placement, and fills large groups in bulk.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -15,9 +14,9 @@ use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId, ShardId, UserId, U
 use throng_protocol::placement::{ClusterMap, PlacementKey, Plane};
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 
-/// How long one node may take to answer.
+/// The timeout of a request to one node.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a leader is looked for.
+/// How long a request is retried in search of the leader.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Numbers from here on are never issued to users.
 const FIRST_NUMBER: u64 = 1 << 50;
@@ -32,7 +31,7 @@ pub struct Shards {
     pub map: ClusterMap,
 }
 
-/// An operator of a cluster.
+/// A cluster client with the admin certificate.
 #[derive(Debug)]
 pub struct Operator {
     pool: ClusterPool,
@@ -41,7 +40,7 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// Of the cluster in a folder.
+    /// Reads the addresses and certificates from the cluster's directory.
     pub fn of(folder: &Path) -> Result<Self> {
         let file = ClusterFile::read(folder)?;
         let [ca, cert, key] = ["ca.pem", "admin.pem", "admin.key"].map(|name| file.tls.join(name));
@@ -81,7 +80,7 @@ impl Operator {
         }
     }
 
-    /// Makes so many users members of a group.
+    /// Adds `count` synthetic users to a group.
     pub async fn fill(&self, group: &GroupId, count: u64) -> Result<()> {
         let batch = u64::from(MEMBERS_PAGE_MAX);
         for first in (0..count).step_by(usize::try_from(batch)?) {
@@ -104,7 +103,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Asks until the leader of the request's shard answers.
+    /// Tries the nodes in turn until the leader of the request's shard replies.
     async fn ask(&self, request: &Request) -> Result<Reply> {
         let until = Instant::now() + PATIENCE;
         let mut last = String::new();

@@ -1,6 +1,6 @@
-//! `throng-bench readers`: how many commands it costs session shards that many people read a lively channel.
+//! `throng-bench readers`: the commands on session shards that many readers of a busy channel cause.
 //!
-//! Everybody follows the channel and reports each message as read. Clients, edge and shards gather these reports on their way.
+//! Every reader subscribes and reports each message as read. Clients, the edge and the shards coalesce these reports.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,21 +19,21 @@ use crate::fanout::load::throng::Factory;
 use crate::fanout::load::wire::Place;
 use crate::report::{Findings, Outcome};
 
-/// Commands a second on each session shard, at most.
+/// The threshold for commands/s on each session shard.
 const COMMANDS_MAX: f64 = 2.0;
-/// Session shards have numbers from here on.
+/// The ids of session shards are above this.
 const SESSION_SHARDS: u32 = 200;
 
 /// The arguments of `throng-bench readers`.
 #[derive(Debug, clap::Args)]
 pub struct ReadersArgs {
-    /// People who read
+    /// Clients that read the channel
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     readers: u32,
-    /// Messages a second
+    /// Messages/s
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     rate: u32,
-    /// How long it is measured
+    /// Duration of the measurement
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=3_600))]
     seconds: u32,
     #[command(flatten)]
@@ -46,7 +46,7 @@ struct Report {
     messages: u32,
     /// Messages that were delivered, each of which was reported as read.
     read: u64,
-    /// Commands a second, by session shard.
+    /// Commands/s, by session shard.
     commands: BTreeMap<u32, f64>,
     commands_max: f64,
 }
@@ -63,7 +63,7 @@ pub async fn run(args: ReadersArgs) -> Result<Outcome> {
     writer.create_group(&place.group).await?;
     writer.create_channel(&place.group, &place.channel).await?;
     let messages = args.rate * args.seconds;
-    // The first reports go at once.
+    // Two seconds of warm-up, because the first reports are sent without delay.
     let before_that = 2 * args.rate;
     let mut readers = connect(&factory, &place, args.readers, before_that + messages).await?;
     write(&writer, &place, args.rate, before_that).await?;
@@ -96,7 +96,7 @@ pub async fn run(args: ReadersArgs) -> Result<Outcome> {
     Outcome::new(&report, findings)
 }
 
-/// Lets everybody in, who then reads so many messages; each tells how many were delivered.
+/// Subscribes all readers, and starts a task for each that reads `messages` messages and returns that count.
 async fn connect(
     factory: &Arc<Factory>,
     place: &Place,
@@ -116,7 +116,7 @@ async fn connect(
     Ok(subscribed.await?.into_iter().map(start).collect())
 }
 
-/// Reads what comes, and says so each time.
+/// Receives `messages` deliveries, and reports each as read.
 async fn read(client: Client, mut live: Subscription, place: Place, messages: u32) -> Result<u64> {
     for _ in 0..messages {
         let delivery = live.recv().await.context("the channel ended")?;
@@ -131,7 +131,7 @@ async fn read(client: Client, mut live: Subscription, place: Place, messages: u3
     Ok(u64::from(messages))
 }
 
-/// Sends so many messages, evenly.
+/// Sends `messages` messages at `rate` per second, and waits for their acks.
 async fn write(writer: &Client, place: &Place, rate: u32, messages: u32) -> Result<()> {
     let mut turns = tokio::time::interval(Duration::from_secs(1) / rate);
     let mut sending = JoinSet::new();
@@ -146,7 +146,7 @@ async fn write(writer: &Client, place: &Place, rate: u32, messages: u32) -> Resu
     Ok(())
 }
 
-/// How many commands each session shard has carried out.
+/// The applied index of each session shard.
 async fn commands(core: &Node) -> Result<BTreeMap<u32, u64>> {
     let shards = core.metrics().await?.applied_indexes().into_iter();
     Ok(shards.filter(|(shard, _)| *shard > SESSION_SHARDS).collect())

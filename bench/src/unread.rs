@@ -1,9 +1,8 @@
-//! `throng-bench unread`: what it costs to count the unread messages of a user in a channel with very many messages, beside
-//! one with ten thousand.
+//! `throng-bench unread`: the cost of counting a user's unread messages in a very long channel, relative to one with 10,000 messages.
 //!
-//! Everything runs in this process, on a store as a node has it: the state machine applies real commands in large batches,
-//! and questions are answered by the function that nodes answer them with. Network, log and quorum are left out, since none
-//! of them knows how long a channel is. The same run tells what a message writes in a group of two and in one of a million.
+//! Everything runs in this process on a real store: the state machine applies real commands in large batches, and queries use the same
+//! function as a node. Network, Raft log and quorum are left out, since their cost does not depend on a channel's length. The run also
+//! compares the writes per message in a group of two and in one of a million.
 
 mod asking;
 mod groups;
@@ -32,20 +31,20 @@ use talk::Talk;
 
 use crate::report::{Findings, Outcome};
 
-/// Messages of the channel that the other is compared with.
+/// Messages in the baseline channel.
 const FEW_MESSAGES: u64 = 10_000;
-/// An answer may read so many times the records that it reads in the small channel.
+/// The threshold for the records that a query reads in the large channel, relative to the small one.
 const RECORDS_RATIO_MAX: f64 = 2.0;
-/// Half of the answers to a user who has read up to some place must be there within this time: whoever opens an app asks about
-/// a hundred channels. It does not bind the first questions after joining, for which the moment is searched for in the log.
+/// The threshold for the median latency of a query with a read position: opening an app queries about a hundred channels. It does not apply
+/// to a user without a read position, whose join time must be searched for in the log.
 const P50_US_MAX: f64 = 50.0;
 /// Members who write.
 const SENDERS: u64 = 1_000;
-/// Entries that are applied as one batch, as a replica does that catches up.
+/// Entries per apply batch, as on a replica that is catching up.
 const BATCH: usize = 10_000;
-/// Batches between two words about them.
+/// Batches between two progress messages.
 const TOLD_EVERY: u64 = 100;
-/// Message shards, as a cluster numbers them: of both channels, and of the two groups that differ in size.
+/// The message shards: one for both channels, and one for each group of the size comparison.
 const SHARDS: [ShardId; 3] = [ShardId(101), ShardId(102), ShardId(103)];
 
 /// The arguments of `throng-bench unread`.
@@ -54,23 +53,23 @@ pub struct UnreadArgs {
     /// Messages of the large channel
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     messages: u64,
-    /// Members of the group in which a message is to write as much as in one of two
+    /// Members of the large group, in which a message must write no more than in a group of two
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     members: u64,
-    /// Questions of each kind about each channel
+    /// Queries of each kind per channel
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     asks: u32,
-    /// Decides what is said, and what is asked
+    /// The seed of the messages and queries
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }
 
-/// Answers in the small channel and in the large one.
+/// The cost of a query in the small and in the large channel.
 #[derive(Debug, Clone, Copy, Serialize)]
 struct Comparison {
     small: Cost,
     large: Cost,
-    /// Records that an answer reads in the large channel, on average, in those that it reads in the small one.
+    /// The mean records read per query in the large channel, relative to the small one.
     records_ratio: f64,
 }
 
@@ -79,11 +78,11 @@ struct Report {
     messages: u64,
     /// Messages of the small channel.
     small_messages: u64,
-    /// Until the messages of the large channel were applied and on the disk.
+    /// The time to apply the large channel's messages and write them to disk.
     fill_s: f64,
-    /// For a user who has read up to some place.
+    /// For a user with a random read position.
     read: Comparison,
-    /// For a user who joined at some moment, and has read nothing.
+    /// For a user who joined at a random time and has read nothing.
     joined: Comparison,
     records_ratio_max: f64,
     p50_us_max: f64,
@@ -118,7 +117,7 @@ pub async fn run(args: UnreadArgs) -> Result<Outcome> {
         name: "many",
         messages: args.messages,
         seed: args.seed,
-        // The clock of a shard goes on.
+        // A shard's clock must not go back.
         begin_ms: small.now_ms(),
     };
     let large = many.run(&mut groups, &group, &mut shard).await?;
@@ -148,7 +147,7 @@ pub async fn run(args: UnreadArgs) -> Result<Outcome> {
     Outcome::new(&report, report.findings())
 }
 
-/// A channel that is to be filled.
+/// The parameters of a channel to fill.
 struct Filling {
     name: &'static str,
     messages: u64,
@@ -158,7 +157,7 @@ struct Filling {
 }
 
 impl Filling {
-    /// Makes the channel, and applies what is said there until it has its messages on the disk.
+    /// Creates the channel, applies generated entries until it has `messages` messages, and waits until they are on disk.
     async fn run(&self, groups: &mut Groups, group: &GroupId, shard: &mut Replica) -> Result<Talk> {
         let channel = groups.create_channel(group, self.name, shard).await?;
         let numbers = (CREATOR.0..=SENDERS).map(UserNumber);
@@ -188,7 +187,7 @@ impl Filling {
     }
 }
 
-/// Asks about both channels in turns; the answers to each kind of question, those about the small channel first.
+/// Queries both channels alternately. The result is indexed by the kind of query, and then by channel, the small one first.
 fn ask(args: &UnreadArgs, shard: &Replica, channels: &[Asked; 2]) -> Result<[[Answers; 2]; 2]> {
     let none = || Ok::<_, anyhow::Error>([Answers::new()?, Answers::new()?]);
     let mut answers = [none()?, none()?];

@@ -1,5 +1,5 @@
-//! A small fan-out run from end to end: every system that is here delivers everything, and what it cost
-//! is told. How much it costs says nothing on a machine that does other things meanwhile.
+//! A small end-to-end run of `throng-bench fanout`: every installed system must make all deliveries and report its cost. The thresholds are
+//! not checked, because the machine may be busy.
 
 mod inbox;
 mod limits;
@@ -18,7 +18,7 @@ fn every_system_delivers_everything_and_its_cost_is_told() {
     let args = "fanout --subscribers 20 --rate 20 --seconds 1 --rounds 2 \
                 --versus quinn,mosquitto-qos0,mosquitto-qos1,nats --foreign-max 1 --out";
     let (code, report) = run(args, &[out.path()]);
-    // 1 is for deliveries that are late beside a peer's, which a busy machine makes them.
+    // Exit code 1 is a missed latency threshold, which a busy machine can cause.
     assert!(matches!(code, Some(0 | 1)), "{report}");
     let rows = report["rows"].as_array().unwrap();
     let skipped = report["skipped"].as_array().unwrap();
@@ -35,7 +35,7 @@ fn every_system_delivers_everything_and_its_cost_is_told() {
         let row = rows.iter().find(|row| row["system"] == system).unwrap();
         row["cpu_us_per_delivery"].as_f64().unwrap()
     };
-    // A hundredth of a second, in which the kernel counts, is more than bare quinn may need for this.
+    // The kernel counts CPU time in steps of 10 ms, and bare quinn may need less than one.
     assert!(cost("throng") > 0.0 && cost("quinn") >= 0.0, "{report}");
     for absent in skipped {
         throng_tools::tell(&format!(

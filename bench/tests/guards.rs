@@ -1,8 +1,7 @@
-//! Instructions of the hot kernels, counted by callgrind, beside the figures in `guards.json`.
+//! Counts the instructions of the hot kernels with callgrind, and compares them with `guards.json`.
 //!
-//! Time says nothing on a shared machine, instructions do. What rises by more than two in a hundred
-//! fails; whoever means it writes the new figure down, and the change shows it. The figures are those of
-//! one compiler, on x86-64 and in the profile `ci`; others have their own.
+//! Unlike time, instruction counts are stable on a shared machine. A rise of more than 2 % fails; an intended one needs a new figure in the
+//! file, where the diff shows it. The figures are valid only for one compiler, on x86-64 and with the profile `ci`.
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
@@ -14,9 +13,9 @@ use crate::BENCH;
 
 #[derive(serde::Deserialize)]
 struct Stored {
-    /// What made the figures, as `rustc -V` says.
+    /// The output of `rustc -V` for the compiler of the figures.
     rustc: String,
-    /// Instructions of a round, by kernel.
+    /// Instructions per round, by kernel.
     kernels: BTreeMap<String, f64>,
 }
 
@@ -24,10 +23,10 @@ fn stored() -> Stored {
     serde_json::from_str(include_str!("../guards.json")).unwrap()
 }
 
-/// Rounds of the short run and of the long one: what both have in common is no kernel.
+/// Rounds of a short and a long run. Their difference cancels the cost of startup.
 const ROUNDS: [u64; 2] = [100, 600];
 
-/// How far a figure may rise.
+/// The highest allowed relative increase.
 const RISE_MAX: f64 = 0.02;
 
 /// The `opt-level` of the profile `ci`. `dev` has debug assertions too, so they do not identify it.

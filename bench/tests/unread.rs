@@ -1,4 +1,4 @@
-//! A small run of `throng-bench unread` from end to end: every answer is what the recount says, and its cost is told.
+//! A small end-to-end run of `throng-bench unread`: every result must equal the recount, and the costs are reported.
 
 mod push;
 
@@ -7,7 +7,7 @@ use crate::run;
 #[test]
 fn every_count_is_right_and_neither_messages_nor_members_show_in_what_is_read_and_written() {
     let (code, report) = run("unread --messages 30000 --members 2000 --asks 1000 --seed 7", &[]);
-    // 1 is for answers that take long, as they do on a busy machine.
+    // Exit code 1 is a missed latency threshold, which a busy machine can cause.
     assert!(matches!(code, Some(0 | 1)), "{report}");
     assert_eq!((&report["checked"], &report["wrong"]), (&4000.into(), &0.into()));
     for kind in ["read", "joined"] {

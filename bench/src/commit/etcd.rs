@@ -1,4 +1,4 @@
-//! etcd: three members on this machine, and a client that puts keys as etcd's own clients do: over gRPC, in turns to all members.
+//! A local etcd cluster of three members, and a client that puts keys as etcd's own clients do: over gRPC, round-robin over the members.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -20,12 +20,12 @@ use super::load::Writer;
 use crate::fanout::load::tls::Tls;
 
 const MEMBERS: usize = 3;
-/// How long the members may take until they answer.
+/// How long a member may take to become available.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long one may take to answer, before it is asked again.
+/// The timeout of one connection attempt, including its first put.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A running cluster in a folder of its own; it ends when this is dropped.
+/// A running cluster in a temporary directory. Dropping it stops the members.
 pub struct Cluster {
     members: Vec<Running>,
     clients: Vec<SocketAddr>,
@@ -34,7 +34,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the members; they may not answer yet.
+    /// Starts the members, without waiting until they are available.
     pub fn start(program: &Path) -> Result<Self> {
         let folder = tempfile::tempdir().context("making a folder")?;
         let leaf = DevCa::open(&folder.path().join("tls"))?.server("etcd", &[])?;
@@ -68,12 +68,11 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The members' processes.
     pub fn pids(&self) -> Vec<u32> {
         self.members.iter().map(Running::pid).collect()
     }
 
-    /// Connects with so many writers as soon as all members answer.
+    /// Waits until all members are available, and returns `count` writers that share one connection to each.
     pub async fn writers(&self, count: usize, body: &Bytes) -> Result<Vec<Putter>> {
         let (tls, mut ways) = (Tls::new(&self.ca)?.speaking(b"h2"), Vec::new());
         for addr in &self.clients {
@@ -91,7 +90,7 @@ impl Cluster {
     }
 }
 
-/// The command of a member, with etcd's defaults for all that is not about names, places and TLS.
+/// The command line of a member. Everything but addresses and TLS keeps etcd's defaults.
 fn member(program: &Path, leaf: &LeafFiles, peer: SocketAddr, client: SocketAddr) -> Command {
     let (peer, client) = (format!("https://{peer}"), format!("https://{client}"));
     let mut command = Command::new(program);
@@ -112,7 +111,7 @@ fn member(program: &Path, leaf: &LeafFiles, peer: SocketAddr, client: SocketAddr
         .arg(&leaf.cert)
         .arg("--key-file")
         .arg(&leaf.key)
-        // Between members a certificate has to be good for both ends of a connection, so etcd makes these itself.
+        // Peer certificates must be valid for both client and server authentication, so etcd generates them itself.
         .arg("--peer-auto-tls")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -120,7 +119,7 @@ fn member(program: &Path, leaf: &LeafFiles, peer: SocketAddr, client: SocketAddr
     command
 }
 
-/// What small frames may take that wait to be read: the answers to all writers at once.
+/// h2's budget for small unread DATA frames: enough for the responses to all writers at once.
 const SMALL_FRAMES_BYTES: usize = 1024 * 1024;
 
 /// A connection to one member.
@@ -188,7 +187,7 @@ impl Writer for Putter {
     }
 }
 
-/// A `PutRequest` as gRPC frames it: no compression, the length, and fields 1 and 2 of the message.
+/// Encodes a `PutRequest` as a gRPC message: the compression flag (0), the length, and protobuf fields 1 and 2.
 fn frame(key: &[u8], value: &[u8]) -> Bytes {
     let mut message = BytesMut::new();
     for (field, bytes) in [(1 << 3 | 2, key), (2 << 3 | 2, value)] {

@@ -1,8 +1,8 @@
-//! What idempotency costs that has been kept for long: acked messages a second of a cluster that knows very many sent
-//! messages, beside one that knows none, and the bytes that each of them takes on the disk of a node.
+//! The cost of stored idempotency keys: the throughput of a cluster with very many keys relative to one with none, and the disk space per
+//! key on a node.
 //!
-//! A cluster knows what was sent within two days. To wait for that would take as long, so the records are put into the
-//! stores of nodes that do not run, as `apply` would have written them. Nothing else is different.
+//! A cluster keeps the keys of two days. Instead of sending for that long, this writes the records into the stores of stopped nodes, as
+//! `apply` would have written them. The clusters are otherwise identical.
 
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -24,11 +24,11 @@ use super::{CommitArgs, Load, connect, send};
 use crate::cluster::{Cluster, PATIENCE};
 use crate::report::{Findings, Outcome, Spread, spread};
 
-/// Records of one write of the filling.
+/// Records per write batch.
 const BATCH: u64 = 50_000;
 /// Numbers from here on are never issued to users.
 const FIRST_SENDER: u64 = 1 << 50;
-/// Messages of one of these senders in a channel.
+/// Keys per synthetic sender and channel.
 const OF_SENDER: u64 = 1_000;
 
 #[derive(Debug, Serialize)]
@@ -40,7 +40,7 @@ struct Report {
     bytes_per_key: f64,
     acked_per_s: Spread,
     acked_per_s_without: Spread,
-    /// Messages a second with the keys in those without them.
+    /// Throughput with the keys, relative to that without them.
     ratio: Spread,
     wall_s: f64,
 }
@@ -56,7 +56,7 @@ async fn await_load(cluster: &Cluster, clients: usize) -> Result<Load> {
 pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<Outcome> {
     let began = Instant::now();
     let mut full = args.program.start(&[])?;
-    // The channels whose senders are known must be there.
+    // The keys belong to channels, which must exist first.
     await_load(&full, clients).await?.close().await;
     full.stop()?;
     let mut grown = Vec::new();
@@ -109,7 +109,7 @@ pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<
     Outcome::new(&report, Findings::default())
 }
 
-/// Puts so many records into a node's store, and tells by how many bytes it has grown.
+/// Writes `count` idempotency records into a node's store, and returns its growth in bytes.
 async fn fill(folder: &Path, count: u64) -> Result<u64> {
     let before = size(folder)?;
     let store = HeedStore::open(folder, MAP_BYTES)?;

@@ -1,4 +1,4 @@
-//! Writers that write for a while, each its next message when the one before is acked.
+//! A closed-loop load: each writer sends its next message when the previous one is acked.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,20 +10,20 @@ use hdrhistogram::Histogram;
 use throng_client::{ChannelId, Client, ClientMessageId, GroupId};
 use tokio::task::JoinSet;
 
-/// Writes one message after the other.
+/// A client of the system under test.
 pub trait Writer: Send + 'static {
-    /// Has one written, and waits for its ack.
+    /// Writes one message and waits for its ack.
     fn write(&mut self) -> impl Future<Output = Result<()>> + Send;
 }
 
-/// What became of a load.
+/// The result of [`drive`].
 pub struct Sent {
     pub acked: u64,
-    /// Microseconds until the ack of a message.
+    /// The time from each send to its ack.
     pub latency_us: Histogram<u64>,
 }
 
-/// Has all writers write at once for so long.
+/// Runs all writers concurrently for `time`.
 pub async fn drive<W: Writer>(writers: Vec<W>, time: Duration) -> Result<Sent> {
     let until = Instant::now() + time;
     let mut running = JoinSet::new();
@@ -53,7 +53,7 @@ pub struct Sender {
     pub client: Client,
     pub group: GroupId,
     pub channel: ChannelId,
-    /// The next key, for all senders of a client.
+    /// The next idempotency key, shared by all senders of a load.
     pub ids: Arc<AtomicU64>,
     pub body: Bytes,
 }

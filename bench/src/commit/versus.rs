@@ -1,8 +1,7 @@
-//! Throng beside etcd and older builds of itself: how many messages a second so many writers get acked, how long one waits for its
-//! ack, and what processor time a message costs the servers.
+//! Compares throng with etcd and with older builds: throughput, ack latency and server CPU time per message, by number of writers.
 //!
-//! All systems run all the time, each on a fresh store, and are used in turns A B … B A. Each has the whole machine for its turn,
-//! together with the load; what the others need meanwhile is some thousandths of a processor.
+//! All systems start with a fresh store, run throughout, and are measured in the order A B … B A. The measured system shares the whole
+//! machine with the load; the idle ones use a few thousandths of a core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,19 +22,19 @@ use crate::fanout::systems::found;
 use crate::fanout::turns;
 use crate::report::{Findings, Outcome, Spread, spread};
 
-/// Before a measurement, so that caches and connections are in use.
+/// Load before each measurement, to warm up caches and connections.
 const WARM_UP: Duration = Duration::from_millis(500);
 
-/// After the last ack: a node of throng writes some of what its messages change only seconds later, and that counts.
+/// The wait after the last ack. throng checkpoints its state seconds later, and that CPU time must be counted.
 const WRITES_LATER: Duration = Duration::from_secs(3);
 
-/// What the build that is measured is called.
+/// The name of the build under test in the report.
 const OURS: &str = "throng";
 
-/// Whom throng is compared with.
+/// A system to compare with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Peer {
-    /// etcd, as Debian has it.
+    /// The installed `etcd`, such as Debian's.
     Etcd,
     /// Another build of throng.
     Build(PathBuf),
@@ -70,13 +69,13 @@ struct Sample {
     acked_per_s: f64,
     p50_ms: f64,
     p99_ms: f64,
-    /// Microseconds of processor time for each message.
+    /// CPU time per message, as are the next two.
     servers_us: f64,
     edge_us: f64,
     load_us: f64,
 }
 
-/// A system with so many writers: medians of its rounds, with the spread of what is compared.
+/// The medians for one system and number of writers. The compared figures also have their range.
 #[derive(Debug, Serialize)]
 struct Row {
     system: String,
@@ -84,11 +83,11 @@ struct Row {
     acked_per_s: Spread,
     p50_ms: Spread,
     p99_ms: f64,
-    /// Microseconds of processor time for each message, all servers together.
+    /// CPU time per message of all servers together.
     servers_us: Spread,
-    /// What of it an edge used.
+    /// The edge's part of `servers_us`.
     edge_us: f64,
-    /// What the load used.
+    /// CPU time per message of the load generator.
     load_us: f64,
 }
 
@@ -98,7 +97,7 @@ struct Report {
     seconds: u64,
     rounds: usize,
     rows: Vec<Row>,
-    /// Ours over theirs, by system: `commits_per_s_N`, `latency_N` and `cpu_N` with N writers.
+    /// This build's figures divided by each peer's: `commits_per_s_N`, `latency_N` and `cpu_N` for N writers.
     ratios: BTreeMap<String, BTreeMap<String, f64>>,
     skipped: Vec<Skipped<String>>,
     wall_s: f64,
@@ -149,7 +148,7 @@ pub async fn run(args: &CommitArgs) -> Result<Outcome> {
     Outcome::new(&report, Findings::default())
 }
 
-/// A system that runs, and whoever writes there.
+/// A running system and its writers.
 struct System {
     name: String,
     /// The members of etcd count as core nodes.
@@ -160,14 +159,14 @@ struct System {
 enum Of {
     Throng {
         _cluster: Box<Cluster>,
-        /// For each number of writers.
+        /// One load for each value of `--clients`.
         loads: Vec<Load>,
         acked: u64,
     },
     Etcd {
-        /// Ends its members with this.
+        /// Dropping it stops the members.
         _cluster: etcd::Cluster,
-        /// For each number of writers.
+        /// One set for each value of `--clients`.
         writers: Vec<Vec<etcd::Putter>>,
     },
 }
@@ -214,7 +213,7 @@ impl System {
         Ok((Pids { edges, cores }, of))
     }
 
-    /// Measures what so many writers get as stand at a place of the arguments.
+    /// Takes one sample with the number of writers at this index of `--clients`.
     async fn measure(&mut self, place: usize, args: &CommitArgs) -> Result<Sample> {
         let time = Duration::from_secs(args.seconds);
         let before = self.pids.cpu_s()?;
@@ -255,7 +254,7 @@ impl System {
         Ok(sample)
     }
 
-    /// Checks that everything is stored, and ends the system.
+    /// Stops the system. For throng, it first checks that exactly the acked messages are stored.
     async fn end(self) -> Result<()> {
         if let Of::Throng { loads, acked, .. } = &self.of {
             let mut there = 0;
@@ -298,7 +297,7 @@ fn rows(systems: &[String], clients: &[usize], samples: &[Sample]) -> Vec<Row> {
     rows
 }
 
-/// What the first system has over what each other one has.
+/// The first system's figures divided by those of each other system.
 fn ratios(rows: &[Row]) -> BTreeMap<String, BTreeMap<String, f64>> {
     let mut ratios: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
     let Some(first) = rows.first() else {

@@ -1,4 +1,4 @@
-//! `throng-bench hold`: very many connections live at once, each with something to say now and then.
+//! `throng-bench hold`: very many concurrent connections, each of which sends one message per minute.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
 use crate::report::{Findings, Outcome};
 
-/// Between two looks at what is due.
+/// The interval at which the load checks for due work.
 const LOOK: Duration = Duration::from_millis(10);
 /// How long acks and deliveries may take after the last message.
 const GRACE: Duration = Duration::from_secs(30);
@@ -24,13 +24,13 @@ const GRACE: Duration = Duration::from_secs(30);
 /// The arguments of `throng-bench hold`.
 #[derive(Debug, clap::Args)]
 pub struct HoldArgs {
-    /// Connections that are live at once
+    /// Concurrent connections
     #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     connections: u32,
-    /// Members of a group, all of which get what each of them sends
+    /// Members per group; each receives all messages of the group
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     members: u32,
-    /// Minutes for which each of them sends a message a minute
+    /// Duration in minutes; each connection sends one message per minute
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=600))]
     minutes: u32,
     /// Bytes of a body
@@ -43,7 +43,7 @@ pub struct HoldArgs {
 #[derive(Debug, Serialize)]
 struct Report {
     connections: usize,
-    /// Those that still stood at the end.
+    /// Connections that were still open at the end.
     live: usize,
     groups: usize,
     minutes: u32,
@@ -53,7 +53,7 @@ struct Report {
     refused: u64,
     expected: u64,
     delivered: u64,
-    /// Sends without an answer, and deliveries that an acked message owes.
+    /// Sends without a response, plus missing deliveries of acked messages.
     lost: u64,
     duplicated: u64,
     reordered: u64,
@@ -130,7 +130,7 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
     Outcome::new(&report, findings)
 }
 
-/// Sends, pings and acks by the clock, an open loop; tells how many messages were sent.
+/// An open loop that sends, pings and acks on a fixed schedule. Returns the number of messages sent.
 async fn load(args: &HoldArgs, crowd: &mut [Member], heard: &Heard) -> Result<u64> {
     let count = crowd.len() as u64;
     let minute = Duration::from_secs(60);

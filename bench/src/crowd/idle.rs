@@ -1,4 +1,4 @@
-//! `throng-bench idle`: the memory of a connection that does nothing, as the slope between crowds.
+//! `throng-bench idle`: the memory of an idle connection, as the slope of memory over the number of connections.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,8 +12,7 @@ use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
 use crate::report::{Findings, Outcome};
 
-/// How long a crowd rests before memory is read: until keys of handshakes are thrown away and the
-/// allocator has given back what handshakes used.
+/// The idle time before memory is read, so that handshake keys are discarded and the allocator returns the memory of handshakes.
 const REST: Duration = Duration::from_secs(10);
 
 /// Resident bytes of the edge per connection.
@@ -24,10 +23,10 @@ const CORE_ANONYMOUS_BYTES_MAX: f64 = 3_000.0;
 /// The arguments of `throng-bench idle`.
 #[derive(Debug, clap::Args)]
 pub struct IdleArgs {
-    /// Sizes of the crowd at which memory is read, ascending
+    /// Numbers of connections at which memory is read, ascending
     #[arg(long, value_delimiter = ',', default_value = "1000,5000", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     connections: Vec<u32>,
-    /// Groups each of them has subscribed to
+    /// Groups to which each connection subscribes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     groups: u32,
     #[command(flatten)]
@@ -46,11 +45,11 @@ struct Row {
 struct Report {
     groups: u32,
     rows: Vec<Row>,
-    /// Resident bytes of the edge for each further connection.
+    /// Resident bytes of the edge per additional connection.
     bytes_per_connection: f64,
-    /// Resident bytes of all core nodes for each further member, pages of their store included.
+    /// Resident bytes of all core nodes per additional connection, including mapped pages of the store.
     core_bytes_per_connection: f64,
-    /// The same without the pages of the store.
+    /// The same without mapped files.
     core_anonymous_bytes_per_connection: f64,
 }
 

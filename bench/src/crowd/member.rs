@@ -1,4 +1,4 @@
-//! One client of a crowd.
+//! A minimal wire-level client, and the counters that all such clients share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,24 +20,24 @@ use crate::fanout::load::wire::Control;
 /// Bytes read at once.
 const READ_BYTES: usize = 4 * 1024;
 
-/// Refusals that are told in full.
+/// Only this many refusals are printed.
 const REFUSALS_TOLD: u64 = 5;
 
-/// What a crowd has heard, all of it together.
+/// Statistics of the frames that all members have received.
 #[derive(Debug)]
 pub struct Heard {
     began: Instant,
-    /// By group: messages acked.
+    /// Acked messages, by group.
     pub acked: Vec<AtomicU64>,
     pub refused: AtomicU64,
     pub delivered: AtomicU64,
-    /// Deliveries of what was delivered before.
+    /// Duplicate deliveries.
     pub repeated: AtomicU64,
-    /// Deliveries that do not follow the one before them.
+    /// Deliveries whose predecessor is not the last entry received.
     pub gaps: AtomicU64,
-    /// Members with something to ack, and since when.
+    /// The members that owe an ack: since when, and the member's number.
     pub unacked: Mutex<Vec<(Instant, usize)>>,
-    /// Microseconds from when a message was due to its deliveries.
+    /// Delivery latency, measured from the time when the message was due.
     pub late_us: Mutex<Histogram<u64>>,
 }
 
@@ -55,7 +55,7 @@ impl Heard {
         }))
     }
 
-    /// A body that says when it is due.
+    /// A body that starts with its due time.
     pub fn body(&self, due: Instant, size: usize) -> Bytes {
         let mut body = vec![b'x'; size.max(8)];
         let due = due.saturating_duration_since(self.began).as_micros();
@@ -72,24 +72,24 @@ impl Heard {
             .saturating_record(now.saturating_sub(due).max(1));
     }
 
-    /// An error has come. The first few say what is wrong; they may be tens of thousands.
+    /// Counts a refusal. Only the first few are printed, since there may be tens of thousands.
     fn refused(&self, error: &Error) {
         if self.refused.fetch_add(1, Ordering::Relaxed) < REFUSALS_TOLD {
             eprintln!("refused: {error:?}");
         }
     }
 
-    /// Messages acked, of all groups.
+    /// The acked messages of all groups.
     pub fn acked(&self) -> u64 {
         self.acked.iter().map(|acked| acked.load(Ordering::Relaxed)).sum()
     }
 }
 
-/// How far a member is in its channel.
+/// A member's position in its first channel.
 #[derive(Debug)]
 struct ChannelProgress {
     position: Position,
-    /// It is on the list of those with something to ack.
+    /// Whether the member is in the shared `unacked` list.
     listed: bool,
 }
 
@@ -105,7 +105,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Connects, joins groups and subscribes to the channel of each; sends go to the first.
+    /// Connects, joins `groups` and subscribes to the channel of each. Sends go to the first group, and count in `acked[first]`.
     pub async fn connect(
         factory: &Factory,
         number: usize,
@@ -143,12 +143,12 @@ impl Member {
             group: GroupId::new(&groups[0])?,
             channel,
             place,
-            // Those of entering are below.
+            // Above the request ids used for joining and subscribing.
             requests: 1_000,
         })
     }
 
-    /// Whether the connection still stands.
+    /// Whether the connection is still open.
     pub fn lives(&self) -> bool {
         self.link.ended().is_none()
     }
@@ -174,7 +174,7 @@ impl Member {
         self.say(send).await
     }
 
-    /// Acks what has arrived.
+    /// Acks all entries received so far.
     pub async fn ack(&mut self) -> Result<()> {
         let position = {
             let mut place = self.place.lock();
@@ -191,7 +191,7 @@ impl Member {
     }
 }
 
-/// Reads the control stream for as long as there is one.
+/// Counts the acks and refusals on the control stream until it ends.
 async fn answers(mut reader: FrameReader, heard: Arc<Heard>, group: usize) {
     while let Ok(Some(frame)) = reader.next().await {
         match Message::decode(&frame) {
@@ -204,7 +204,7 @@ async fn answers(mut reader: FrameReader, heard: Arc<Heard>, group: usize) {
     }
 }
 
-/// What the lanes of a member share.
+/// The state that the readers of a member's lanes share.
 struct Lanes {
     number: usize,
     channel: ChannelNumber,
@@ -222,7 +222,7 @@ async fn read_lane(mut lane: Box<dyn RecvHalf>, lanes: Arc<Lanes>) {
     let (mut buffer, mut begun) = (BytesMut::new(), false);
     while let Ok(true) = lane.read(&mut buffer, READ_BYTES).await {
         if !begun && !buffer.is_empty() {
-            // What the stream is for.
+            // Skip the stream type.
             buffer.advance(1);
             begun = true;
         }
@@ -232,7 +232,7 @@ async fn read_lane(mut lane: Box<dyn RecvHalf>, lanes: Arc<Lanes>) {
             }
         }
         if buffer.is_empty() {
-            // Very many members hold nothing between two messages.
+            // Free the buffer between messages, since there are very many members.
             buffer = BytesMut::new();
         }
     }

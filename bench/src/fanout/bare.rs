@@ -1,6 +1,5 @@
-//! Bare quinn as a fan-out server: a stream in from each publisher, one out to each subscriber, the
-//! bytes of a message shared by all. The least that any server on quinn must do, on the runtime that an
-//! edge has.
+//! A minimal fan-out server on quinn, as a lower bound for any such server. It has one stream per publisher and subscriber, shares each
+//! message's bytes among the subscribers, and uses the same runtime as an edge.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -34,7 +33,7 @@ struct Room {
 }
 
 impl Room {
-    /// Hands a message to everybody; whoever cannot take it is out.
+    /// Writes a frame to all subscribers, and removes those whose stream has failed.
     async fn publish(&self, frame: Bytes) {
         let mut subscribers = self.subscribers.lock().await;
         let mut gone = Vec::new();
@@ -63,7 +62,7 @@ pub fn run(args: &BareArgs) -> Result<()> {
         let room = Arc::new(Room::default());
         while let Some(incoming) = endpoint.accept().await {
             let room = room.clone();
-            // A connection that ends is its client's affair.
+            // Connection errors are ignored here; the client notices them.
             tokio::spawn(async move { serve(incoming, &room).await });
         }
         Ok(())

@@ -1,9 +1,8 @@
-//! The load: all publishers and subscribers of a run, in a process of its own.
+//! The load generator: all publishers and subscribers of a run, in a separate process.
 //!
-//! It connects, sends for a second what does not count, says `ready`, waits for `go`, sends every
-//! message when it is due, and reports the deliveries. On `probe` it sends one more message after a quiet second. The clients of peers are written here, down to what a
-//! subscriber needs: a library for each would bring its own buffering and its own cost to the side that
-//! must not be what is measured.
+//! It connects, warms up for a second, prints `ready`, waits for `go`, sends each message when it is due, and reports the deliveries. On
+//! `probe` it sends one more message after a quiet second. The peers' clients are minimal and written here, because client libraries would
+//! add their own buffering and CPU time to the measurement.
 
 mod centrifugo;
 mod mqtt;
@@ -29,20 +28,19 @@ use super::scenario::Scenario;
 /// How long deliveries may take after the last message was due.
 const GRACE: Duration = Duration::from_secs(15);
 
-/// How long everybody may take to connect and to get the first messages: very many handshakes take
-/// their time.
+/// The time for all clients to connect and receive the warm-up messages. It is long because there may be very many handshakes.
 const READY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The silence before the probe.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// Handshakes at a time: as many as a server answers without a Retry.
+/// Concurrent handshakes: as many as a server accepts without a QUIC Retry.
 pub const CONNECTING_MAX: usize = 32;
 
-/// The topic or subject of everything, and what the names of groups begin with.
+/// The topic, subject or channel on peers, and the prefix of group names on throng.
 pub const TOPIC: &str = "fanout";
 
-/// Where the load goes.
+/// The system under load, and how to reach it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Target {
     Throng { cluster: PathBuf },
@@ -52,7 +50,7 @@ pub enum Target {
     Centrifugo { addr: SocketAddr, ca: PathBuf },
 }
 
-/// A whole order for a load process.
+/// The complete input of a load process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Order {
     pub scenario: Scenario,
@@ -62,11 +60,11 @@ pub struct Order {
 /// The arguments of the load process.
 #[derive(Debug, clap::Args)]
 pub struct LoadArgs {
-    /// What to do, as JSON
+    /// The scenario and the target, as JSON
     order: String,
 }
 
-/// Who sends.
+/// A sending client of any of the systems.
 enum Publisher {
     Throng(throng::Publisher),
     Quinn(quic::Publisher),
@@ -86,7 +84,7 @@ impl Publisher {
         }
     }
 
-    /// Fails if something that was published was not taken.
+    /// For throng, waits for all acks and fails if a send failed. Does nothing for peers.
     async fn finish(&mut self) -> Result<()> {
         match self {
             Self::Throng(publisher) => publisher.finish().await,
@@ -95,7 +93,7 @@ impl Publisher {
     }
 }
 
-/// Runs the load. One thread: what it costs stays on the processors it was started on.
+/// Runs the load on a single thread, which inherits the CPU affinity of the process.
 pub fn run(args: &LoadArgs) -> Result<()> {
     let order: Order = serde_json::from_str(&args.order).context("reading the order")?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -202,7 +200,7 @@ async fn offer(scenario: &Scenario, meter: &Meter, publishers: &mut [Publisher])
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// Connects many, some at a time; what is made is in the order of the numbers.
+/// Runs `connect` for `0..count` with at most [`CONNECTING_MAX`] in flight, and returns the results in index order.
 pub async fn in_turns<T, F>(count: usize, mut connect: impl FnMut(usize) -> F) -> Result<Vec<T>>
 where
     T: Send + 'static,

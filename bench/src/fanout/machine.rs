@@ -1,14 +1,13 @@
-//! The machine, as its kernel tells of it: processor time and memory of processes, what others use,
-//! packets, and who runs where.
+//! CPU affinity, and the kernel's counters in `/proc`: CPU time and memory of processes, and the machine's busy time and packets.
 
 use std::fs;
 
 use anyhow::{Context, Result, bail};
 
-/// Ticks a second of `/proc/PID/stat`: `USER_HZ`, the same on every Linux.
+/// Clock ticks per second in `/proc`: `USER_HZ`, which does not depend on the kernel's configuration.
 const TICKS_PER_S: f64 = 100.0;
 
-/// The processors of servers, and those of the load.
+/// Disjoint sets of cores for the servers and for the load.
 #[derive(Debug, Clone)]
 pub struct Halves {
     pub servers: Vec<usize>,
@@ -43,7 +42,7 @@ fn pin(_: &[usize]) -> Result<()> {
 }
 
 impl Halves {
-    /// Half of the processors this process may use for each; at least two are needed.
+    /// Splits the cores that this thread may use in half. Fails with fewer than two.
     pub fn of_this_machine() -> Result<Self> {
         let all = all()?;
         if all.len() < 2 {
@@ -57,7 +56,7 @@ impl Halves {
     }
 }
 
-/// Does something on certain processors, which a process that is started there keeps.
+/// Runs `work` with this thread pinned to `cpus`. Processes that it starts inherit that affinity.
 pub fn on<R>(cpus: &[usize], work: impl FnOnce() -> Result<R>) -> Result<R> {
     let before = all()?;
     pin(cpus)?;
@@ -66,7 +65,7 @@ pub fn on<R>(cpus: &[usize], work: impl FnOnce() -> Result<R>) -> Result<R> {
     done
 }
 
-/// Seconds of processor time that processes have used, user and system.
+/// The user and system CPU time of these processes, in seconds.
 pub fn cpu_s(pids: &[u32]) -> Result<f64> {
     let mut ticks = 0;
     for pid in pids {
@@ -77,7 +76,7 @@ pub fn cpu_s(pids: &[u32]) -> Result<f64> {
 }
 
 fn process_ticks(stat: &str) -> Option<u64> {
-    // The name in brackets may hold spaces.
+    // The command name in parentheses may contain spaces.
     let (_, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_whitespace().skip(11);
     Some(fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?)
@@ -115,10 +114,10 @@ fn memory(pids: &[u32], field: &str) -> Result<u64> {
     Ok(bytes)
 }
 
-/// What the whole machine has done since it started.
+/// Machine-wide counters since boot.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Totals {
-    /// Seconds of user and system time, and time taken by a hypervisor.
+    /// User, system and steal time of all cores.
     pub busy_s: f64,
     /// UDP datagrams and TCP segments sent, loopback included.
     pub packets: u64,
@@ -152,7 +151,7 @@ fn busy_ticks(stat: &str) -> Option<u64> {
     Some(fields.first()? + fields.get(1)? + fields.get(2)? + fields.get(7)?)
 }
 
-/// A counter of a table whose lines come in pairs: names, then values.
+/// Reads a counter from `/proc/net/snmp`, where each protocol has a line of names and then a line of values.
 fn counter(table: &str, protocol: &str, name: &str) -> Option<u64> {
     let mut lines = table.lines().filter_map(|line| line.strip_prefix(protocol));
     let place = lines.next()?.split_whitespace().position(|field| field == name)?;

@@ -1,4 +1,4 @@
-//! Counts deliveries and how late they are, in the process that makes the load.
+//! Counts deliveries and records their latency, in the load process.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,24 +14,24 @@ use tokio::sync::Notify;
 use super::load::wire::Sink;
 use super::scenario::{STAMP_BYTES, Scenario};
 
-/// Messages before the ones that count are numbered from here.
+/// Warm-up messages are numbered from here.
 const WARM_UP: u32 = 1 << 31;
 
 /// The number of the message after a quiet second.
 const PROBE: u32 = u32::MAX;
 
-/// What a load saw.
+/// The load's results of one run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Seen {
     pub expected: u64,
     pub delivered: u64,
     /// Messages that did not reach each subscriber exactly once.
     pub uneven: u64,
-    /// Milliseconds from when a message was due to a delivery.
+    /// Delivery latency, measured from the time when a message was due.
     pub p50_ms: f64,
     pub p99_ms: f64,
     pub max_ms: f64,
-    /// Milliseconds until the last subscriber had a message, the median of the messages.
+    /// The median over the messages of the latency to their last subscriber.
     pub last_ms: f64,
     /// Seconds until the last message was published, and with throng acked.
     pub sent_s: f64,
@@ -121,7 +121,7 @@ impl Meter {
         }))
     }
 
-    /// From here on messages are due.
+    /// Starts the measurement, and returns the instant from which due times count.
     pub fn begin(&self) -> Instant {
         let now = Instant::now();
         let mut counts = self.counts.lock();
@@ -129,12 +129,12 @@ impl Meter {
         now
     }
 
-    /// The body of a message that counts.
+    /// The body of a measured message.
     pub fn body(&self, message: u32) -> Bytes {
         self.stamped(message, self.scenario.due(message))
     }
 
-    /// The body of a message before those.
+    /// The body of a warm-up message.
     pub fn warm_up(&self, message: u32) -> Bytes {
         self.stamped(WARM_UP + message, Duration::ZERO)
     }
@@ -152,7 +152,7 @@ impl Meter {
         body.into()
     }
 
-    /// The publisher of a body has its ack.
+    /// Records that the message with this body was acked.
     pub fn acked(&self, body: &[u8]) {
         let mut counts = self.counts.lock();
         if let Some(deliveries) = stamp(body).and_then(|(_, message)| counts.of(message)) {
@@ -160,7 +160,7 @@ impl Meter {
         }
     }
 
-    /// A body has reached a subscriber.
+    /// Records a delivery to one subscriber.
     pub fn received(&self, body: &[u8]) {
         let Some((due, message)) = stamp(body) else {
             return;
@@ -186,19 +186,19 @@ impl Meter {
         }
     }
 
-    /// Waits until so many messages before those that count have reached everybody.
+    /// Waits until this many warm-up messages have reached all their subscribers.
     pub async fn warmed(&self, messages: u32) {
         let owed = self.scenario.audience() as u64 * u64::from(messages);
         self.reached(|counts| counts.warm >= owed).await;
     }
 
-    /// Waits until everything owed has arrived.
+    /// Waits until the expected number of deliveries has arrived.
     pub async fn complete(&self) {
         let owed = self.scenario.expected();
         self.reached(|counts| counts.delivered >= owed).await;
     }
 
-    /// Waits until the acked probe has reached everybody, and returns the milliseconds from its ack to its first delivery.
+    /// Waits until the acked probe has reached all subscribers, and returns the milliseconds from its ack to its first delivery.
     pub async fn probe_held_ms(&self) -> f64 {
         let owed = self.scenario.audience() as u64;
         self.reached(|counts| counts.probe.count >= owed).await;
@@ -217,7 +217,7 @@ impl Meter {
         }
     }
 
-    /// What arrived so far.
+    /// The results so far.
     pub fn seen(&self) -> Seen {
         let counts = self.counts.lock();
         let mut last = Histogram::<u64>::new_with_bounds(1, 600_000_000, 3);

@@ -1,21 +1,21 @@
-//! A page about a run: bars with every single run as a dot, so that the spread can be seen.
+//! The HTML report of `fanout`: bar charts of the medians, with a dot for each run to show the spread.
 
 use std::fmt::Write as _;
 
 use super::report::{Report, Sample};
 use crate::report::spread;
 
-/// Pixels of the longest bar, and of the names before the bars.
+/// The widths of the longest bar and of the labels, in pixels.
 const BAR: f64 = 520.0;
 const NAMES: f64 = 150.0;
 
-/// Pixels of a line.
+/// The height of a row, in pixels.
 const LINE: f64 = 28.0;
 
-/// What a plot is of.
+/// Extracts the plotted value from a run.
 type Figure<'a> = &'a dyn Fn(&Sample) -> f64;
 
-/// A page that needs nothing else.
+/// Renders a self-contained HTML page.
 pub fn page(report: &Report, samples: &[Sample]) -> String {
     let mut page = format!(
         "<!doctype html><meta charset=\"utf-8\"><title>{0}</title>\

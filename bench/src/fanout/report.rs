@@ -1,4 +1,4 @@
-//! What came of all runs: medians by system, ratios, and what does not hold.
+//! The report of `fanout`: medians by system, ratios, and missed thresholds.
 
 use std::fmt::{self, Display};
 
@@ -15,36 +15,35 @@ use crate::report::spread;
 pub struct Sample {
     pub system: Kind,
     pub round: usize,
-    /// Microseconds of processor, user and system, of all server processes for each delivery.
+    /// User and system CPU time of all server processes.
     pub cpu_us_per_delivery: f64,
-    /// What of it core nodes used; 0 for a system without any.
+    /// The core nodes' part of that; 0 for a peer.
     pub core_us_per_delivery: f64,
-    /// Processors that the servers kept busy.
+    /// The mean number of cores that the servers kept busy.
     pub busy_cpus: f64,
-    /// Of the load's processors, what it used: near 1 it is the load that is late.
+    /// The load's utilization of its cores. Near 1, the load generator is the bottleneck.
     pub load_share: f64,
     /// Seconds from the first message due to the last delivery.
     pub wall_s: f64,
-    /// Resident bytes of all server processes for each connection: with everybody connected, less
-    /// before.
+    /// The growth of the servers' resident memory from before the first connection to the end of the warm-up, per connection.
     pub rss_per_conn: f64,
-    /// UDP datagrams or TCP segments, of both sides, for each delivery.
+    /// UDP datagrams and TCP segments in both directions.
     pub packets_per_delivery: f64,
-    /// Of the machine's processors, what others took.
+    /// The share of the machine's cores that other processes used.
     pub foreign_cpu: f64,
     pub seen: Seen,
 }
 
-/// Milliseconds until subscribers had a message, medians of the runs.
+/// Delivery latency in milliseconds; medians of the runs.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Delivery {
     pub p50: f64,
     pub p99: f64,
-    /// Until the last subscriber had a message, the median message.
+    /// The median over the messages of the latency to their last subscriber.
     pub last: f64,
 }
 
-/// A system over all its runs: medians, and the spread of what is compared.
+/// The medians of a system's runs, with the range of the CPU time and the total deliveries.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Row {
     pub system: Kind,
@@ -109,24 +108,24 @@ pub struct Skipped<S = Kind> {
     pub reason: String,
 }
 
-/// Everything, for people and programs.
+/// The result of the benchmark, printed as text or JSON.
 #[derive(Debug, Serialize)]
 pub struct Report {
     pub scenario: String,
     pub seconds: u32,
     pub rows: Vec<Row>,
-    /// Our processor time over theirs, by system.
+    /// throng's CPU time per delivery divided by each peer's.
     pub ratios: std::collections::BTreeMap<String, f64>,
     pub batching: Option<Batching>,
     pub skipped: Vec<Skipped>,
-    /// Runs that were done again because others used the machine.
+    /// Runs that were repeated because other processes used too much CPU time.
     pub void_runs: usize,
     pub failures: Vec<String>,
     pub wall_s: f64,
 }
 
 impl Report {
-    /// From all runs that count; `samples` may be in any order.
+    /// Summarizes the valid runs, which may be in any order, and applies the thresholds.
     pub fn new(scenario: &Scenario, systems: &[Kind], samples: &[Sample]) -> Self {
         let rows: Vec<Row> = systems.iter().filter_map(|kind| row(*kind, samples)).collect();
         let ours = rows.iter().find(|row| row.system == Kind::Throng);

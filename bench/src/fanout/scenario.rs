@@ -1,27 +1,26 @@
-//! What is sent to whom, and how a figure of it is named.
+//! The parameters of a fan-out load, and the schedule and delivery counts that follow from them.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Bytes of a body that say which message it is and when it was due.
+/// The prefix of a body that holds the message's due time (8 bytes) and number (4 bytes).
 pub const STAMP_BYTES: usize = 12;
 
 /// One load, the same for every system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scenario {
-    /// Clients that send, in turns.
+    /// Clients that send, round-robin.
     pub publishers: usize,
-    /// Clients that receive everything that is sent to their group.
+    /// Clients that receive every message of their group.
     pub subscribers: usize,
-    /// Groups with a channel each, among which subscribers and messages are dealt in turns; one for
-    /// every system but throng.
+    /// Groups with one channel each, to which subscribers and messages are assigned round-robin. Always 1 for peers.
     pub groups: usize,
-    /// Messages a second, of all publishers together.
+    /// Messages/s of all publishers together.
     pub rate: u32,
     /// Bytes of a body.
     pub size: usize,
-    /// Seconds for which messages are due.
+    /// The duration of the load.
     pub seconds: u32,
 }
 
@@ -38,12 +37,12 @@ impl Scenario {
         format!("fanout-{publishers}-{subscribers}-{rate}-{size}")
     }
 
-    /// Messages that are due.
+    /// The number of measured messages.
     pub fn messages(&self) -> u32 {
         self.rate * self.seconds
     }
 
-    /// Subscribers of each group: as many in each, or it is no scenario.
+    /// Subscribers per group. `subscribers` must be a multiple of `groups`.
     pub fn audience(&self) -> usize {
         self.subscribers / self.groups.max(1)
     }
@@ -53,17 +52,17 @@ impl Scenario {
         self.rate as usize > 30 * self.groups && self.audience() > 100
     }
 
-    /// Deliveries that are owed.
+    /// The expected number of deliveries.
     pub fn expected(&self) -> u64 {
         self.audience() as u64 * u64::from(self.messages())
     }
 
-    /// The group that a message or a subscriber is of.
+    /// The group of the message or subscriber with this number.
     pub fn group_of(&self, number: usize) -> usize {
         number % self.groups.max(1)
     }
 
-    /// When a message is due, from the beginning: an open loop, whatever became of those before it.
+    /// A message's send time from the start. The load is an open loop, so it does not depend on earlier acks.
     pub fn due(&self, message: u32) -> Duration {
         Duration::from_secs(1) * message / self.rate.max(1)
     }

@@ -1,4 +1,4 @@
-//! The systems that are compared: how each is started, found and ended.
+//! Finds, starts and stops the systems under comparison.
 
 use std::fmt;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -20,10 +20,10 @@ use crate::cluster::{Cluster, Pids};
 /// How long a server may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Between two looks at something that another process does.
+/// The interval between checks of whether a server listens.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// A system that fans out.
+/// A system under comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -37,7 +37,7 @@ pub enum Kind {
     Centrifugo,
 }
 
-/// Every peer, by the name it has on the command line.
+/// The systems that `--versus` accepts.
 const PEERS: [Kind; 6] = [
     Kind::Quinn,
     Kind::QuinnFewAcks,
@@ -74,7 +74,7 @@ impl FromStr for Kind {
 }
 
 impl Kind {
-    /// The program of the system, if this machine has it; why not, otherwise.
+    /// The path of the system's binary, or the reason why it is unavailable.
     pub fn program(self, throng: &Path) -> Result<PathBuf, String> {
         match self {
             Self::Throng if throng.is_file() => Ok(throng.to_owned()),
@@ -87,7 +87,7 @@ impl Kind {
     }
 }
 
-/// Looks along PATH, where Debian puts daemons, and where Go puts programs.
+/// Searches for a binary in `PATH`, `/usr/sbin` (Debian's daemons) and `~/go/bin`.
 pub fn found(name: &str) -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
@@ -98,7 +98,7 @@ pub fn found(name: &str) -> Result<PathBuf, String> {
         .ok_or_else(|| format!("{name} is not installed"))
 }
 
-/// A running system. It ends when it is dropped.
+/// A running system. Dropping it stops the system.
 #[derive(Debug)]
 pub enum Server {
     Throng(Box<Cluster>),
@@ -149,7 +149,7 @@ impl Server {
         })
     }
 
-    /// Where a load finds it.
+    /// How a load connects to this server.
     pub fn target(&self) -> Target {
         match self {
             Self::Throng(cluster) => Target::Throng {

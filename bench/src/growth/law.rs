@@ -16,15 +16,15 @@ const ENTRY_OVERHEAD: f64 = 101.0;
 /// Edges that one core node can feed (`FEED_LANES_MAX`).
 const FEEDS_OF_A_NODE: f64 = 1_024.0;
 
-/// What is asked of a system, a second.
+/// A load, in rates per second.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Load {
-    /// Messages sent.
+    /// Messages sent per second.
     pub messages: f64,
     pub subscribers: f64,
-    /// Messages that each subscriber gets.
+    /// Messages per second that each subscriber receives.
     pub each: f64,
-    /// How much of that really came a second.
+    /// The achieved rate relative to the nominal one.
     pub pace: f64,
 }
 
@@ -33,8 +33,8 @@ impl Load {
         self.subscribers * self.each * self.pace
     }
 
-    /// Datagrams with which clients acknowledge deliveries: one for all that come within the delay that an
-    /// edge asks for, and within so many datagrams.
+    /// QUIC ACK datagrams per second. One ACK covers the deliveries within the ack delay that an edge requests, up to
+    /// `CLIENT_ACK_DATAGRAMS` of them.
     pub fn acknowledgements(&self) -> f64 {
         let Range { start, end } = CLIENT_ACK_DELAY;
         let delay_s = (start + end).as_secs_f64() / 2.0;
@@ -42,7 +42,7 @@ impl Load {
         self.deliveries() / at_once
     }
 
-    /// What the law multiplies its figures with.
+    /// The regressors: the values that the model multiplies by its coefficients.
     fn shape(&self) -> [f64; FIGURES] {
         [
             1.0,
@@ -53,20 +53,20 @@ impl Load {
     }
 }
 
-/// Figures of the law.
+/// The number of the model's coefficients.
 const FIGURES: usize = 4;
 
-/// Processors = `idle_cpus` + `us_per_message` × messages + `us_per_delivery` × deliveries +
-/// `us_per_acknowledgement` × acknowledgements, all of them a second.
+/// The fitted model: busy cores = `idle_cpus` + `us_per_message` × messages/s + `us_per_delivery` × deliveries/s + `us_per_acknowledgement`
+/// × acknowledgements/s.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Law {
-    /// Processors of three core nodes and an edge that do nothing.
+    /// The cores that three idle core nodes and an idle edge use.
     pub idle_cpus: f64,
-    /// Microseconds of processor for a message, whoever gets it.
+    /// CPU time per message, independent of its audience.
     pub us_per_message: f64,
-    /// Microseconds of processor for a delivery.
+    /// CPU time per delivery.
     pub us_per_delivery: f64,
-    /// Microseconds of processor for the transport's acknowledgement of deliveries.
+    /// CPU time per QUIC ACK from a client.
     pub us_per_acknowledgement: f64,
 }
 
@@ -81,7 +81,7 @@ impl fmt::Display for Law {
 }
 
 impl Law {
-    /// The law that fits best, by relative error; none if the loads do not tell its figures apart.
+    /// Minimizes the squared relative error. Returns `None` if the loads do not determine all coefficients.
     pub fn fit(measured: &[(Load, f64)]) -> Option<Self> {
         let (mut normal, mut right) = ([[0.0; FIGURES]; FIGURES], [0.0; FIGURES]);
         for (load, cpus) in measured {
@@ -102,7 +102,7 @@ impl Law {
         })
     }
 
-    /// Processors that a load keeps busy.
+    /// The predicted number of busy cores.
     pub fn cpus(&self, load: &Load) -> f64 {
         let [idle, messages, deliveries, acknowledgements] = load.shape();
         let busy_us = self.us_per_message * messages
@@ -112,12 +112,12 @@ impl Law {
     }
 }
 
-/// Solves linear equations by elimination; none if they do not say enough.
+/// Gauss-Jordan elimination with partial pivoting. Returns `None` if the system is singular.
 fn solve(mut lines: [[f64; FIGURES]; FIGURES], mut right: [f64; FIGURES]) -> Option<[f64; FIGURES]> {
     for step in 0..FIGURES {
         let size = |line: &usize| lines[*line][step].abs();
         let best = (step..FIGURES).max_by(|one, other| size(one).total_cmp(&size(other)))?;
-        // Beside what was there before anything was taken from it, a rest of rounding is nothing.
+        // A pivot that is tiny relative to its column is only a rounding residue.
         let most = lines.iter().map(|line| line[step].abs()).fold(0.0, f64::max);
         if lines[best][step].abs() <= 1e-12 * most.max(1e-12) {
             return None;
@@ -148,7 +148,7 @@ pub struct Projection {
     pub edge_cpus: f64,
     /// Resident memory that all server processes grow by.
     pub gib: f64,
-    /// Bytes a second that the leader of the channel sends to edges.
+    /// Bytes per second that the channel's leader sends to edges.
     pub core_egress_bytes_per_s: f64,
     /// Hops from the leader to an edge: 1 while a node feeds every edge itself.
     pub relay_depth: f64,

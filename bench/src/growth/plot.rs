@@ -1,18 +1,18 @@
-//! A page about growth: what a delivery costs and when the last subscriber has it, over the audience.
+//! The HTML report of `growth`: CPU time per delivery and latency to the last subscriber, by audience size.
 
 use std::fmt::Write as _;
 
 use super::{Growth, Measured};
 
-/// Pixels of a plot, and of the margin for its figures.
+/// The size of a plot and of its left margin, in pixels.
 const WIDTH: f64 = 560.0;
 const HEIGHT: f64 = 240.0;
 const MARGIN: f64 = 60.0;
 
-/// What a plot is of.
+/// Extracts the plotted value from a point.
 type Figure<'a> = &'a dyn Fn(&Measured) -> f64;
 
-/// A page that needs nothing else.
+/// Renders a self-contained HTML page.
 pub fn page(growth: &Growth) -> String {
     let mut page = "<!doctype html><meta charset=\"utf-8\"><title>growth</title>\
                     <style>body{font:15px sans-serif;margin:2em;max-width:60em}text{font:12px sans-serif}\
@@ -64,7 +64,7 @@ pub fn page(growth: &Growth) -> String {
     page
 }
 
-/// The points of one group over their audiences, which are on a scale of powers of ten.
+/// Plots the single-group points over their audience size, on a logarithmic axis.
 fn over_audience(growth: &Growth, figure: Figure<'_>) -> String {
     let shown: Vec<&Measured> = growth
         .points

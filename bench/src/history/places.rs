@@ -1,4 +1,4 @@
-//! Where people read: the channels of a trace, how long they are, and how long their messages are.
+//! The messages of the history benchmark, from a trace or synthetic, and the readers' random starting positions.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,42 +10,42 @@ use serde::Deserialize;
 use throng_client::ChannelId;
 use throng_protocol::limits::BODY_BYTES_MAX;
 
-/// Channels of a community without a trace, as many as a real one has.
+/// The number of synthetic channels, as in a real community.
 const CHANNELS: usize = 35;
-/// Bytes of their messages: the mean of real ones.
+/// The mean size of synthetic messages, as of real ones.
 const BYTES: usize = 235;
-/// Messages that each channel of a trace has at least here, if it has so many.
+/// Sampling always keeps this many of a channel's first messages.
 const LEAST: usize = 10;
 
-/// A line of a trace, as far as it matters here.
+/// The fields of a trace line that this benchmark uses.
 #[derive(Debug, Deserialize)]
 struct Line {
     ch: ChannelId,
     len: usize,
 }
 
-/// A message.
+/// The position of a message.
 #[derive(Debug, Clone)]
 pub struct Place {
     pub channel: ChannelId,
     pub seq: u64,
 }
 
-/// Messages in their order.
+/// The messages to send, in order.
 #[derive(Debug)]
 pub struct Places {
     channels: Vec<ChannelId>,
-    /// The channel of each, and its length.
+    /// Each message's index in `channels`, and its size in bytes.
     messages: Vec<(usize, usize)>,
 }
 
 impl Places {
-    /// So many messages of a trace, plain or packed with gzip.
+    /// Samples about `count` messages from a trace, plain or gzip.
     pub fn of_trace(path: &Path, count: usize) -> Result<Self> {
         let lines: Vec<Line> = crate::trace::read(path)?;
         let mut numbers: BTreeMap<&ChannelId, (usize, usize)> = BTreeMap::new();
         let (mut channels, mut messages) = (Vec::new(), Vec::new());
-        // As many as are wanted, evenly, and the first ones of each channel.
+        // Keep evenly spaced lines, and the first ones of each channel.
         let step = lines.len().div_ceil(count).max(1);
         for (place, line) in lines.iter().enumerate() {
             let next = numbers.len();
@@ -61,7 +61,7 @@ impl Places {
         Ok(Self { channels, messages })
     }
 
-    /// So many messages of a community whose channels have sizes by a power law.
+    /// Generates about `count` messages in channels whose sizes follow a power law.
     pub fn made_up(count: usize) -> Self {
         let channel =
             |number: usize| ChannelId::new(&format!("channel-{number}")).expect("invariant: a valid name");
@@ -90,14 +90,14 @@ impl Places {
         self.messages.len()
     }
 
-    /// Each with its channel and its length.
+    /// Each message's channel and size in bytes.
     pub fn messages(&self) -> impl Iterator<Item = (&ChannelId, usize)> {
         self.messages
             .iter()
             .map(|(channel, bytes)| (&self.channels[*channel], *bytes))
     }
 
-    /// Where so many people begin to read: each message is as likely as any other.
+    /// Draws `count` starting positions, uniformly over all messages.
     pub fn draw(&self, rng: &mut StdRng, count: usize) -> Vec<Place> {
         let mut lengths = vec![0; self.channels.len()];
         let mut seqs = Vec::with_capacity(self.messages.len());

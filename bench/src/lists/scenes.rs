@@ -31,7 +31,7 @@ const MENTIONS: u32 = 10;
 const DELETIONS: u32 = 10;
 const WRITERS: usize = 50;
 
-/// The writers send whatever is due at this interval.
+/// The writers send the messages that are due at this interval.
 const WRITE_TICK: Duration = Duration::from_millis(10);
 
 /// Unacknowledged messages of all writers. A slower cluster lowers the rate instead of growing a backlog.

@@ -1,4 +1,4 @@
-//! Asking what is unread: each answer is compared with the recount, and the records that it reads are counted.
+//! Runs unread queries, checks each result against the independent recount, and counts the records that it reads.
 
 use std::cell::Cell;
 use std::time::Instant;
@@ -17,39 +17,39 @@ use throng_state::{View, ViewError, query};
 
 use super::talk::Recount;
 
-/// The longest answer that is told apart from longer ones, nanoseconds.
+/// The upper bound of the latency histogram.
 const ANSWER_NS_MAX: u64 = 10_000_000_000;
 
-/// A channel that is asked about.
+/// A channel to query, with its expected counts.
 #[derive(Debug)]
 pub struct Asked {
     pub channel: ChannelNumber,
     pub epoch: Epoch,
     pub recount: Recount,
-    /// The reader's right.
+    /// The reader's grant.
     pub claims: GrantClaims,
 }
 
-/// What the reader has read.
+/// The reader's read state.
 #[derive(Debug, Clone, Copy)]
 pub enum Read {
-    /// Up to a place, after having joined before the first message.
+    /// Joined before the first message, and has a read position.
     UpTo,
-    /// Nothing since joining at some moment. The place of that moment in the log is searched for.
+    /// Has read nothing since joining, so the query must search the log for the join time.
     Nothing,
 }
 
-/// What answers cost.
+/// The cost of a query.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Cost {
-    /// Records read for an answer, also those that are not there.
+    /// Records read per query, including lookups of absent keys.
     pub records_mean: f64,
     pub records_max: u64,
     pub p50_us: f64,
     pub p99_us: f64,
 }
 
-/// Answers so far.
+/// Accumulated statistics of queries.
 #[derive(Debug)]
 pub struct Answers {
     records: u64,
@@ -58,7 +58,7 @@ pub struct Answers {
     pub wrong: u64,
 }
 
-/// Counts the records that pass.
+/// A view that counts the records read through it.
 struct Counting<'a> {
     view: &'a dyn View,
     records: Cell<u64>,
@@ -90,7 +90,6 @@ impl View for Counting<'_> {
 }
 
 impl Answers {
-    /// None yet.
     pub fn new() -> Result<Self> {
         Ok(Self {
             records: 0,
@@ -100,7 +99,7 @@ impl Answers {
         })
     }
 
-    /// Asks once, at a random place.
+    /// Runs and records one query with a random read position or join time.
     pub fn ask(&mut self, reader: &StateReader, of: &Asked, read: Read, random: &mut StdRng) -> Result<()> {
         let head = of.recount.head();
         let place = Seq(random.random_range(0..=head.0));
@@ -145,12 +144,11 @@ impl Answers {
         Ok(())
     }
 
-    /// How many there are.
+    /// The number of queries recorded.
     pub fn count(&self) -> u64 {
         self.took_ns.len()
     }
 
-    /// What they cost.
     pub fn cost(&self) -> Cost {
         let us = |quantile| self.took_ns.value_at_quantile(quantile) as f64 / 1_000.0;
         Cost {

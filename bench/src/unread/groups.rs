@@ -1,5 +1,4 @@
-//! Groups as their management shard has them. Members and channels come about by commands, and a grant is made from what the
-//! shard knows of a member.
+//! Groups on a real management shard. Commands create the members and channels, and grants are built from the shard's state.
 
 use anyhow::{Context, Result, bail, ensure};
 use throng_protocol::cluster::MEMBERS_PAGE_MAX;
@@ -14,9 +13,9 @@ use throng_state::query::{self, Standing};
 
 use super::replica::Replica;
 
-/// The management shard, as a cluster numbers its first one.
+/// The id of a cluster's first management shard.
 const MANAGEMENT: ShardId = ShardId(1);
-/// Whoever creates a group, and so may do everything there.
+/// The creator of every group, who has all permissions.
 pub const CREATOR: UserNumber = UserNumber(1);
 /// The time of the first command, Unix milliseconds. It is the same in every run, so that every run writes the same bytes.
 pub const BEGIN_MS: u64 = 1_700_000_000_000;
@@ -29,7 +28,7 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// None yet.
+    /// Opens an empty management shard.
     pub async fn begin(node: &NodeStore) -> Result<Self> {
         Ok(Self {
             management: Replica::begin(node, MANAGEMENT, Plane::Management).await?,
@@ -37,7 +36,7 @@ impl Groups {
         })
     }
 
-    /// Makes a group of so many members, whose numbers begin with that of the [`CREATOR`].
+    /// Creates a group with `members` members, numbered from [`CREATOR`].
     pub async fn create(&mut self, name: &str, members: u64) -> Result<GroupId> {
         let (app, group) = (self.app.clone(), GroupId::new(name)?);
         let create = ManagementCommand::CreateGroup {
@@ -65,7 +64,7 @@ impl Groups {
         Ok(group)
     }
 
-    /// Makes a channel, and has a message shard open its log.
+    /// Creates a channel, and delivers the outbox record that opens its log on the message shard.
     pub async fn create_channel(
         &mut self,
         group: &GroupId,
@@ -103,7 +102,7 @@ impl Groups {
         Ok(number)
     }
 
-    /// What the grant of a member says now.
+    /// The claims of a fresh grant for a member.
     pub fn grant(&self, group: &GroupId, number: UserNumber) -> Result<GrantClaims> {
         let standing = query::standing(self.management.reader(), &self.app, group, number)?;
         let Standing::Member {

@@ -1,5 +1,4 @@
-//! A replica of one shard on a real store. It applies entries in batches, as openraft has it apply them; it keeps no log,
-//! and there are no others.
+//! A standalone replica of one shard on a real store. It applies entries in batches as under openraft, but has no Raft log or peers.
 
 use std::sync::Arc;
 
@@ -14,12 +13,11 @@ use throng_raft_store::types::{Entry, log_id};
 use throng_raft_store::{CommandBytes, NodeStore, Notice, Observer, Shard, StateReader};
 use throng_state::{Command, query};
 
-/// The level of every shard here. What is unread is counted from the second level on.
+/// The cluster version of all shards here. Unread counts need version 2.
 pub const LEVEL: Level = Level::SECOND;
-/// The only leader there ever is.
+/// The Raft term of all entries.
 const TERM: u64 = 1;
 
-/// The replica.
 #[derive(Debug)]
 pub struct Replica {
     shard: Shard,
@@ -27,7 +25,7 @@ pub struct Replica {
     last: u64,
 }
 
-/// Nobody follows what is applied.
+/// An observer that ignores all notifications.
 #[derive(Debug)]
 struct Nobody;
 
@@ -37,7 +35,7 @@ impl Observer for Nobody {
 }
 
 impl Replica {
-    /// An empty shard of [`LEVEL`].
+    /// Opens an empty shard and raises it to [`LEVEL`].
     pub async fn begin(node: &NodeStore, shard: ShardId, plane: Plane) -> Result<Self> {
         let shard = node.shard(shard, plane, Arc::new(Nobody)).await?;
         let mut replica = Self { shard, last: 0 };
@@ -47,12 +45,11 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Its number.
     pub fn number(&self) -> ShardId {
         self.shard.reader.shard()
     }
 
-    /// What it has applied.
+    /// Reads the applied state.
     pub fn reader(&self) -> &StateReader {
         &self.shard.reader
     }
@@ -75,7 +72,7 @@ impl Replica {
         applied.context("applying commands")
     }
 
-    /// Waits until everything that was applied is on the disk.
+    /// Waits until all applied state is on disk.
     pub async fn settle(&mut self) -> Result<()> {
         let mut builder = self.shard.state_machine.get_snapshot_builder().await;
         builder.build_snapshot().await.context("waiting for the disk")?;

@@ -1,11 +1,10 @@
-//! What is written for a message in a group of two and in one of very many.
+//! Compares the writes per message in a group of two and in a very large group.
 //!
-//! A message shard knows no members: a grant tells it of the sender, and of nobody else. So the members are where they are
-//! decided about, on the management shard that both groups have in common, and the two channels get the same messages. Each
-//! channel has a message shard of its own, because records name the place of their entry in the log of the shard.
+//! A message shard stores no members; it sees only the sender's grant. So the members exist only on the management shard, which both groups
+//! share. Both channels get the same messages, on separate message shards because records contain their entry's Raft log index.
 //!
-//! The one thing that differs is a number: the version of the group, which each join raises. Grants name it, and with them the
-//! commands in the log; so do mentions of everybody. It takes one byte in a small group and three in one of a million.
+//! Only the group version differs, which each join raises. It appears in grants, and thus in logged commands, and in @all mentions. Its
+//! varint takes one byte in a small group and three in a group of a million.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -22,21 +21,21 @@ use super::replica::{LEVEL, Replica};
 
 /// Members of the small group.
 const FEW: u64 = 2;
-/// Messages of each kind. The first ones write more: a shard notes the time, and a log has its beginning.
+/// Messages of each kind. The first ones write more, because they initialize the shard's clock and the channel's log.
 const MESSAGES: u64 = 1_000;
-/// Between two messages, milliseconds.
+/// The time between two messages.
 const STEP_MS: u64 = 1_000;
-/// As long as the bodies of other measurements.
+/// A body of the size that the other benchmarks use.
 const BODY: &[u8] = &[b'x'; 256];
 
-/// What one message writes at each replica, on average.
+/// The mean writes of one message on each replica.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Written {
-    /// Records of the state that are written or removed.
+    /// State records put or deleted.
     pub records: f64,
     /// Bytes of their keys and values.
     pub bytes: f64,
-    /// Bytes of the command in the log of the shard.
+    /// The size of the command in the Raft log.
     pub log_bytes: f64,
 }
 
@@ -47,7 +46,7 @@ pub struct BySize {
     pub many: Written,
 }
 
-/// What does not depend on how many members there are.
+/// The writes per message, which must not depend on the group's size.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct GroupSize {
     /// Members of the small group.
@@ -55,17 +54,17 @@ pub struct GroupSize {
     /// Members of the large one.
     pub many: u64,
     pub message: BySize,
-    /// A message that mentions everybody.
+    /// An @all message.
     pub mention_all: BySize,
 }
 
 impl GroupSize {
-    /// Whether the state gets as many records and bytes in both groups.
+    /// Whether both groups write the same number of state records and, for plain messages, bytes.
     pub fn is_equal(&self) -> bool {
         let Self {
             message, mention_all, ..
         } = self;
-        // Bytes of a mention are not compared: it names the version of the group, and a greater number takes more of them.
+        // The bytes of a mention are not compared: it contains the group version, whose encoding grows with its value.
         (message.few.records, message.few.bytes) == (message.many.records, message.many.bytes)
             && mention_all.few.records == mention_all.many.records
     }
@@ -79,14 +78,14 @@ struct Alone {
     sent: u64,
 }
 
-/// Makes both groups and measures.
+/// Creates both groups and measures their writes.
 pub async fn measure(
     node: &NodeStore,
     groups: &mut Groups,
     shards: [ShardId; 2],
     many: u64,
 ) -> Result<GroupSize> {
-    // Names of one length, since entries and records hold them.
+    // The names have equal lengths, because commands and records contain them.
     let mut few = Alone::begin(node, groups, shards[0], "few-members", FEW).await?;
     let mut all = Alone::begin(node, groups, shards[1], "all-members", many).await?;
     Ok(GroupSize {
@@ -121,7 +120,7 @@ impl Alone {
         })
     }
 
-    /// Sends messages, and tells what one of them writes.
+    /// Applies [`MESSAGES`] messages, and returns their mean writes.
     async fn send(&mut self, to_all: bool) -> Result<Written> {
         let (mut records, mut bytes, mut log_bytes) = (0, 0, 0);
         for _ in 0..MESSAGES {

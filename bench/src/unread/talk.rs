@@ -1,7 +1,7 @@
-//! What is said in a channel, decided by a seed, and beside it for each entry whether it counts as unread for the [`READER`].
+//! A seeded generator of a channel's entries, which also records whether each counts as unread for the [`READER`].
 //!
-//! That is written down when an entry is thought of, and counted one by one. So it shares nothing with the state machine, whose
-//! answers are compared with it.
+//! The flags are set when an entry is generated or removed, and summed naively. The recount thus shares no code with the state machine that
+//! it checks.
 
 use std::sync::Arc;
 
@@ -15,62 +15,62 @@ use throng_state::command::{AppendMessage, ChangeMessage, MessageCommand};
 
 use super::groups::CREATOR;
 
-/// Whose unread messages are counted.
+/// The user whose unread messages are counted.
 pub const READER: UserNumber = UserNumber(2);
-/// Between two entries, milliseconds: ten million messages are those of some thirty hours. Keys of idempotency expire after two
-/// days, and to remove them would take a fifth of the time of filling.
+/// The time between two entries. Ten million messages then span about 30 hours, so no idempotency key expires (after two days); removing
+/// keys would take a fifth of the fill time.
 const STEP_MS: u64 = 10;
-/// One message of so many is the reader's own.
+/// One in this many messages is forced to be the reader's own.
 const OWN: u32 = 20;
-/// One message of so many is for some members alone.
+/// One in this many messages is targeted: visible only to some members.
 const FOR_SOME: u32 = 20;
-/// Members whom such a message is for. The reader is the first of them every other time.
+/// Recipients of a targeted message. Half of the time the reader is put first among them.
 const TARGETS: usize = 3;
-/// One message of so many is sent so that it does not count.
+/// One in this many messages is flagged not to count as unread.
 const UNCOUNTED: u32 = 20;
-/// One entry of so many takes an earlier message back.
+/// One in this many steps tries to recall or delete an earlier message.
 const TAKEN_BACK: u32 = 50;
-/// One of so many of those is a deletion by the creator of the group, and not a recall by the sender.
+/// One in this many removals of an untargeted message is a deletion by the group's creator; the others are recalls by the sender.
 const DELETED: u32 = 4;
-/// A short line: what is counted does not depend on what was said.
+/// A short body, since counts do not depend on the content.
 const BODY: &[u8] = b"a line of some forty bytes, as people say";
 
-/// A channel in which something is said.
+/// The entry generator of one channel.
 #[derive(Debug)]
 pub struct Talk {
     random: StdRng,
     pub channel: ChannelNumber,
     pub epoch: Epoch,
-    /// Those of the members who write, the creator's and the reader's first.
+    /// The senders' grants, starting with the creator's and the reader's.
     grants: Arc<[GrantClaims]>,
-    /// The time of the entry before the first.
+    /// The time before the first entry, in Unix milliseconds.
     begin_ms: u64,
     entries: Vec<Said>,
     messages: u64,
 }
 
-/// An entry, as far as it matters here.
+/// The state of an entry that the generator and the recount need.
 #[derive(Debug, Clone, Copy)]
 struct Said {
-    /// The place of its sender's grant.
+    /// The index of the sender's grant.
     by: u16,
-    /// Whether the reader has it among the unread ones.
+    /// Whether it counts as unread for the reader.
     unread: bool,
     is_for_some: bool,
-    /// Whether it is a message that nobody has taken back.
+    /// Whether it is a message that has not been recalled or deleted.
     stands: bool,
 }
 
-/// How many messages the reader has not read, for each place of a channel.
+/// The reader's expected unread count for every read position.
 #[derive(Debug)]
 pub struct Recount {
-    /// How many come after the entry with this seq; 0 is the place before the first.
+    /// The unread messages after each `seq`; index 0 is before the first entry.
     after: Vec<u32>,
     begin_ms: u64,
 }
 
 impl Talk {
-    /// An empty channel, whose first entry comes after a time.
+    /// An empty channel, whose first entry follows `begin_ms`.
     pub fn begin(
         seed: u64,
         channel: ChannelNumber,
@@ -89,12 +89,11 @@ impl Talk {
         }
     }
 
-    /// How many messages there are; changes to them are entries as well, and no messages.
+    /// The number of messages, which excludes recalls and deletions.
     pub fn messages(&self) -> u64 {
         self.messages
     }
 
-    /// How many entries there are.
     pub fn entries(&self) -> u64 {
         self.entries.len() as u64
     }
@@ -104,7 +103,7 @@ impl Talk {
         self.begin_ms + self.entries() * STEP_MS
     }
 
-    /// The next entry.
+    /// Generates the command for the next entry.
     pub fn next(&mut self) -> Command {
         if self.random.random_ratio(1, TAKEN_BACK)
             && let Some(change) = self.take_back()
@@ -119,7 +118,7 @@ impl Talk {
             true => READER.0 - CREATOR.0,
             false => self.random.random_range(0..self.grants.len() as u64),
         };
-        // Below the number of grants, which fits.
+        // An index of `grants`, which has far fewer than 2^16 items.
         let by = by as u16;
         let targets = match self.random.random_ratio(1, FOR_SOME) {
             true => self.targets(),
@@ -176,12 +175,12 @@ impl Talk {
         qualities.boxed()
     }
 
-    /// Takes back any message of the log; `None` if that is not one, or is taken back already.
+    /// Recalls or deletes a random entry. Returns `None` if that entry is not a message or is already removed.
     fn take_back(&mut self) -> Option<Command> {
         let place = self.random.random_range(0..self.entries.len().max(1));
         let said = self.entries.get_mut(place).filter(|said| said.stands)?;
         (said.stands, said.unread) = (false, false);
-        // The creator may not read what is for others, nor delete it.
+        // The creator can neither read nor delete a message that targets others.
         let deletes = !said.is_for_some && self.random.random_ratio(1, DELETED);
         let (change, by) = match deletes {
             true => (Change::Delete, 0),
@@ -208,12 +207,12 @@ impl Talk {
         })))
     }
 
-    /// The right of the [`READER`].
+    /// The grant of the [`READER`].
     pub fn reader(&self) -> GrantClaims {
         self.grants[(READER.0 - CREATOR.0) as usize].clone()
     }
 
-    /// Counts what the reader has not read, from the end on.
+    /// Computes the expected unread counts as suffix sums.
     pub fn recount(&self) -> Recount {
         let mut after = vec![0; self.entries.len() + 1];
         for (place, said) in self.entries.iter().enumerate().rev() {
@@ -232,7 +231,7 @@ impl Recount {
         Seq(self.after.len() as u64 - 1)
     }
 
-    /// How many messages after a place are unread.
+    /// The number of unread messages after `seq`.
     pub fn after(&self, seq: Seq) -> u64 {
         let count = usize::try_from(seq.0)
             .ok()

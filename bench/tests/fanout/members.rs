@@ -1,4 +1,4 @@
-//! A run of `throng-bench members` at a size where only counts are judged, so the machine's speed does not matter.
+//! A run of `throng-bench members` at a size where only counts are checked, so the machine's speed does not matter.
 
 use crate::{can_start_clusters, run};
 

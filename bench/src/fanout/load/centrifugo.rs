@@ -1,5 +1,4 @@
-//! Clients of a Centrifugo server: its protobuf protocol over a WebSocket over TLS, as its own SDKs
-//! speak it, down to what a subscriber needs.
+//! Minimal Centrifugo clients. Like its own SDKs, they use its protobuf protocol over WebSocket and TLS.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -15,22 +14,22 @@ use super::{TOPIC, in_turns};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
-/// Bytes of the answer to an upgrade at most.
+/// The size limit of the HTTP upgrade response.
 const UPGRADED_MAX: usize = 4_096;
 
-/// Of WebSocket: a whole binary message, and a ping with its answer.
+/// WebSocket opcodes.
 const BINARY: u8 = 2;
 const PING: u8 = 9;
 const PONG: u8 = 10;
 
-/// Of the protocol: field numbers of `Command` and `Reply`.
+/// Protobuf field numbers of `Command` and `Reply`.
 const ID: u32 = 1;
 const ERROR: u32 = 2;
 const PUSH: u32 = 4;
 const CONNECT: u32 = 4;
 const SUBSCRIBE: u32 = 5;
 const PUBLISH: u32 = 7;
-/// Of `Push` and of its `Publication`.
+/// Protobuf field numbers of `Push` and `Publication`.
 const PUBLICATION: u32 = 4;
 const DATA: u32 = 4;
 
@@ -46,7 +45,7 @@ impl Publisher {
     }
 }
 
-/// Connects everybody.
+/// Connects all subscribers and publishers, and returns the publishers.
 pub async fn connect(
     scenario: &Scenario,
     addr: SocketAddr,
@@ -107,7 +106,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Sends a command and waits for its answer.
+    /// Sends a command and waits for its reply.
     async fn ask(&mut self, kind: u32, request: &[u8]) -> Result<()> {
         self.command(kind, request).await?;
         let number = self.commands;
@@ -134,7 +133,7 @@ impl Connection {
         self.say(BINARY, &delimited).await
     }
 
-    /// Answers the pings that have come, without waiting for more; a refusal of what was published fails.
+    /// Handles the frames that have already arrived, without waiting: answers pings, and fails if a publication was refused.
     async fn answer_what_came(&mut self) -> Result<()> {
         loop {
             let read = tokio::time::timeout(Duration::ZERO, self.stream.read_buf(&mut self.buffer)).await;
@@ -163,13 +162,13 @@ impl Connection {
         }
     }
 
-    /// A frame, masked as those of clients are.
+    /// Writes a WebSocket frame, masked as required of clients.
     async fn say(&mut self, kind: u8, payload: &[u8]) -> Result<()> {
         self.stream.write_all(&framed(kind, payload)).await?;
         self.stream.flush().await.context("writing to the server")
     }
 
-    /// What the next frame brings.
+    /// Reads the next frame and returns its replies.
     async fn hear(&mut self) -> Result<Vec<Reply>> {
         loop {
             if let Some(frame) = frame(&mut self.buffer) {
@@ -180,7 +179,7 @@ impl Connection {
         }
     }
 
-    /// What a frame brings; pings of both layers are answered.
+    /// Decodes the replies in a frame, and answers WebSocket and Centrifugo pings.
     async fn replies_of(&mut self, (kind, payload): (u8, Bytes)) -> Result<Vec<Reply>> {
         match kind {
             BINARY => {
@@ -227,7 +226,7 @@ fn framed(kind: u8, payload: &[u8]) -> BytesMut {
     frame
 }
 
-/// The next whole frame of a server: those are not masked, and not in pieces with this server.
+/// Takes the next complete frame from the buffer. Server frames are unmasked, and Centrifugo does not fragment them.
 fn frame(buffer: &mut BytesMut) -> Option<(u8, Bytes)> {
     let (&first, &second) = (buffer.first()?, buffer.get(1)?);
     let (length, head) = match second {
@@ -251,7 +250,7 @@ enum Reply {
     Ping,
 }
 
-/// The replies of a message, each with its length before it.
+/// Decodes the length-prefixed replies in a WebSocket message.
 fn replies(message: &Bytes) -> Result<Vec<Reply>> {
     let (mut rest, mut found) = (message.clone(), Vec::new());
     while !rest.is_empty() {
@@ -285,7 +284,7 @@ fn reply(mut fields: Bytes) -> Result<Option<Reply>> {
     }))
 }
 
-/// The bytes of one field of a message.
+/// The value of the length-delimited field `wanted` in a protobuf message.
 fn inner(mut fields: Bytes, wanted: u32) -> Result<Option<Bytes>> {
     while !fields.is_empty() {
         if let (found, Value::Bytes(bytes)) = field(&mut fields)?

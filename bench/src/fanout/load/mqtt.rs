@@ -1,4 +1,4 @@
-//! Clients of an MQTT 3.1.1 broker over TLS: connect, subscribe, take and acknowledge.
+//! Minimal MQTT 3.1.1 clients over TLS, which publish or subscribe at QoS 0 or 1.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -28,7 +28,7 @@ pub struct Publisher {
 
 impl Publisher {
     pub async fn publish(&mut self, body: &[u8]) -> Result<()> {
-        // 0 is no packet id.
+        // 0 is not a valid packet id.
         self.packet = self.packet.checked_add(1).unwrap_or(1);
         let packet = publish(self.qos, self.packet, body);
         self.write.write_all(&packet).await.context("publishing")?;
@@ -36,7 +36,7 @@ impl Publisher {
     }
 }
 
-/// Connects everybody.
+/// Connects all subscribers and publishers, and returns the publishers.
 pub async fn connect(
     scenario: &Scenario,
     addr: SocketAddr,
@@ -60,7 +60,7 @@ pub async fn connect(
         async move {
             let client = Broker::connect(&tls, addr, &format!("publisher-{number}")).await?;
             let Broker { mut read, write, .. } = client;
-            // Acks are taken off the wire; what they are for is counted where it arrives.
+            // Discard the PUBACKs: messages are counted at the subscribers.
             tokio::spawn(async move {
                 let mut sink = vec![0; 4_096];
                 while read.read(&mut sink).await.is_ok_and(|count| count > 0) {}
@@ -186,7 +186,7 @@ fn packet(kind: u8, body: &[u8]) -> Bytes {
     packet.freeze()
 }
 
-/// The next packet of what was read, if it is whole.
+/// Takes the next packet from the buffer, if it is complete.
 fn next(buffer: &mut BytesMut) -> Option<(u8, Bytes)> {
     let kind = *buffer.first()?;
     let (mut length, mut place) = (0usize, 1);

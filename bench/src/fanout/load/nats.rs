@@ -1,4 +1,4 @@
-//! Clients of a NATS server over TLS: connect, subscribe, take.
+//! Minimal NATS clients over TLS.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::{TOPIC, in_turns};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
-/// Bytes of the greeting that comes before TLS.
+/// The size limit of the `INFO` line, which precedes the TLS handshake.
 const GREETING_MAX: usize = 4_096;
 
 pub struct Publisher(Connection);
@@ -25,7 +25,7 @@ impl Publisher {
     }
 }
 
-/// Connects everybody.
+/// Connects all subscribers and publishers, and returns the publishers.
 pub async fn connect(
     scenario: &Scenario,
     addr: SocketAddr,
@@ -67,7 +67,7 @@ enum Operation {
 impl Connection {
     async fn open(tls: &Tls, addr: SocketAddr) -> Result<Self> {
         let mut stream = Tls::tcp(addr).await?;
-        // Byte by byte: what follows the line belongs to TLS.
+        // Read byte by byte, so that no byte of the TLS handshake is consumed.
         let mut greeting = Vec::new();
         while !greeting.ends_with(b"\r\n") {
             ensure!(greeting.len() < GREETING_MAX, "the server's greeting has no end");
@@ -88,7 +88,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Waits until the server has done all it was told.
+    /// Waits for a PING's round trip, after which the server has processed all earlier commands.
     async fn confirm(&mut self) -> Result<()> {
         self.say(b"PING\r\n").await?;
         loop {
@@ -126,7 +126,7 @@ impl Connection {
     }
 }
 
-/// The next operation of what was read, if it is whole.
+/// Takes the next operation from the buffer, if it is complete.
 fn next(buffer: &mut BytesMut) -> Result<Option<Operation>> {
     let Some(end) = buffer.windows(2).position(|pair| pair == b"\r\n") else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Clients of bare quinn: a stream of bodies each way, each after its length.
+//! Clients of the bare quinn server. Each has one bidirectional stream of length-prefixed bodies.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::throng::SOCKETS;
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
-/// What the first byte of a client's stream says it is.
+/// The first byte of a client's stream, which declares its role.
 pub const PUBLISHER: u8 = b'p';
 pub const SUBSCRIBER: u8 = b's';
 
@@ -28,13 +28,13 @@ impl Publisher {
     }
 }
 
-/// A body after its length.
+/// Prefixes a body with its length.
 pub fn framed(body: &[u8]) -> Bytes {
     let length = u32::try_from(body.len()).unwrap_or(u32::MAX);
     [&length.to_be_bytes(), body].concat().into()
 }
 
-/// The next body of what was read, if it is whole.
+/// Takes the next body from the buffer, if it is complete.
 pub fn next(buffer: &mut BytesMut) -> Option<Bytes> {
     let length = u32::from_be_bytes(*buffer.first_chunk()?) as usize;
     if buffer.len() < 4 + length {
@@ -44,7 +44,7 @@ pub fn next(buffer: &mut BytesMut) -> Option<Bytes> {
     Some(frame.split_off(4).freeze())
 }
 
-/// Connects everybody.
+/// Connects all subscribers and publishers, and returns the publishers.
 pub async fn connect(
     scenario: &Scenario,
     addr: SocketAddr,
@@ -85,7 +85,7 @@ pub async fn connect(
     .await
 }
 
-/// Connects and says what for; the server's first bytes say that it has heard.
+/// Connects, sends the role, and waits until the server echoes it.
 async fn open(
     endpoint: &quinn::Endpoint,
     addr: SocketAddr,

@@ -1,4 +1,4 @@
-//! Clients of throng: publishers are the SDK's, subscribers those of [`wire`].
+//! Clients of throng. Publishers use the SDK, and subscribers are [`wire`] clients.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -21,10 +21,10 @@ use super::{TOPIC, in_turns};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
-/// UDP sockets that the clients share, as with bare quinn; more where there are very many clients.
+/// The minimum number of UDP sockets that the clients share. Bare quinn's clients use exactly this many.
 pub const SOCKETS: usize = 16;
 
-/// Clients of one socket at most: fewer than the handshakes an edge takes from one network at once.
+/// The most clients per socket: below the burst of handshakes that an edge accepts from one subnet.
 const SOCKET_CLIENTS: usize = 900;
 
 /// Messages/s of one publishing session in a channel that coalesces. The SDK has one send per channel in flight, so a single session
@@ -45,14 +45,14 @@ struct Claims<'a> {
     exp: u64,
 }
 
-/// Makes clients of one cluster.
+/// Creates clients of one cluster.
 pub struct Factory {
     file: ClusterFile,
     trust: Trust,
     endpoints: Vec<Arc<ClientEndpoint>>,
 }
 
-/// Sends, and keeps what is on its way: an open loop does not wait for acks.
+/// An open-loop sender: each send is a task, so publishing does not wait for acks.
 pub struct Publisher {
     client: Client,
     groups: Arc<[GroupId]>,
@@ -88,7 +88,7 @@ impl Publisher {
     }
 }
 
-/// Connects everybody, each a member under a name of their own.
+/// Creates the groups, connects all subscribers and publishers as distinct members, and returns the publishers.
 pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) -> Result<Vec<Publisher>> {
     let factory = Arc::new(Factory::of(cluster, scenario.subscribers)?);
     let names = (0..scenario.groups).map(|number| GroupId::new(&format!("{TOPIC}-{number}")));
@@ -151,7 +151,7 @@ impl Factory {
     pub fn of(cluster: &Path, clients: usize) -> Result<Self> {
         let file = ClusterFile::read(cluster)?;
         let trust = Trust::ca_file(&file.ca_cert)?;
-        // Each from a network of its own: an edge bounds what the addresses of one may ask.
+        // Each socket is in its own subnet, because an edge limits handshakes per subnet.
         let sockets = clients.div_ceil(SOCKET_CLIENTS).max(SOCKETS);
         let endpoint = |number: usize| -> Result<_> {
             let network = u8::try_from(number).context("that many clients need more networks")?;
@@ -166,7 +166,7 @@ impl Factory {
         })
     }
 
-    /// The socket of a client.
+    /// The socket of the client with this number.
     pub fn endpoint(&self, number: usize) -> &ClientEndpoint {
         &self.endpoints[number % self.endpoints.len()]
     }
@@ -176,7 +176,7 @@ impl Factory {
         &self.file.edges
     }
 
-    /// Where the edge is.
+    /// The address of the first edge.
     pub fn edge(&self) -> Result<&str> {
         let edge = self.file.edges.first().context("the cluster has no edges")?;
         Ok(edge)
@@ -197,12 +197,12 @@ impl Factory {
         wire::Client::connect(self.endpoint(number), edge, token, place, options, sink).await
     }
 
-    /// A client of the SDK.
+    /// An SDK client that may use any edge.
     pub async fn client(&self, user: &str) -> Result<Client> {
         self.client_of(user, self.file.edges.clone()).await
     }
 
-    /// The same at one edge.
+    /// An SDK client of one edge.
     pub async fn client_at(&self, user: &str, edge: String) -> Result<Client> {
         self.client_of(user, vec![edge]).await
     }
@@ -217,7 +217,7 @@ impl Factory {
         Ok(Client::connect(config).await?)
     }
 
-    /// A token of a user.
+    /// Signs a token for a user with the app's secret.
     pub fn token(&self, user: &str) -> Result<String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         let claims = Claims {

@@ -1,4 +1,4 @@
-//! TLS over TCP, for peers: what a client of theirs would use, with the certificates of the run.
+//! TLS over TCP for the peers' clients, with the CA generated for the run.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -12,10 +12,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Both directions of a connection.
 pub type Stream = TlsStream<TcpStream>;
 
-/// Makes connections that trust one CA.
+/// A connector that trusts one CA.
 #[derive(Clone)]
 pub struct Tls(TlsConnector);
 
@@ -33,14 +32,14 @@ impl Tls {
         Ok(Self(TlsConnector::from(Arc::new(config))))
     }
 
-    /// The same for servers of a protocol that is agreed on with TLS.
+    /// Sets the protocol to negotiate by ALPN.
     pub fn speaking(self, protocol: &[u8]) -> Self {
         let mut config = ClientConfig::clone(self.0.config());
         config.alpn_protocols = vec![protocol.to_vec()];
         Self(TlsConnector::from(Arc::new(config)))
     }
 
-    /// Without Nagle's delay, as every client of a live system is.
+    /// Connects with Nagle's algorithm off, as real-time clients do.
     pub async fn tcp(addr: SocketAddr) -> Result<TcpStream> {
         let stream = TcpStream::connect(addr)
             .await

@@ -259,7 +259,7 @@ impl Control {
         }
     }
 
-    /// The halves of the stream, for whoever goes on by itself.
+    /// Returns the stream's halves, for callers that drive the session themselves.
     pub fn split(self) -> (FrameWriter, FrameReader) {
         (self.writer, self.reader)
     }

@@ -109,7 +109,7 @@ impl Screen {
         };
     }
 
-    /// Whether the subscriber has everything that it is owed.
+    /// Whether the subscriber has reached the head and, if it allows no skipping, has every acked entry.
     pub fn has_all(&self, acks: &Acks) -> bool {
         self.reached(acks.head()).is_some() && self.missing(acks) == 0
     }
