@@ -10,43 +10,40 @@ use crate::collect::CollectTree as _;
 /// The ack of one message of the trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Acked {
-    /// The incarnation of the log.
     pub epoch: u32,
-    /// The position the message got.
     pub seq: u64,
-    /// Whether an earlier attempt had stored it.
+    /// Whether this was a deduplicated retry: an earlier attempt had stored the message.
     pub repeat: bool,
 }
 
-/// One delivery to one observer, as its SDK gave it.
+/// One delivery to one observer, as its SDK reported it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delivered {
-    /// The position.
     pub seq: u64,
-    /// The sender's key: the trace's `n`.
+    /// The idempotency key, which is the trace's `n` for a message of the trace.
     pub client_id: u64,
-    /// Whether sender and body were those of the trace.
+    /// Whether sender and body match the trace.
     pub intact: bool,
 }
 
-/// One observer in one channel.
+/// The deliveries to one observer in one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeliveryLog {
-    /// Entitled to everything after this position.
+    /// The observer must receive every entry after this `seq`.
     pub from_seq: u64,
-    /// Entitled up to this position: where the membership ended.
+    /// The last `seq` that it must receive, if its membership ended.
     pub until: Option<u64>,
     /// In the order of delivery.
     pub delivered: Vec<Delivered>,
 }
 
 impl DeliveryLog {
-    /// It was started again, and says that it goes on after a position: what it had after that is void, and due again.
+    /// Records that a restarted observer resumes after `seq`. Later deliveries are discarded, since they must be delivered again.
     pub fn go_on_after(&mut self, seq: u64) {
         self.delivered.retain(|delivered| delivered.seq <= seq);
     }
 
-    /// The last position it was given; where it began if it was given nothing.
+    /// The `seq` of the last delivery, or `from_seq` if there was none.
     pub fn last(&self) -> u64 {
         self.delivered
             .last()
@@ -54,31 +51,31 @@ impl DeliveryLog {
     }
 }
 
-/// The verdict.
+/// The counts of the audit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Verdict {
-    /// Entries that observers were entitled to.
+    /// Deliveries that the observers were entitled to.
     pub expected: u64,
-    /// Entries they were given, each counted once.
+    /// Those of them that arrived intact, each counted once.
     pub delivered: u64,
-    /// Entitled, and never given (or not as sent).
+    /// Those that never arrived intact, plus messages acked with the `seq` of another.
     pub lost: u64,
-    /// Given again.
+    /// Repeated deliveries.
     pub duplicated: u64,
-    /// Given after a later one, or placed by the log against the sender's order.
+    /// Deliveries that followed a later entry, plus messages that the log has out of their sender's order.
     pub reordered: u64,
 }
 
-/// The messages of one channel in the order of the trace: sender and ack.
+/// The acked contents of one channel.
 #[derive(Debug, Clone, Default)]
 pub struct ChannelHistory<'a> {
-    /// `(n, sender, ack)`; an unacked message has none.
+    /// `(n, sender, ack)` in the order of the trace; an unacked message has no ack.
     pub messages: Vec<(u64, &'a str, Option<Acked>)>,
-    /// Entries that are no messages: positions with the keys they were written under.
+    /// The `seq` and idempotency key of each entry that is not from the trace: changes, added quotes and probes.
     pub changes: Vec<(u64, u64)>,
 }
 
-/// Judges one channel.
+/// Audits the deliveries of one channel.
 pub fn judge(history: &ChannelHistory<'_>, observers: &[&DeliveryLog]) -> Verdict {
     let mut verdict = Verdict {
         reordered: sender_order_broken(history),
@@ -96,7 +93,7 @@ pub fn judge(history: &ChannelHistory<'_>, observers: &[&DeliveryLog]) -> Verdic
         .filter(|(_, _, ack)| ack.is_some())
         .count()
         + history.changes.len();
-    // Two messages acked at one position: one of them is lost.
+    // If two messages were acked with the same `seq`, one of them is lost.
     verdict.lost += (acked - log.len()) as u64;
     for watched in observers {
         judge_observer(&log, watched, &mut verdict);
@@ -118,7 +115,7 @@ fn judge_observer(log: &BTreeMap<u64, u64>, watched: &DeliveryLog, verdict: &mut
                 *was_right &= right;
             }
             None => {
-                // An entry that is not of this trace (somebody else's chat) is nobody's due.
+                // Entries that this replay did not write, such as other users' chat, are not expected.
                 if log.contains_key(&delivery.seq) && delivery.seq > watched.from_seq {
                     got.insert(delivery.seq, right);
                 }
@@ -135,7 +132,7 @@ fn judge_observer(log: &BTreeMap<u64, u64>, watched: &DeliveryLog, verdict: &mut
     verdict.lost += entitled.count() as u64 - right;
 }
 
-/// How often the log has a sender's message before an earlier one of the same sender.
+/// Counts the messages that precede an earlier message of the same sender in the log.
 fn sender_order_broken(history: &ChannelHistory<'_>) -> u64 {
     let mut last: BTreeMap<&str, u64> = BTreeMap::new();
     let mut broken = 0;

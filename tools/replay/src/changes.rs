@@ -29,42 +29,42 @@ use super::readers::recount::{Audience, LogEntry, Mentioned};
 use crate::Error;
 use crate::collect::CollectTree as _;
 
-/// Ids of changes: above those of messages, which are numbers of lines.
+/// The first idempotency key of changes and added quotes: above those of the trace's messages, which are line numbers.
 const FIRST_ID: u64 = 1 << 40;
 
-/// How far back a message may lie that is changed: half of the changes meet others on the same message.
+/// A change targets one of this many preceding trace lines, so that about half of the changes share their target with another.
 const BACK: usize = 400;
 
-/// One message in so many mentions everybody, and one a role.
+/// One message in this many mentions everybody, and another one a role.
 const MENTIONS_ONE_IN: u32 = 500;
 
 /// The role that is mentioned; every member may mention it.
 const ROLE: &str = "regulars";
 
-/// The keys that are set and removed: few, so that writers meet.
+/// The extension keys that are set and removed. They are few, so that writers conflict.
 const KEYS: [&str; 6] = ["like", "seen", "☕", "ключ", "a b", "z"];
 
-/// What the changes of a replay have come to.
+/// The workload of `--changes`, and the record of its results.
 #[derive(Debug, Default)]
 pub struct Changes {
-    /// The chance after each message.
+    /// The probability of a change after each message.
     chance: f64,
     seed: u64,
-    /// By channel, and for the whole.
+    /// The acked changes, by channel.
     made: Mutex<BTreeMap<ChannelId, Vec<AckedChange>>>,
-    /// Messages that quote an earlier one, by channel.
+    /// The acked quotes that this workload has added, by channel.
     quoting: Mutex<BTreeMap<ChannelId, Vec<Quoting>>>,
-    /// Refused because nothing was left of the message: which, by channel.
+    /// The channel and target of each change that was refused with `TargetGone`.
     gone: Mutex<Vec<(ChannelId, u64)>>,
     counts: Mutex<Counts>,
 }
 
-/// A message that was sent to quote another.
+/// A message that was added to the trace in order to quote another.
 #[derive(Debug, Clone)]
 struct Quoting {
     id: u64,
     seq: u64,
-    /// The other one: its channel and its position.
+    /// The channel and `seq` of the original.
     of: (ChannelId, u64),
 }
 
@@ -74,64 +74,64 @@ struct Counts {
     refused_wrong: u64,
 }
 
-/// What is reported of changes.
+/// The result of `--changes`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 pub struct ChangeReport {
-    /// Changes that were asked for.
+    /// Changes and added quotes that were requested.
     #[serde(rename = "changes_asked")]
     pub asked: u64,
-    /// Changes that were made.
+    /// Those that were acked.
     #[serde(rename = "changes_made")]
     pub made: u64,
-    /// Changes that came when nothing was left of their message.
+    /// Changes that were refused because their target was already recalled or deleted.
     #[serde(rename = "changes_too_late")]
     pub too_late: u64,
-    /// Modifications made.
+    /// Acked edits.
     pub modified: u64,
-    /// Recalls made.
+    /// Acked recalls.
     pub recalled: u64,
-    /// Deletions made.
+    /// Acked deletions.
     pub deleted: u64,
-    /// Expansions made.
+    /// Acked changes of key-value extensions.
     pub expanded: u64,
-    /// Messages compared with the model, at all observers together.
+    /// Messages compared with the model, summed over all observers.
     pub messages_checked: u64,
-    /// Of these, with a body that is not what the changes made of it.
+    /// Messages whose body differs from the model.
     pub bodies_wrong: u64,
-    /// With a recall that does not show, or shows where there is none.
+    /// Messages with a missing or spurious recall.
     pub recalls_wrong: u64,
-    /// With a deletion, the same.
+    /// Messages with a missing or spurious deletion.
     pub deletions_wrong: u64,
-    /// With another expansion.
+    /// Messages with wrong key-value extensions.
     pub expansions_wrong: u64,
-    /// With another last change.
+    /// Messages with a wrong version.
     pub versions_wrong: u64,
-    /// Messages that an observer should hold and does not.
+    /// Messages that an observer lacks.
     pub messages_missing: u64,
-    /// Messages compared at observers that were away and asked what had changed meanwhile.
+    /// Messages compared in timelines that were saved at a disconnect and then synced incrementally.
     pub since_checked: u64,
-    /// Changes that were refused for no good reason.
+    /// Changes and quotes that were refused without a valid reason.
     pub refusals_wrong: u64,
-    /// Messages with another quote or other mentions than they were sent with.
+    /// Messages with a wrong quote or wrong mentions.
     pub qualities_wrong: u64,
-    /// Messages sent to quote an earlier one, beside the quotes of the trace.
+    /// Acked quotes in addition to those of the trace.
     pub quoted: u64,
-    /// Changes that were made, quotes among them.
+    /// Equal to `made`.
     pub changes_sent: u64,
-    /// Messages compared with the model in all.
+    /// The sum of `messages_checked` and `since_checked`.
     pub state_checked: u64,
-    /// Of these, with anything wrong; a message may count more than once.
+    /// All mismatches in those comparisons; a message may count more than once.
     pub state_wrong: u64,
-    /// Quotes at observers whose original was compared with the model.
+    /// Quotes whose original, as the observer holds it, was compared with the model.
     pub references_checked: u64,
-    /// Of these, with an original that is not what the changes made of it.
+    /// Those whose original differs from the model.
     pub references_wrong: u64,
-    /// Of those checked, with an original in another channel.
+    /// Those checked whose original is in another channel.
     pub references_cross_channel: u64,
 }
 
 impl ChangeReport {
-    /// A line for people.
+    /// The line of the text report.
     pub fn line(&self) -> String {
         let Self {
             asked,
@@ -152,7 +152,7 @@ impl ChangeReport {
         )
     }
 
-    /// Whether everything is as the changes made it.
+    /// Whether every request is accounted for, messages were checked, and nothing differs from the model.
     pub fn holds(&self) -> bool {
         let of_messages = self.bodies_wrong
             + self.recalls_wrong
@@ -169,7 +169,7 @@ impl ChangeReport {
 }
 
 impl Changes {
-    /// Changes by chance.
+    /// A workload that makes a change after each message with probability `chance`.
     pub fn new(chance: f64, seed: u64) -> Self {
         Self {
             chance,
@@ -178,12 +178,12 @@ impl Changes {
         }
     }
 
-    /// Whether there are any.
+    /// Whether the workload is enabled.
     pub fn any(&self) -> bool {
         self.chance > 0.0
     }
 
-    /// The last position of a change in each channel.
+    /// The highest `seq` of a change or an added quote in each channel.
     pub fn heads(&self) -> BTreeMap<ChannelId, u64> {
         let made = self.made.lock();
         let quoting = self.quoting.lock();
@@ -201,7 +201,7 @@ impl Changes {
         heads
     }
 
-    /// The last change of every message that has one.
+    /// The version of every changed message: the `seq` of its last change.
     pub fn versions(&self) -> Versions {
         let made = self.made.lock();
         let mut versions = Versions::new();
@@ -221,7 +221,7 @@ impl Changes {
         newest.map(|made| (Seq(made.seq), Seq(made.target))).collect()
     }
 
-    /// The positions of changes and of messages sent to quote in a channel, with the keys they were made under.
+    /// The `seq` and idempotency key of each change and added quote in a channel.
     pub fn in_channel(&self, channel: &ChannelId) -> Vec<(u64, u64)> {
         let (made, quoting) = (self.made.lock(), self.quoting.lock());
         let made = made.get(channel).into_iter().flatten();
@@ -230,8 +230,8 @@ impl Changes {
         made.map(|made| (made.seq, made.id)).chain(quoting).collect()
     }
 
-    /// The message at a trace index as it is sent: with its quote, and by chance with a mention. Without changes nobody may mention
-    /// all, and some messages mention a reader.
+    /// The draft of the message at a trace index. With `--changes` it has its quote, and may mention everybody or a role. Otherwise members
+    /// lack that permission, and some messages mention a reader instead.
     pub fn draft(&self, context: &Context, index: usize) -> Draft {
         let line = &context.trace.lines[index];
         let mut draft = Draft::from(line.body());
@@ -273,7 +273,7 @@ impl Changes {
         }
     }
 
-    /// Whom the message at a trace index mentions.
+    /// The mention that `--changes` adds to the message at a trace index.
     fn mention(&self, index: usize) -> Mention {
         match random_at(self.seed ^ 0x3e47, index).random_range(0..MENTIONS_ONE_IN) {
             0 => Mention::All,
@@ -282,16 +282,16 @@ impl Changes {
         }
     }
 
-    /// After the message at a trace index: maybe changes an earlier one of its channel.
+    /// Runs after the message at a trace index: with the configured probability, changes or quotes a recent message.
     pub async fn behind(&self, context: &Context, owner: &Client, index: usize) -> Result<(), Error> {
-        // By place, so that what is changed does not depend on who comes first.
+        // Seeded by the index, so that the choice does not depend on task scheduling.
         let mut random = random_at(self.seed ^ 0xc4a6_0000, index);
         if !random.random_bool(self.chance) {
             return Ok(());
         }
         let channel = &context.trace.lines[index].ch;
         let quotes = random.random_range(0..6) == 0;
-        // A third of the quotes is of other channels, where there are any near by. A topic's group has no others.
+        // A third of the quotes refer to a recent message of another channel. A capped group has only one channel.
         let elsewhere = quotes && random.random_range(0..3) == 0 && context.topics.is_none();
         let near = index.saturating_sub(BACK)..=index;
         let is_one = |earlier: &usize| (context.trace.lines[*earlier].ch == *channel) != elsewhere;
@@ -416,7 +416,7 @@ impl Changes {
         }
     }
 
-    /// The verdict over all observers.
+    /// Compares the state of all observers with the model.
     pub fn judge(&self, context: &Context, observed: &[Observed]) -> ChangeReport {
         let made = self.made.lock().clone();
         let all = || made.values().flatten();
@@ -503,7 +503,7 @@ impl Changes {
         wrong
     }
 
-    /// The messages of a channel as they were sent: those of the trace, and those that quote after them.
+    /// The messages of a channel as they were sent: those of the trace, and the added quotes.
     fn sent(&self, context: &Context, channel: &ChannelId) -> Vec<Sent> {
         let of_trace = context.trace.in_channel(channel).filter_map(|(index, line)| {
             let quote = quoted(context, index)
@@ -527,7 +527,7 @@ impl Changes {
 }
 
 impl ChangeReport {
-    /// Compares what an observer holds of the originals of the quotes in a channel.
+    /// Compares an observer's copies of the originals that a channel's messages quote with the model.
     fn judge_references(
         &mut self,
         models: &BTreeMap<ChannelId, Model>,
@@ -536,7 +536,7 @@ impl ChangeReport {
         from: u64,
         timeline: &Timeline,
     ) {
-        // Before it lie originals that were read by themselves: what they quote in turn is not asked for.
+        // Entries up to `from` were fetched only as originals, and the messages that they quote are not fetched in turn.
         for entry in timeline.messages().filter(|entry| entry.seq.0 > from) {
             let quote = entry
                 .qualities
@@ -571,17 +571,17 @@ impl ChangeReport {
     }
 }
 
-/// The body of a message that is sent to quote another.
+/// The body of an added quote.
 pub fn quoting_body(id: u64) -> String {
     format!("quoting under {id}")
 }
 
-/// Whether a key is of a message that was sent to quote another.
+/// Whether an idempotency key is above those of the trace, as are those of added quotes.
 pub fn is_quoting(id: u64) -> bool {
     id >= FIRST_ID
 }
 
-/// Chances at a trace index, whoever comes first.
+/// A generator that depends only on the seed and the trace index, not on task scheduling.
 fn random_at(seed: u64, index: usize) -> StdRng {
     StdRng::seed_from_u64(seed ^ (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
@@ -593,13 +593,13 @@ fn position(epoch: u32, seq: u64) -> Position {
     }
 }
 
-/// The message that the one at a trace index quotes, if it was stored.
+/// The trace index and ack of the message that the one at `index` quotes, if that is acked.
 fn quoted(context: &Context, index: usize) -> Option<(usize, Acked)> {
     let original = context.trace.quoted[index]?;
     Some((original, context.ack(original)?))
 }
 
-/// Lets every member mention more than single users, and makes the role that is mentioned.
+/// Permits every member to mention everybody and roles, and creates the role that is mentioned.
 pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
     let everyone = Permissions::EVERYONE.with(Permissions::MENTION_ALL);
     let lines = context.trace.lines.iter().enumerate();
@@ -615,7 +615,7 @@ pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
     Ok(())
 }
 
-/// Refusals for a message of which nothing is left, where everything is.
+/// Counts the `TargetGone` refusals whose target was neither recalled nor deleted.
 fn without_reason(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<AckedChange>>) -> u64 {
     let ended = |channel: &ChannelId, target: u64| {
         let of_channel = made.get(channel).into_iter().flatten();
@@ -626,8 +626,8 @@ fn without_reason(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<Acke
     wrong.count() as u64
 }
 
-/// What is done after the message at a trace index, and whether by the sender of the message it is done to or by the
-/// owner of the group, who may do everything.
+/// Draws the change that follows a trace index, and whether the target's sender makes it. Otherwise the group's owner does, who has all
+/// permissions.
 fn mutation(random: &mut StdRng, index: usize) -> (Mutation, bool) {
     let by_sender = random.random_bool(0.7);
     match random.random_range(0..10) {
@@ -647,7 +647,7 @@ fn mutation(random: &mut StdRng, index: usize) -> (Mutation, bool) {
     }
 }
 
-/// A deed as the SDK asks for it.
+/// Converts a mutation to the SDK's type.
 fn to_change(mutation: &Mutation) -> Change {
     match mutation.clone() {
         Mutation::Modify(body) => Change::Modify {
@@ -660,7 +660,7 @@ fn to_change(mutation: &Mutation) -> Change {
     }
 }
 
-/// What a client holds, as the model says it.
+/// The messages of a timeline in the model's representation, by `seq`.
 fn states(channel: &ChannelId, timeline: &Timeline) -> BTreeMap<u64, State> {
     timeline
         .messages()
@@ -698,7 +698,7 @@ fn mention(mentions: &Mentions) -> Mention {
     }
 }
 
-/// Brings what was held before a client went away up to date, by asking what has changed.
+/// Updates a timeline that was saved at a disconnect, by requesting the changes up to `head`.
 pub async fn refresh(
     context: &Context,
     client: &Client,

@@ -47,15 +47,15 @@ pub enum Kind {
     EdgeKill,
     /// SIGKILL of all replicas of a shard at once.
     CoreRestart,
-    /// A client's connection ends without a word.
+    /// A client's connection is dropped abruptly.
     ClientDrop,
     /// A client's address changes.
     ClientRebind,
-    /// A client reads nothing for a while.
+    /// A client stops reading for a few seconds.
     ClientFreeze,
-    /// An observer that is a program stands still for a minute.
+    /// SIGSTOP of an external observer for a minute.
     ObserverFreeze,
-    /// SIGKILL of an observer that is a program; it is started again.
+    /// SIGKILL of an external observer, which is then restarted.
     ObserverKill,
     /// The token key is replaced, which ends every session.
     KeyRotation,
@@ -96,7 +96,7 @@ impl Kind {
         matches!(self, Self::ShardMove | Self::ShardAdd)
     }
 
-    /// Whether it takes something away from the system that has to be there again before the next one.
+    /// Whether it kills a node. Such a fault is injected only when all nodes are ready.
     fn kills_a_process(self) -> bool {
         matches!(self, Self::LeaderKill | Self::EdgeKill | Self::CoreRestart)
     }
@@ -141,12 +141,12 @@ pub fn asked(specs: &[FaultSpec], kind: Kind) -> u64 {
 pub struct Plan {
     faults: Vec<(usize, Kind)>,
     asked: BTreeMap<Kind, u64>,
-    /// Messages that each fault has to itself at least.
+    /// The minimum number of messages reserved for each fault.
     share: usize,
 }
 
 impl Plan {
-    /// Chooses places between 5 % and 95 % of the trace. Refuses a trace in which some fault would find nothing to strike.
+    /// Schedules the faults between 5 % and 95 % of the trace. Fails if there are more faults than messages.
     pub fn new(specs: &[FaultSpec], messages: usize, seed: u64) -> Result<Self, Error> {
         let count: u64 = specs.iter().map(|spec| spec.count).sum();
         let count = usize::try_from(count).unwrap_or(usize::MAX);
@@ -195,7 +195,7 @@ impl Plan {
     }
 }
 
-/// Does what the plan says; ends when all is done or the replay is over.
+/// Injects the faults of the plan, and returns the results by kind once their sends in flight are answered.
 pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMap<String, Chaos>, Error> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x00fa_0175);
     let mut results: BTreeMap<Kind, Chaos> = plan
@@ -273,13 +273,13 @@ async fn inject_under_load(
         if !inflight.is_empty() && inject(context, kind, turn, random).await? {
             return Ok(Some(inflight));
         }
-        // The client chosen was between two connections, or nothing was in flight: let more be sent.
+        // The chosen client was reconnecting, or nothing was in flight: release more messages.
         let answered = *context.answered().borrow();
         if answered == context.trace.lines.len() {
             break;
         }
         context.gate.open_past(answered, kept);
-        // What is sent next is struck at once: it may be answered within a millisecond.
+        // Retry as soon as the next send starts, since it may be acked within a millisecond.
         let _ = tokio::time::timeout(RETRY_INTERVAL, started.changed()).await;
     }
     Ok(None)
@@ -390,7 +390,7 @@ fn kill(nodes: &[&Node]) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// Waits until every process answers and every shard has a leader.
+/// Waits until every node's `/readyz` returns 200.
 async fn wait_until_ready(context: &Context) -> Result<(), Error> {
     let deadline = Instant::now() + context.patience;
     loop {

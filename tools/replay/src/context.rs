@@ -30,36 +30,22 @@ use super::topics::kicks::TopicKicks;
 use super::trace::Trace;
 use crate::Host;
 
-/// The inputs of a [`Context`].
+/// The inputs of a [`Context`], which documents the fields.
 #[derive(Debug)]
 pub struct Setup {
-    /// See [`Context`].
     pub host: Arc<dyn Host>,
-    /// See [`Context`].
     pub trace: Trace,
-    /// See [`Context`].
     pub group: GroupId,
-    /// See [`Context`].
     pub topics: Option<Topics>,
-    /// See [`Context`].
     pub patience: Duration,
-    /// See [`Context`].
     pub senders: BTreeMap<String, Client>,
-    /// See [`Context`].
     pub members: BTreeMap<String, Arc<Member>>,
-    /// See [`Context`].
     pub owner: Client,
-    /// See [`Context`].
     pub changes: Changes,
-    /// See [`Context`].
     pub scenario: Scenario,
-    /// See [`Context`].
     pub notify_cases: bool,
-    /// See [`Context`].
     pub offline: OfflineUsers,
-    /// See [`Context`].
     pub push: Option<Workload>,
-    /// See [`Context`].
     pub has_webhook: bool,
 }
 
@@ -68,28 +54,27 @@ pub struct Setup {
 pub struct Context {
     /// Access to the cluster.
     pub host: Arc<dyn Host>,
-    /// The trace.
     pub trace: Trace,
-    /// The group it is played into.
+    /// The group into which the trace is played.
     pub group: GroupId,
     /// With `--group-kind capped`, the groups that replace it.
     pub topics: Option<Topics>,
     /// The kicks from those groups.
     pub topic_kicks: TopicKicks,
-    /// How long anything may take before it is given up.
+    /// The timeout of each wait: `--patience`.
     pub patience: Duration,
 
-    /// How far senders may go before the next fault.
+    /// Holds the senders back at the next fault.
     pub gate: Gate,
-    /// How far they may go before the next kick.
+    /// Holds the senders back at the next kick.
     pub kick_gate: Gate,
     /// A client for every user of the trace who is neither offline nor among the members.
     pub senders: BTreeMap<String, Client>,
     /// The members who are kicked, by user.
     pub members: BTreeMap<String, Arc<Member>>,
-    /// Who has made the group, and may do everything in it.
+    /// The group's creator, who has all permissions.
     pub owner: Client,
-    /// Changes to messages.
+    /// The workload of `--changes`.
     pub changes: Changes,
     /// The extra traffic of `--unread-cases`.
     pub scenario: Scenario,
@@ -105,15 +90,15 @@ pub struct Context {
     pub rejoins: Mutex<Vec<(GroupId, String)>>,
     /// All writes of notification settings.
     pub settings: Mutex<History>,
-    /// What is stored beside the messages of the trace, for what must be unread.
+    /// The writes in addition to the trace, for the recount of unread messages.
     pub ledger: Ledger,
     /// The running external observers.
     pub programs: ExternalObservers,
     /// The result of key rotations, once there was one.
     pub rotations: Mutex<Option<RotationReport>>,
-    /// When the replay began to send; times below count from it.
+    /// The origin of the replay's clock, from which all `_us` times here count.
     pub began: Instant,
-    /// Per message: its ack, `None` inside for one that was given up.
+    /// Per message: its ack, or `None` once its send is abandoned.
     acks: Vec<SetOnce<Option<Acked>>>,
     /// Per message: microseconds from `began` to its ack; 0 before.
     acked_us: Vec<AtomicU64>,
@@ -122,7 +107,7 @@ pub struct Context {
     inflight: Mutex<BTreeSet<usize>>,
     started: watch::Sender<usize>,
     answered: watch::Sender<usize>,
-    /// Last position of every channel, once everything is acked.
+    /// The final head of every channel, once all sends are answered.
     finish: watch::Sender<Option<Arc<BTreeMap<ChannelId, u64>>>>,
 }
 
@@ -186,14 +171,14 @@ impl Context {
         topic.unwrap_or(&self.group)
     }
 
-    /// The message at a trace index is sent now.
+    /// Records the first attempt of the message at a trace index.
     pub fn start(&self, index: usize) {
         self.started_us[index].store(self.began.elapsed().as_micros() as u64 + 1, Ordering::Relaxed);
         self.inflight.lock().insert(index);
         self.started.send_modify(|started| *started += 1);
     }
 
-    /// The message at a trace index was answered, or given up; gives the microseconds it took.
+    /// Records the ack of the message at a trace index, or `None` if it was abandoned. Returns its latency in microseconds.
     pub fn answer(&self, index: usize, ack: Option<Acked>) -> u64 {
         self.inflight.lock().remove(&index);
         if ack.is_some() {
@@ -210,12 +195,12 @@ impl Context {
         (self.began.elapsed().as_micros() as u64).checked_sub(started)
     }
 
-    /// Microseconds since the replay began to send.
+    /// Microseconds since [`Self::began`].
     pub fn now_us(&self) -> u64 {
         self.began.elapsed().as_micros() as u64
     }
 
-    /// From a moment until now.
+    /// The span from `asked_us` until now.
     pub fn since(&self, asked_us: u64) -> Span {
         Span {
             asked_us,
@@ -223,7 +208,7 @@ impl Context {
         }
     }
 
-    /// When the ack of the message at a trace index came.
+    /// The time of the ack of the message at a trace index; 0 without one.
     pub fn acked_us(&self, index: usize) -> u64 {
         self.acked_us[index].load(Ordering::Relaxed)
     }
@@ -236,7 +221,7 @@ impl Context {
         }
     }
 
-    /// Waits for the answer of the message at a trace index.
+    /// Waits until the message at a trace index is acked or abandoned.
     pub async fn acked(&self, index: usize) -> Option<Acked> {
         *self.acks[index].wait().await
     }
@@ -246,17 +231,17 @@ impl Context {
         self.acks[index].get().copied().flatten()
     }
 
-    /// How many messages were sent.
+    /// Watches the number of messages whose send has started.
     pub fn started(&self) -> watch::Receiver<usize> {
         self.started.subscribe()
     }
 
-    /// How many messages were answered.
+    /// Watches the number of messages that are acked or abandoned.
     pub fn answered(&self) -> watch::Receiver<usize> {
         self.answered.subscribe()
     }
 
-    /// Waits until that many messages were answered; `false` when the replay ends before.
+    /// Waits until `count` messages, or all of the trace, are acked or abandoned.
     pub async fn acked_at_least(&self, count: usize) -> bool {
         let mut answered = self.answered();
         let count = count.min(self.trace.lines.len());
@@ -275,7 +260,7 @@ impl Context {
         inflight.iter().filter(of).copied().collect()
     }
 
-    /// The last position acked in every channel.
+    /// The highest acked `seq` of every channel.
     pub fn heads(&self) -> BTreeMap<ChannelId, u64> {
         let mut heads = self.changes.heads();
         for (index, line) in self.trace.lines.iter().enumerate() {
@@ -313,7 +298,7 @@ impl Context {
         }
     }
 
-    /// A client with a send in flight.
+    /// The client of a random send in flight.
     pub fn sender_in_flight(&self, random: &mut StdRng) -> Option<Client> {
         let index = self.inflight.lock().iter().copied().choose(random)?;
         match self.offline.get(&self.trace.lines[index].u) {
@@ -322,12 +307,12 @@ impl Context {
         }
     }
 
-    /// Everything is acked: observers wait for what is missing up to these positions, and end.
+    /// Publishes the final heads once all sends are answered. Observers then catch up to them and stop.
     pub fn finish(&self, heads: BTreeMap<ChannelId, u64>) {
         self.finish.send_replace(Some(Arc::new(heads)));
     }
 
-    /// The final positions, once they are known.
+    /// Watches the final heads, which are `None` until [`Self::finish`].
     pub fn finished(&self) -> watch::Receiver<Option<Arc<BTreeMap<ChannelId, u64>>>> {
         self.finish.subscribe()
     }

@@ -29,26 +29,26 @@ use super::trace::Line;
 use crate::Error;
 use crate::collect::CollectTree as _;
 
-/// How long a program may take to end after its stdin has.
+/// How long a program may take to exit after its stdin is closed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a program stands still: longer than an edge keeps a silent connection.
+/// How long a frozen program is stopped: longer than an edge's idle timeout.
 const FREEZE: Duration = Duration::from_secs(60);
 
-/// Faults that wait for a program: it suffers each at once.
+/// The capacity of a program's fault queue. Faults are applied at once, so it does not fill.
 const FAULTS_MAX: usize = 64;
 
-/// Most programs of one command: each may be a whole browser.
+/// The most instances of one command; each may be a whole browser.
 const COUNT_MAX: usize = 100;
 
-/// A command, and how many observers it makes.
+/// One `--observer`: a shell command and its number of instances.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExternalSpec {
     command: String,
     count: usize,
 }
 
-/// Reads `COMMAND=COUNT`.
+/// Parses `COMMAND=COUNT`.
 pub fn parse(text: &str) -> Result<ExternalSpec, String> {
     let read = text.rsplit_once('=').and_then(|(command, count)| {
         let count = count.parse().ok()?;
@@ -61,15 +61,15 @@ pub fn parse(text: &str) -> Result<ExternalSpec, String> {
     read.ok_or_else(|| format!("expected COMMAND=COUNT, with a count from 1 to {COUNT_MAX}"))
 }
 
-/// One program.
+/// One instance of a command.
 #[derive(Debug, Clone)]
 pub struct ExternalObserver {
-    /// The user that it is.
+    /// The user as whom it connects.
     pub name: String,
     command: String,
 }
 
-/// All programs, each a user of its own.
+/// Expands the specs into instances, each with its own user.
 pub fn all(asked: &[ExternalSpec]) -> Vec<ExternalObserver> {
     let commands = asked
         .iter()
@@ -81,7 +81,7 @@ pub fn all(asked: &[ExternalSpec]) -> Vec<ExternalObserver> {
     commands.enumerate().map(program).collect()
 }
 
-/// A line of a program: the same as in the record of a replay.
+/// A line of a program's output, with the same fields as in the files of `--record`.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum OutputLine {
@@ -98,21 +98,21 @@ enum OutputLine {
     },
 }
 
-/// What happens to a program on purpose.
+/// A fault injected into a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// It stands still for [`FREEZE`].
+    /// SIGSTOP for [`FREEZE`].
     Freeze,
-    /// It is killed, and started again.
+    /// SIGKILL, followed by a restart.
     Kill,
 }
 
-/// The programs at work, for faults.
+/// The fault queues of the running programs.
 #[derive(Debug, Default)]
 pub struct ExternalObservers(Mutex<Vec<mpsc::Sender<Fault>>>);
 
 impl ExternalObservers {
-    /// Strikes one of them; `false` if there is none.
+    /// Injects a fault into a random program; `false` if there is none or its queue is full.
     pub fn inject(&self, fault: Fault, random: &mut StdRng) -> bool {
         let programs = self.0.lock();
         let program = programs.choose(random);
@@ -126,12 +126,12 @@ impl ExternalObservers {
     }
 }
 
-/// A process, with all that it starts.
+/// The leader of a process group. Dropping it kills the group.
 struct Process(Child);
 
 impl Process {
     fn signal(&self, signal: Signal) {
-        // One that has ended has no group any more.
+        // A child that has been reaped has no id, and is not signalled.
         if let Some(group) = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
             let _ = kill_process_group(group, signal);
         }
@@ -144,28 +144,28 @@ impl Drop for Process {
     }
 }
 
-/// A program at work.
+/// Runs one program: reads its output, applies faults, and restarts it.
 struct Supervisor {
     program: ExternalObserver,
     context: Arc<Context>,
     index_of: Arc<BTreeMap<u64, usize>>,
-    /// Where it keeps what outlives it.
+    /// The directory of its local store, which survives restarts.
     store_dir: TempDir,
     observed: Observed,
-    /// Told once the program has joined all channels.
+    /// Notified once the program has subscribed to all channels.
     joined: Option<oneshot::Sender<()>>,
     faults: mpsc::Receiver<Fault>,
     process: Process,
     lines: Lines<BufReader<ChildStdout>>,
-    /// When it may go on.
+    /// The end of the current freeze.
     resume_at: Option<Instant>,
-    /// It was killed, and has not been started again.
+    /// Whether it was killed and is not yet restarted.
     is_killed: bool,
-    /// Channels in which it has not said where it goes on since it was started again.
+    /// The channels for which the restarted program has not yet reported its resume position.
     resumes: BTreeSet<ChannelId>,
 }
 
-/// Runs a program until everything has come or patience ends.
+/// Runs a program until it has all deliveries or times out, and returns them.
 pub async fn watch(
     context: Arc<Context>,
     program: ExternalObserver,
@@ -191,12 +191,12 @@ pub async fn watch(
     };
     supervisor.listen().await?;
     drop(supervisor.process.0.stdin.take());
-    // One that does not end has done what it was for.
+    // A program that does not exit is killed on drop; its results are complete.
     let _ = timeout(EXIT_TIMEOUT, supervisor.process.0.wait()).await;
     Ok(supervisor.observed)
 }
 
-/// Starts it in a group of its own, so that a fault strikes all that it has started.
+/// Starts a program in its own process group, so that a fault also hits its children.
 fn start(
     program: &ExternalObserver,
     context: &Context,
@@ -239,7 +239,7 @@ impl ExternalObserver {
     }
 }
 
-/// Waits for a moment; for ever without one.
+/// Sleeps until `moment`, or forever if it is `None`.
 async fn until(moment: Option<Instant>) {
     match moment {
         Some(moment) => sleep_until(moment).await,
@@ -250,7 +250,7 @@ async fn until(moment: Option<Instant>) {
 impl Supervisor {
     async fn listen(&mut self) -> Result<(), Error> {
         let mut finished = self.context.finished();
-        // Once to join, and once more for what is missing at the end.
+        // One timeout for subscribing, and another for catching up at the end.
         let mut deadline = Some(Instant::now() + self.context.patience);
         let mut is_ending = false;
         loop {
@@ -300,7 +300,7 @@ impl Supervisor {
         }
     }
 
-    /// All that it wrote has been read.
+    /// Restarts a killed program. Its old output must have been read to the end.
     fn restart(&mut self) -> Result<(), Error> {
         (self.process, self.lines) = start(&self.program, &self.context, self.store_dir.path())?;
         self.is_killed = false;
@@ -309,7 +309,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// How many channels lack something, or a word about where it goes on after it was killed.
+    /// The number of channels that have not reached their head, or lack their resume position after a restart.
     fn behind(&self, heads: &BTreeMap<ChannelId, u64>) -> u64 {
         let last = |channel| self.observed.channels.get(channel).map_or(0, DeliveryLog::last);
         heads
@@ -325,7 +325,7 @@ impl Supervisor {
         };
         let output = match serde_json::from_str(line) {
             Ok(output) => output,
-            // It was killed in the middle of it.
+            // The kill has cut the line off.
             Err(_) if self.is_killed => return Ok(()),
             Err(_) => return Err(wrong()),
         };

@@ -10,38 +10,34 @@ use throng_client::ChannelId;
 
 use super::audit::DeliveryLog;
 
-/// One kick, and the return after it.
+/// A kick and the rejoin after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kick {
-    /// Who was kicked.
     pub user: String,
-    /// The version the cluster gave the fence.
+    /// The group version of the fence.
     pub version: u64,
-    /// When the user was let in again, microseconds of the replay: before the request was sent.
+    /// The time just before the request to rejoin, in microseconds of the replay.
     pub joined_us: u64,
-    /// Per channel a position that was in the log before the user was let in again.
+    /// For each channel, a `seq` that was acked before the rejoin.
     pub known: BTreeMap<ChannelId, u64>,
 }
 
-/// An acked message of somebody who was kicked.
+/// An acked message of a user who was kicked at some time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
-    /// The channel.
     pub channel: ChannelId,
-    /// Its position.
     pub seq: u64,
-    /// When the ack came, microseconds of the replay.
+    /// The time of the ack, in microseconds of the replay.
     pub acked_us: u64,
 }
 
-/// What one device of a kicked user was given from one return to the next kick.
+/// The deliveries to one device during one membership: from a join to the next kick.
 pub type Stay = BTreeMap<ChannelId, DeliveryLog>;
 
-/// Where the exported logs have the fences: per channel, version to the position in front of it.
+/// The fences in the committed logs: for each channel and fence version, the `seq` of the entry before the fence.
 pub type FencePositions = BTreeMap<ChannelId, BTreeMap<u64, u64>>;
 
-/// Counts what breaks the promises of one user's kicks. `stays` has for each device its stays, the
-/// first one ended by the first kick, the last one by nothing.
+/// Counts the violations of one user's fences. `stays` has each device's memberships in order; the nth ends with the nth kick.
 pub fn violations(kicks: &[Kick], positions: &FencePositions, stored: &[Stored], stays: &[&[Stay]]) -> u64 {
     let mut found = 0;
     for (ordinal, kick) in kicks.iter().enumerate() {
@@ -63,7 +59,7 @@ pub fn violations(kicks: &[Kick], positions: &FencePositions, stored: &[Stored],
     found
 }
 
-/// Messages of the user that got a position after the fence before the return.
+/// Counts the user's messages that were stored after the fence and before the rejoin.
 fn behind(kick: &Kick, channel: &ChannelId, fence_seq: u64, stored: &[Stored]) -> u64 {
     let known = kick.known.get(channel).copied().unwrap_or_default();
     let breaks = |one: &&Stored| {
@@ -76,7 +72,7 @@ fn behind(kick: &Kick, channel: &ChannelId, fence_seq: u64, stored: &[Stored]) -
     broken.len() as u64
 }
 
-/// Entries after the fence that reached a device before the return.
+/// Counts the entries after the fence that reached a device before the rejoin.
 fn reached(kick: &Kick, channel: &ChannelId, fence_seq: u64, stay: &DeliveryLog) -> u64 {
     let broken: Vec<u64> = stay
         .delivered

@@ -2,11 +2,11 @@
 
 use tokio::sync::watch;
 
-/// Messages that may be sent beyond a fault's place before it strikes, so that it finds sends in
-/// flight; more than the senders keep in flight would only delay the fault.
+/// The messages released beyond a fault's trace index, so that the fault hits sends in flight. More than the senders keep in flight would
+/// only delay the fault.
 const BEYOND: usize = 256;
 
-/// The gate.
+/// An increasing limit on the trace indices that may be sent.
 #[derive(Debug)]
 pub struct Gate {
     limit: watch::Sender<usize>,
@@ -14,7 +14,7 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Closed at the first fault, for a trace of so many messages.
+    /// A gate that is closed at the first fault, for a trace of `messages` messages.
     pub fn new(first_fault: Option<usize>, messages: usize) -> Self {
         Self {
             limit: watch::Sender::new(first_fault.unwrap_or(usize::MAX)),
@@ -25,12 +25,12 @@ impl Gate {
     /// Waits until the message at a trace index may be sent.
     pub async fn pass(&self, index: usize) {
         let mut limit = self.limit.subscribe();
-        // The sender is ours: it does not end while we wait.
+        // Cannot fail: `self` owns the sender.
         let _ = limit.wait_for(|limit| index < *limit).await;
     }
 
-    /// The fault at a trace index is about to strike. So many messages are kept for the faults after it: in a short trace it
-    /// would leave them nothing to strike. One message may always go.
+    /// Releases messages for the fault at `index`, but reserves the last `kept` for later faults, which would otherwise have no sends to
+    /// hit in a short trace. The message at `index` is always released.
     pub fn open_past(&self, index: usize, kept: usize) {
         let beyond = index
             .saturating_add(BEYOND)
@@ -39,13 +39,13 @@ impl Gate {
         self.limit.send_modify(|limit| *limit = (*limit).max(beyond));
     }
 
-    /// Lets so many more messages through.
+    /// Releases `messages` more messages.
     pub fn open_by(&self, messages: usize) {
         self.limit
             .send_modify(|limit| *limit = limit.saturating_add(messages));
     }
 
-    /// No fault is left.
+    /// Releases all messages, once no fault is left.
     pub fn open_all(&self) {
         self.limit.send_replace(usize::MAX);
     }

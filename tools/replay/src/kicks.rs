@@ -25,23 +25,22 @@ use super::report::KickReport;
 use crate::collect::CollectTree as _;
 use crate::{Error, Fenced};
 
-/// Members who are kicked in turn. Each has two devices that watch every channel, so that more would
-/// measure fan-out instead of fences.
+/// The most members that are kicked. Each has two devices that subscribe to every channel, so more would test fan-out instead of fences.
 const MEMBERS_MAX: usize = 24;
 
-/// Kicks under way at once: members leave and come back while others are just being kicked.
+/// Concurrent kicks, so that some members rejoin while others are being kicked. It also limits concurrent reads of fences.
 const AT_ONCE: usize = 4;
 
-/// Messages of others that go on after a fence before its user comes back.
+/// Other messages that are answered after a fence before its user rejoins.
 const BEHIND: usize = 20;
 
-/// How long they are waited for: senders may all be waiting for the kicked member.
+/// The timeout for those messages, since all senders may be waiting for the kicked member.
 const BEHIND_WAIT: Duration = Duration::from_millis(300);
 
-/// How long a member with sends in flight is looked for before one without is kicked.
+/// How long to wait for a member with sends in flight before kicking one without.
 const INFLIGHT_WAIT: Duration = Duration::from_secs(2);
 
-/// What kicking came to.
+/// The record of all kicks.
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// Kicks by user, in order.
@@ -63,8 +62,8 @@ pub fn indices(kicks: usize, messages: usize, seed: u64) -> Vec<usize> {
     indices
 }
 
-/// Chooses who is kicked: users of the trace by seed, the more likely the more they say, so that they
-/// have sends in flight; never the owner, who kicks.
+/// Chooses the users to kick by weighted random sampling. The weight is the number of messages, so that kicks hit sends in flight. The
+/// owner, who kicks, is never chosen.
 pub fn members(users: &BTreeMap<String, usize>, owner: &str, kicks: usize, seed: u64) -> Vec<String> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x0bad_5eed);
     let mut weighted: Vec<(f64, &String)> = users
@@ -80,7 +79,7 @@ pub fn members(users: &BTreeMap<String, usize>, owner: &str, kicks: usize, seed:
     weighted.into_iter().map(|(_, user)| user.clone()).collect()
 }
 
-/// Kicks at the given places; ends when all is done or nobody can be kicked.
+/// Kicks a member at each of the trace indices, and returns once all have rejoined. An index is skipped if no member is available.
 pub async fn run(
     context: Arc<Context>,
     owner: Client,
@@ -121,7 +120,7 @@ pub async fn run(
     Ok(outcome)
 }
 
-/// A member with sends in flight, or any if there is none for a while.
+/// A random admitted member with sends in flight; after [`INFLIGHT_WAIT`], any admitted member.
 async fn choose(context: &Context, random: &mut StdRng) -> Option<Arc<Member>> {
     let mut answered = context.answered();
     let deadline = tokio::time::Instant::now() + INFLIGHT_WAIT;
@@ -179,7 +178,7 @@ impl Outcome {
     }
 }
 
-/// One kick and the return.
+/// Kicks a member, waits until its devices are notified, and lets it rejoin.
 async fn kick(
     context: &Context,
     owner: &Client,
@@ -260,7 +259,7 @@ async fn remove(context: &Context, owner: &Client, group: &GroupId, name: &str) 
             version: fenced.version,
             is_complete: fenced.pending.is_empty(),
         }),
-        // The group is older than this replay and another user's: its operator kicks.
+        // The group existed before this replay and has another owner, so kick as the operator.
         Err(error) if error.code == Some(Code::Forbidden) => context.host.kick(group, name).await,
         Err(error) => Err(Error::refused("a member cannot be kicked", name, &error)),
     }
@@ -281,7 +280,7 @@ pub fn stored(context: &Context, user: &str) -> Vec<Stored> {
     stored.collect()
 }
 
-/// The positions of the fences in these channels, as the committed logs have them.
+/// Reads the positions of the fences from the committed logs of these channels.
 pub async fn exported(
     context: &Context,
     channels: Vec<ChannelId>,

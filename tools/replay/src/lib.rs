@@ -472,7 +472,7 @@ struct Participants {
 /// Connects all users.
 async fn connect(host: &dyn Host, trace: &Trace, args: &Options) -> Result<Participants, Error> {
     let mut users = trace.users();
-    // A trace has a message at least.
+    // A trace has at least one message.
     let owner = users.keys().next().cloned().unwrap_or_default();
     let chosen = kicks::members(&users, &owner, args.kicks, args.seed);
     users.retain(|user, _| !chosen.contains(user));
@@ -548,7 +548,7 @@ async fn enroll(
     Ok(())
 }
 
-/// Starts the observers and waits until those that are there from the start have subscribed.
+/// Starts the observers, and waits until all but the late ones have subscribed.
 async fn watch(
     context: &Arc<Context>,
 
@@ -577,7 +577,7 @@ async fn watch(
     }
     for join in joins {
         if join.await.is_err() {
-            // The observer failed before it stood; its own failure says why.
+            // The observer failed before it subscribed; its task has the error.
             if let Some(ended) = watching.join_next().await {
                 ended.map_err(|error| task_failed(&error))??;
             }
@@ -586,7 +586,7 @@ async fn watch(
     Ok(watching)
 }
 
-/// The members' devices at work.
+/// The tasks of the members' devices, each with its user.
 struct Watchers(Vec<(String, tokio::task::JoinHandle<Result<Received, Error>>)>);
 
 /// Starts the members' devices and waits until all have subscribed.
@@ -602,7 +602,7 @@ async fn watch_members(context: &Arc<Context>, record: Option<&Arc<Record>>) -> 
     }
     let standing = futures_util::future::join_all(context.members.values().map(|member| member.standing()));
     if tokio::time::timeout(context.patience, standing).await.is_err() {
-        // A device that failed says why.
+        // Prefer the error of a failed device to the timeout.
         for (_, task) in tasks.into_iter().filter(|(_, task)| task.is_finished()) {
             task.await.map_err(|error| task_failed(&error))??;
         }
@@ -624,7 +624,7 @@ impl Watchers {
     }
 }
 
-/// The verdict over all kicks, against the fences that the committed logs have.
+/// Checks all kicks against the fences in the committed logs.
 async fn judge_kicks(
     args: &Options,
     context: &Context,

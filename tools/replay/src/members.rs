@@ -32,40 +32,39 @@ pub fn device_name(device: usize) -> String {
     format!("device-{}", device + 1)
 }
 
-/// What a member may do, as far as this replay knows.
+/// The phase of a member's kick, as the replay sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Admission {
-    /// Everything.
+    /// No kick is in progress.
     In,
-    /// Nothing; sends are tried all the same, and refused.
+    /// Being kicked. Sends are still attempted, to test that they are refused.
     Out,
-    /// Nothing, and nothing is tried: what is stored from here on is stored after the return.
+    /// Rejoining. Sends are held back, so that any message stored from now on follows the rejoin.
     Returning,
 }
 
-/// A member's standing, and how many sends are being tried.
+/// A member's phase, and the number of its send attempts in flight.
 #[derive(Debug, Clone, Copy)]
 struct Sending {
     standing: Admission,
     tries: usize,
 }
 
-/// A member who is kicked now and then.
+/// A member who is kicked and rejoins during the replay.
 #[derive(Debug)]
 pub struct Member {
-    /// The user.
     pub user: String,
-    /// The sessions, each at an edge of its own while there is more than one edge.
+    /// The sessions, on different edges if there is more than one.
     pub devices: [Client; DEVICES],
     sending: watch::Sender<Sending>,
-    /// How often the user has been let in: the number of the stay that devices are in, or begin.
+    /// The number of the current membership ("stay"), from 1. Each rejoin increments it.
     stay: watch::Sender<usize>,
-    /// Per device: stays begun and stays ended.
+    /// Per device: the last stay for which it has subscribed, and the number of stays that have ended.
     progress: [watch::Sender<(usize, usize)>; DEVICES + 1],
 }
 
 impl Member {
-    /// A member who was just let in.
+    /// A member in its first stay.
     pub fn new(user: String, devices: [Client; DEVICES]) -> Self {
         Self {
             user,
@@ -107,27 +106,27 @@ impl Member {
         let _ = self.stay.subscribe().wait_for(|current| *current >= stay).await;
     }
 
-    /// The device that sends a message of the trace: they take turns.
+    /// The device that sends the message with this `n`; the two alternate.
     pub fn device(&self, n: u64) -> &Client {
         &self.devices[usize::from(n % 2 == 1)]
     }
 
-    /// Whether nobody kicks this member at the moment.
+    /// Whether no kick of this member is in progress.
     pub fn is_admitted(&self) -> bool {
         self.sending.borrow().standing == Admission::In
     }
 
-    /// From here on refused sends wait for [`Self::back`].
+    /// Marks the start of a kick. From now on, refused sends wait for [`Self::back`].
     pub fn kicked(&self) {
         self.sending
             .send_modify(|sending| sending.standing = Admission::Out);
     }
 
-    /// Holds further sends back and waits until the last one is answered.
+    /// Holds further sends back, and waits until none is in flight.
     pub async fn quiet(&self) {
         self.sending
             .send_modify(|sending| sending.standing = Admission::Returning);
-        // The sender is ours: it does not end while we wait.
+        // Cannot fail: `self` owns the sender.
         let _ = self
             .sending
             .subscribe()
@@ -135,12 +134,12 @@ impl Member {
             .await;
     }
 
-    /// The devices may subscribe again.
+    /// Starts the next stay, for which the devices then subscribe.
     pub fn let_in(&self) {
         self.stay.send_modify(|stay| *stay += 1);
     }
 
-    /// The devices have come back: sends go on.
+    /// Releases the sends, once the devices have subscribed again.
     pub fn back(&self) {
         self.sending
             .send_modify(|sending| sending.standing = Admission::In);
@@ -152,7 +151,7 @@ impl Member {
         let _ = self.sending.subscribe().wait_for(is_in).await;
     }
 
-    /// Begins to try a send; waits while the user is just coming back.
+    /// Registers a send attempt. Waits while the user is rejoining.
     pub async fn try_send(&self) -> Try<'_> {
         loop {
             let begun = self.sending.send_if_modified(|sending| {
@@ -175,7 +174,7 @@ impl Member {
         }
     }
 
-    /// Waits until all devices know that the current stay is over.
+    /// Waits until all devices have been notified that the current stay has ended.
     pub async fn told(&self) {
         let stay = *self.stay.borrow();
         for progress in &self.progress {
@@ -184,7 +183,7 @@ impl Member {
     }
 }
 
-/// A send that is being tried.
+/// A guard that counts a send attempt as in flight.
 #[derive(Debug)]
 pub struct Try<'a>(&'a Member);
 
@@ -194,22 +193,22 @@ impl Drop for Try<'_> {
     }
 }
 
-/// What one device was given.
+/// The deliveries to one device.
 #[derive(Debug, Default)]
 pub struct Received {
-    /// Stay by stay.
+    /// One for each membership, in order.
     pub stays: Vec<Stay>,
-    /// Channels that were still behind when patience ended.
+    /// Channels that had not caught up at the timeout.
     pub behind: u64,
 }
 
-/// What a subscription yields: its entries, and how it ended.
+/// An item of a subscription: an entry, or its end with the reason.
 enum Event {
     Entry(Box<Delivery>),
     Ended(ChannelId, Option<RequestError>),
 }
 
-/// One device at work.
+/// The state of one device's task.
 struct Device {
     context: Arc<Context>,
     member: Arc<Member>,
@@ -220,7 +219,7 @@ struct Device {
     received: Received,
 }
 
-/// Watches all channels through every stay, until everything has come or patience ends.
+/// Follows all channels through every stay, until the device has caught up with the final heads or times out.
 pub async fn watch(
     context: Arc<Context>,
     member: Arc<Member>,
@@ -254,7 +253,7 @@ pub async fn watch(
 }
 
 impl Device {
-    /// Waits to be let in and subscribes; `None` when the replay ends while the user is out.
+    /// Waits for the next stay and subscribes to all channels; `None` if the replay ends first.
     async fn come(&mut self) -> Result<Option<SelectAll<BoxStream<'static, Event>>>, Error> {
         let next = self.received.stays.len() + 1;
         let mut finished = self.context.finished();
@@ -300,7 +299,7 @@ impl Device {
         })
     }
 
-    /// Takes what comes; `true` when the membership has ended, `false` when the replay is over.
+    /// Records the deliveries of one stay. Returns `true` if the membership has ended, and `false` if the replay has.
     async fn stay(&mut self, mut events: SelectAll<BoxStream<'static, Event>>) -> Result<bool, Error> {
         let mut finished = self.context.finished();
         let mut deadline: Option<Instant> = None;
@@ -349,8 +348,7 @@ impl Device {
         record.written(write_delivery(out, &self.name, &device, delivery))
     }
 
-    /// The end of a subscription: the user is entitled to what came up to it. One that ended because
-    /// the session did is a failure, not a kick.
+    /// Handles the end of a subscription by a kick: no entry after the last delivery is expected. Any other end is an error.
     fn ended(&mut self, channel: &ChannelId, why: Option<RequestError>) -> Result<(), Error> {
         match why {
             Some(error) if error.code == Some(Code::NotMember) => {}

@@ -24,21 +24,21 @@ use super::trace::Line;
 use crate::Error;
 use crate::collect::CollectTree as _;
 
-/// Quoted messages that wait until they are read together.
+/// Quoted messages are fetched in batches, once this many are pending.
 const READ_QUOTED_AT: usize = 50;
 
-/// How an observer behaves. Places are counts of answered messages.
+/// An observer's connection pattern. The numbers are counts of answered messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Behavior {
-    /// There from the first message to the last.
+    /// Connected from the first message to the last.
     Stays,
-    /// Away between two places; comes back with the positions it had.
+    /// Disconnects at the first count, and resumes from its positions at the second.
     ComesAndGoes(usize, usize),
-    /// Joins at a place.
+    /// Subscribes at this count.
     JoinsLate(usize),
 }
 
-/// Chooses the behaviors of all observers by seed: seven in ten stay, two come and go, one is late.
+/// The behaviors of all observers: of each ten, seven stay, two disconnect and resume, and one is late. The seed decides the times.
 pub fn behaviors(observers: usize, messages: usize, seed: u64) -> Vec<Behavior> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x0b5e_2e25);
     (0..observers)
@@ -53,29 +53,28 @@ pub fn behaviors(observers: usize, messages: usize, seed: u64) -> Vec<Behavior> 
         .collect()
 }
 
-/// What an observer saw.
+/// The deliveries to one observer, and the state built from them.
 #[derive(Debug)]
 pub struct Observed {
     /// By channel.
     pub channels: BTreeMap<ChannelId, DeliveryLog>,
     /// How often a connection was replaced and its session resumed.
     pub resumes: u64,
-    /// First attempt to delivery in microseconds, while it was there the whole time.
+    /// Latency from the first send attempt to the delivery, in microseconds. In-process observers record it only if they stay connected.
     pub times: Histogram<u64>,
-    /// Channels that were still behind when patience ended.
+    /// Channels that had not caught up at the timeout, or else quoted messages that were outdated.
     pub behind: u64,
-    /// If messages are changed: what it holds of each channel, by deliveries alone.
+    /// With `--changes`: the timeline of each channel, built from deliveries and fetched originals.
     pub timelines: BTreeMap<ChannelId, Timeline>,
-    /// What it held when it went away, brought up to date at the end by asking what had changed.
+    /// Copies of the timelines at the disconnect, which are synced incrementally at the end.
     pub refreshed: BTreeMap<ChannelId, Timeline>,
-    /// What it holds of messages that others quote.
+    /// The state of quoted messages.
     pub references: References,
     /// For an external observer, if messages are changed: the seq and the body's hash of each delivery.
     pub hashes: BTreeMap<ChannelId, Vec<(u64, String)>>,
 }
 
 impl Observed {
-    /// Nothing yet.
     pub fn new() -> Self {
         Self {
             channels: BTreeMap::new(),
@@ -90,7 +89,7 @@ impl Observed {
     }
 }
 
-/// One observer at work.
+/// The state of one observer's task.
 struct Observer {
     name: String,
     device: String,
@@ -102,8 +101,8 @@ struct Observer {
     observed: Observed,
 }
 
-/// Watches until everything has come or patience ends. `joined` is told once the first
-/// subscriptions stand (for late ones at once).
+/// Runs an observer until it has caught up with the final heads or times out. `joined` is notified once it has first subscribed, or at once
+/// for a late observer.
 pub async fn watch(
     context: Arc<Context>,
 
@@ -212,8 +211,8 @@ impl Observer {
         Ok(all)
     }
 
-    /// Takes deliveries until everything has come, patience ends (`None`), or it is time to go
-    /// (the positions held).
+    /// Records deliveries. Returns `None` once the observer has caught up or timed out, or its positions after `leave_at` answered
+    /// messages.
     async fn consume(
         &mut self,
         client: &Client,
@@ -276,7 +275,7 @@ impl Observer {
         references.read(&self.context, client, timelines).await
     }
 
-    /// Brings what it held when it went away up to date.
+    /// Syncs the timelines that were saved at the disconnect.
     async fn refresh(&mut self, client: &Client) -> Result<(), Error> {
         let heads = self.context.heads();
         for (channel, timeline) in &mut self.observed.refreshed {
@@ -314,7 +313,7 @@ impl Observer {
             let timeline = self.observed.timelines.entry(channel.clone());
             let timeline = timeline.or_insert_with(|| Timeline::new(delivery.epoch));
             let mut entry = delivery.entry();
-            // Not as a part of the frame it came in, which would be kept as long.
+            // Copy the body, since a slice would keep its whole frame in memory.
             entry.body = bytes::Bytes::copy_from_slice(&entry.body);
             timeline.deliver(delivery.epoch, delivery.prev, &[entry]);
             self.observed.references.take(delivery, timeline);
@@ -329,14 +328,14 @@ impl Observer {
     }
 }
 
-/// A delivery as the audit sees it, against the line of the trace that it claims to be.
+/// Converts a delivery for the audit, and compares it with the trace line of its idempotency key.
 pub fn delivered(delivery: &Delivery, line: Option<&Line>) -> Delivered {
     audited(&delivery.channel, &delivery.entry(), line)
 }
 
-/// The same for an entry of a channel.
+/// Like [`delivered`], for an entry of a channel.
 pub fn audited(channel: &ChannelId, entry: &Entry, line: Option<&Line>) -> Delivered {
-    // What changes have made of a message is judged apart.
+    // The bodies of changed messages are checked against the model of `--changes` instead.
     let changed = entry.kind != EntryKind::Message.number() || entry.version != Seq(0);
     let quoting = entry.client_message_id.0;
     let quotes = changes::is_quoting(quoting) && (changed || entry.body == changes::quoting_body(quoting));

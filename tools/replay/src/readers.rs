@@ -33,10 +33,10 @@ use super::context::Context;
 use super::task_failed;
 use crate::Error;
 
-/// Users who read. A few are enough for reports of several users to meet at an edge, and cost nothing beside hundreds of senders.
+/// The number of readers. A few suffice for an edge to batch the reports of several users, and add little to hundreds of senders.
 const READERS: usize = 4;
 
-/// The readers at work, and whoever plays the cases.
+/// The tasks of the readers, and those that generate the traffic of `--unread-cases` and `--notify-cases`.
 #[derive(Debug)]
 pub struct Readers {
     reading: Vec<JoinHandle<Result<Reader, Error>>>,
@@ -44,7 +44,7 @@ pub struct Readers {
     moderating: Option<JoinHandle<Result<Moderator, Error>>>,
 }
 
-/// One message in so many mentions one of the readers, where nothing else decides whom messages mention.
+/// One message in this many mentions a reader, unless `--changes` or `--push` decides its mentions.
 const MENTIONS_ONE_IN: u32 = 50;
 
 /// Which reader the message at a trace index mentions.
@@ -67,7 +67,7 @@ fn name(number: usize) -> String {
     format!("reader-{}", number + 1)
 }
 
-/// Connects the readers and lets them read; `None` if the cluster does not know yet what is unread.
+/// Connects the readers and starts their tasks; `None` if the cluster version has no unread counts.
 pub async fn start(context: &Arc<Context>, seed: u64) -> Result<Option<Readers>, Error> {
     if !context.host.counts_unread().await {
         let what = "this cluster has no unread counts until its upgrade is finished";

@@ -12,10 +12,10 @@ use sha2::{Digest, Sha256};
 
 use crate::Error;
 
-/// Bytes gathered before a write; a record of a year has gigabytes.
+/// The write buffer of each file; the record of a year's trace has gigabytes.
 const BUFFER_BYTES: usize = 256 * 1024;
 
-/// The folder of a record.
+/// The directory and the shared files of a record.
 #[derive(Debug)]
 pub struct Record {
     dir: PathBuf,
@@ -27,101 +27,90 @@ pub struct Record {
 /// One line of `clients/NAME.jsonl`.
 #[derive(Debug, Serialize)]
 pub struct DeliveryLine<'a> {
-    /// The observer.
+    /// The observer's name.
     pub client: &'a str,
-    /// Its device.
     pub device: &'a str,
-    /// The edge it was connected to.
     pub edge: &'a str,
-    /// The how-manieth connection of the client.
+    /// The number of the client's connection, which each reconnect increments.
     pub conn: u64,
-    /// The channel.
     pub ch: &'a str,
-    /// Position.
     pub seq: u64,
-    /// The position before it, for this subscription.
+    /// The `seq` that precedes it in this subscription.
     pub prev: u64,
-    /// Time stamp.
     pub ts: u64,
-    /// The same, exact everywhere.
+    /// `ts` as a string; see [`as_text`].
     #[serde(serialize_with = "as_text")]
     pub ts_str: u64,
-    /// The message's unique value.
+    /// The unique message id.
     pub id: &'a str,
-    /// The sender.
     pub sender: &'a str,
-    /// The sender's key.
+    /// The idempotency key.
     pub client_id: u64,
-    /// The same, exact everywhere.
+    /// `client_id` as a string.
     #[serde(serialize_with = "as_text")]
     pub client_id_str: u64,
     /// Bytes of the body.
     pub len: usize,
     /// SHA-256 of the body.
     pub hash: &'a str,
-    /// When it was given to the application, Unix microseconds.
+    /// When the application received it, in Unix microseconds.
     pub t_us: u64,
 }
 
 /// One line of `joins.jsonl`.
 #[derive(Debug, Serialize)]
 pub struct JoinLine<'a> {
-    /// The observer.
+    /// The observer's name.
     pub client: &'a str,
-    /// The channel.
     pub ch: &'a str,
-    /// The position it is entitled from: everything after it.
+    /// The observer must receive every entry after this `seq`.
     pub from_seq: u64,
 }
 
 /// One line of `sends.jsonl`.
 #[derive(Debug, Serialize)]
 pub struct SendLine<'a> {
-    /// The sender's key.
+    /// The idempotency key.
     pub client_id: u64,
-    /// The same, exact everywhere.
+    /// `client_id` as a string.
     #[serde(serialize_with = "as_text")]
     pub client_id_str: u64,
-    /// The sender.
     pub sender: &'a str,
-    /// The channel.
     pub ch: &'a str,
-    /// Position.
     pub seq: u64,
-    /// Time stamp.
     pub ts: u64,
-    /// The same, exact everywhere.
+    /// `ts` as a string; see [`as_text`].
     #[serde(serialize_with = "as_text")]
     pub ts_str: u64,
-    /// The message's unique value.
+    /// The unique message id.
     pub id: &'a str,
     /// Whether an earlier attempt had stored it.
     pub repeat: bool,
-    /// When the ack was given to the application, Unix microseconds.
+    /// When the application received the ack, in Unix microseconds.
     pub t_us: u64,
 }
 
-/// One line of `kicks.jsonl`. Where the fence lies in each channel, the exports say by its version.
+/// One line of `kicks.jsonl`. Its version identifies the fence in each channel's export.
 #[derive(Debug, Serialize)]
 pub struct KickLine<'a> {
-    /// Who was kicked. Its devices are the clients `USER.1` and `USER.2`.
+    /// The kicked user, whose devices are the clients `USER.1` and `USER.2`.
     pub user: &'a str,
     /// The fence's version.
     pub version: u64,
-    /// Sends of the user in flight when the kick was asked for.
+    /// The user's sends in flight when the kick was requested.
     pub inflight: usize,
-    /// Whether every shard had the fence when the kick was answered.
+    /// Whether every shard had acknowledged the fence at the response.
     pub done: bool,
-    /// When the kick was asked for, Unix microseconds.
+    /// The time of the kick request, in Unix microseconds.
     pub asked_us: u64,
-    /// When it was answered.
+    /// The time of its response.
     pub done_us: u64,
-    /// When the user asked to come back.
+    /// The time of the request to rejoin.
     pub back_us: u64,
 }
 
 impl Record {
-    /// Makes the folder and its files; what an earlier record left is replaced.
+    /// Creates the directory and its files, replacing those of an earlier record.
     pub fn create(dir: &Path) -> Result<Self, Error> {
         let clients = dir.join("clients");
         if clients.exists() {
@@ -137,34 +126,31 @@ impl Record {
         })
     }
 
-    /// The file of one observer.
+    /// Creates the file of one observer.
     pub fn client(&self, name: &str) -> Result<BufWriter<File>, Error> {
         open(&self.dir.join("clients").join(format!("{name}.jsonl")))
     }
 
-    /// Notes a join.
     pub fn join(&self, line: &JoinLine<'_>) -> Result<(), Error> {
         self.written(write_line(&mut *self.joins.lock(), line))
     }
 
-    /// Notes an acked send.
     pub fn send(&self, line: &SendLine<'_>) -> Result<(), Error> {
         self.written(write_line(&mut *self.sends.lock(), line))
     }
 
-    /// Notes a kick and the return after it.
     pub fn kick(&self, line: &KickLine<'_>) -> Result<(), Error> {
         self.written(write_line(&mut *self.kicks.lock(), line))
     }
 
-    /// Writes out what is gathered.
+    /// Flushes the shared files.
     pub fn finish(&self) -> Result<(), Error> {
         self.written(self.joins.lock().flush())?;
         self.written(self.sends.lock().flush())?;
         self.written(self.kicks.lock().flush())
     }
 
-    /// Turns a failed write into what a person is told.
+    /// Converts the result of a write into an error that names the record's directory.
     pub fn written(&self, outcome: io::Result<()>) -> Result<(), Error> {
         outcome.map_err(|error| Error::io("writing the record", &self.dir, error))
     }
@@ -181,8 +167,7 @@ pub fn write_line(out: &mut impl Write, line: &impl Serialize) -> io::Result<()>
     out.write_all(b"\n")
 }
 
-/// Writes a number as text, for fields that end with `_str`: where numbers are floating point, as in JavaScript and in jq 1.6, those
-/// above 2^53 are rounded.
+/// Serializes a number as a string, for the `_str` fields. JavaScript and jq 1.6 parse numbers as floats, and round those above 2^53.
 pub fn as_text<S: Serializer>(number: &u64, to: S) -> Result<S::Ok, S::Error> {
     to.collect_str(number)
 }

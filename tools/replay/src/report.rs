@@ -16,7 +16,7 @@ use super::screens::SkipReport;
 use super::shards::PlacementReport;
 use super::topics::TopicReport;
 
-/// The report.
+/// The result of a replay. [`Self::failures`] lists its failed checks.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
     /// The group the trace was played into.
@@ -25,38 +25,38 @@ pub struct Report {
     pub sent: u64,
     /// Messages that were acked, each counted once.
     pub acked: u64,
-    /// From the first attempt to the ack.
+    /// The latency from the first send attempt to the ack.
     pub ack_ms: Percentiles,
-    /// Clients that watched.
+    /// The number of observers, including external ones.
     pub observers: usize,
-    /// Entries that observers were entitled to.
+    /// Deliveries that observers and kicked members' devices were entitled to.
     pub expected: u64,
-    /// Entries they were given as sent.
+    /// Those that arrived intact.
     pub delivered: u64,
-    /// Entitled and never given.
+    /// Those that never arrived intact, plus messages acked with the `seq` of another.
     pub lost: u64,
-    /// Given again.
+    /// Repeated deliveries.
     pub duplicated: u64,
-    /// Given or placed out of order.
+    /// Deliveries out of order, plus messages stored out of their sender's order.
     pub reordered: u64,
-    /// From the first attempt to the application of observers that stayed.
+    /// The latency from the first send attempt to the delivery, at external observers and those that stayed connected.
     pub delivery_ms: Percentiles,
-    /// Holes left at the end.
+    /// Channels that had not caught up at the timeout, summed over the clients.
     pub holes: u64,
-    /// How often a client came back to a session it had.
+    /// The number of times that clients reconnected and resumed.
     pub resumes: u64,
-    /// Faults asked for, by kind.
+    /// The results of the requested faults, by kind.
     pub chaos: BTreeMap<String, Chaos>,
-    /// What kicks came to; absent when none was asked for.
+    /// The result of `--kicks`; absent without it.
     #[serde(flatten)]
     pub kicks: Option<KickReport>,
     /// The result of key rotations; absent without one.
     #[serde(flatten)]
     pub rotations: Option<RotationReport>,
-    /// What changes to messages came to; absent when none was asked for.
+    /// The result of `--changes`; absent without it.
     #[serde(flatten)]
     pub changes: Option<ChangeReport>,
-    /// What readers were told; absent where the cluster does not count yet what is unread.
+    /// The result of the readers' checks; absent for capped groups, and if the cluster version has no unread counts.
     #[serde(flatten)]
     pub unread: Option<UnreadReport>,
     /// The result of the push audit; absent without `--push`.
@@ -87,19 +87,19 @@ struct Judged<'a> {
     broken: &'a [String],
 }
 
-/// What came of kicking.
+/// The result of `--kicks`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct KickReport {
-    /// How many were asked for.
+    /// Kicks requested.
     #[serde(rename = "kicks_asked")]
     pub asked: u64,
-    /// How many were done.
+    /// Kicks performed.
     pub kicks: u64,
-    /// How many of them found sends of the user in flight.
+    /// Those that hit sends of the user in flight.
     pub kicks_inflight: u64,
-    /// How many were answered before every shard had the fence.
+    /// Those whose response came before every shard had acknowledged the fence.
     pub kicks_pending: u64,
-    /// Messages of kicked users behind their fences, and entries that reached them from there.
+    /// Messages that users stored, and entries that they received, between their fence and their rejoin; also missing fences.
     pub fence_violations: u64,
 }
 
@@ -108,20 +108,20 @@ pub struct KickReport {
 pub struct Percentiles {
     /// The median.
     pub p50: f64,
-    /// Ninety-nine in a hundred are below.
+    /// The 99th percentile.
     pub p99: f64,
 }
 
-/// What became of one kind of fault.
+/// The result of one kind of fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Chaos {
-    /// How many were asked for.
+    /// Faults requested.
     pub asked: u64,
-    /// How many were done.
+    /// Faults injected.
     pub done: u64,
-    /// How many of them found sends in flight.
+    /// Those that hit sends in flight.
     pub inflight_hit: u64,
-    /// The longest time until all that was in flight was acked, in milliseconds.
+    /// The longest time from a fault until all its sends in flight were answered.
     pub recovered_ms_max: u64,
 }
 
@@ -137,7 +137,7 @@ impl Percentiles {
 }
 
 impl Report {
-    /// Takes the audit's verdict in.
+    /// Copies the counts of the delivery audit into the report.
     pub(crate) fn judge(&mut self, verdict: Verdict) {
         self.expected = verdict.expected;
         self.delivered = verdict.delivered;

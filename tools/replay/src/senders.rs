@@ -18,11 +18,10 @@ use super::members::Member;
 use super::record::{Record, SendLine, now_us};
 use crate::Error;
 
-/// Messages under way at once: enough to keep every shard's group commit full, few enough that a
-/// fault does not find thousands.
+/// The most messages in flight: enough to fill every shard's group commit, but few enough that a fault does not hit thousands.
 const WINDOW: usize = 512;
 
-/// Sends everything; gives the times from first attempt to ack in microseconds.
+/// Sends the whole trace, and returns the latencies from first attempt to ack in microseconds.
 pub async fn run(
     context: Arc<Context>,
     record: Option<Arc<Record>>,
@@ -88,7 +87,7 @@ fn take(
     Ok(())
 }
 
-/// Sends one message; `None` if it was given up.
+/// Sends one message after its dependencies. Returns its latency in microseconds, or `None` if it was abandoned.
 async fn send(context: &Context, index: usize, record: Option<&Record>) -> Result<Option<u64>, Error> {
     for earlier in [context.trace.previous[index], context.trace.quoted[index]]
         .into_iter()
@@ -153,8 +152,7 @@ async fn send_and_record(
     Ok(Some(took))
 }
 
-/// Sends a message; one that is refused because its sender was kicked goes again, under the same id,
-/// once the sender is back.
+/// Sends a message. If it is refused because its sender was kicked, it is retried with the same idempotency key after the rejoin.
 async fn send_as(
     context: &Context,
     client: &Client,

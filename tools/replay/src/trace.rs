@@ -8,17 +8,17 @@ use throng_client::ChannelId;
 
 use crate::collect::CollectTree as _;
 
-/// One message of a trace; fields beyond these are not needed here.
+/// One message of a trace. Other fields of the line are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Line {
     /// Position in the trace; the message's `client_id`.
     pub n: u64,
-    /// The channel.
+    /// The name of its channel.
     pub ch: ChannelId,
     /// The topic within the channel: any value, which is only compared with others.
     #[serde(default)]
     pub topic: serde_json::Value,
-    /// The sender.
+    /// The sender's user name.
     pub u: String,
     /// Length of the body in bytes.
     pub len: usize,
@@ -27,7 +27,7 @@ pub struct Line {
     pub q: Option<u64>,
 }
 
-/// A trace, or its first part, with what must be acked before what.
+/// A trace or a prefix of one, with the earlier messages whose acks each message must wait for.
 #[derive(Debug, Clone, Default)]
 pub struct Trace {
     /// The messages, in order.
@@ -41,7 +41,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Finds what must be acked before what.
+    /// Computes the dependencies between the messages.
     pub fn new(lines: Vec<Line>) -> Self {
         let mut last: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         let mut index_of: BTreeMap<u64, usize> = BTreeMap::new();
@@ -50,7 +50,7 @@ impl Trace {
         for (index, line) in lines.iter().enumerate() {
             by_channel.entry(line.ch.clone()).or_default().push(index);
             previous.push(last.insert((&line.u, line.ch.as_str()), index));
-            // Only earlier messages of the part that is played can be waited for.
+            // A quote of a later message, or of one outside the trace, is dropped.
             quoted.push(line.q.and_then(|q| index_of.get(&q).copied()));
             index_of.insert(line.n, index);
         }
@@ -80,7 +80,7 @@ impl Trace {
         indices.map(|index| (*index, &self.lines[*index]))
     }
 
-    /// The senders, sorted, with how many messages each has.
+    /// The number of messages of each sender.
     pub fn users(&self) -> BTreeMap<String, usize> {
         let mut users = BTreeMap::new();
         for line in &self.lines {
@@ -97,7 +97,7 @@ impl Trace {
 }
 
 impl Line {
-    /// The body: the message's own number, repeated to its length, so that no two long bodies are alike.
+    /// The body: `n` and a space, repeated to `len` bytes, so that long bodies are unique.
     pub fn body(&self) -> Vec<u8> {
         let unit = format!("{} ", self.n);
         unit.bytes().cycle().take(self.len).collect()

@@ -6,20 +6,17 @@ use std::collections::BTreeMap;
 
 use crate::collect::CollectTree as _;
 
-/// What was done to a message.
+/// A change to a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mutation {
-    /// It got another body.
+    /// Replaces the body.
     Modify(String),
-    /// It was taken back.
     Recall,
-    /// It was deleted for all.
+    /// Deletes the message for all members.
     Delete,
-    /// Keys were set and removed.
+    /// Sets and removes key-value extensions.
     Expand {
-        /// Keys with their values.
         set: Vec<(String, String)>,
-        /// Keys that went.
         remove: Vec<String>,
     },
 }
@@ -27,88 +24,75 @@ pub enum Mutation {
 /// A change that was acked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AckedChange {
-    /// The key it was made under.
+    /// The idempotency key.
     pub id: u64,
-    /// Its position.
+    /// The `seq` of the change's own entry.
     pub seq: u64,
-    /// The position of the message.
+    /// The `seq` of the changed message.
     pub target: u64,
-    /// What it did.
     pub mutation: Mutation,
 }
 
-/// What is left of a message.
+/// Whether a message still has its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Liveness {
-    /// Everything.
+    /// Neither recalled nor deleted.
     #[default]
     All,
-    /// Nothing: it was recalled.
     Recalled,
-    /// Nothing: it was deleted.
     Deleted,
 }
 
-/// Whom a message mentions.
+/// The mentions of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Mention {
-    /// Nobody.
     #[default]
     Nobody,
-    /// Everybody.
     All,
-    /// A role.
+    /// The workload's role.
     Role,
-    /// Somebody it should not.
+    /// Any other mentions, which the workload never sends.
     Others,
 }
 
 /// A message as it was sent.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Sent {
-    /// Its position.
     pub seq: u64,
-    /// Its body.
     pub body: Vec<u8>,
-    /// The message it quotes: its channel and its position there.
+    /// The channel and `seq` of the quoted message.
     pub quote: Option<(String, u64)>,
-    /// Whom it mentions.
     pub mention: Mention,
 }
 
-/// A message as it is, or as a client holds it.
+/// The state of a message, in the model or at a client.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State {
-    /// Its body; empty if nothing is left.
+    /// Empty after a recall or deletion.
     pub body: Vec<u8>,
-    /// What is left.
     pub left: Liveness,
-    /// The position of its last change; 0 for none.
+    /// The `seq` of its last change; 0 for none.
     pub version: u64,
-    /// Its expansion.
+    /// The key-value extensions.
     pub keys: BTreeMap<String, String>,
-    /// The message it quotes: its channel and its position there.
+    /// The channel and `seq` of the quoted message.
     pub quote: Option<(String, u64)>,
-    /// Whom it mentions.
     pub mention: Mention,
 }
 
-/// What was found wrong, by the kind of what should have been seen.
+/// The differences from the model, counted by field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Mismatches {
-    /// Bodies.
     pub bodies: u64,
-    /// Recalls that do not show, or show where there is none.
+    /// Missing or spurious recalls.
     pub recalls: u64,
-    /// Deletions, the same.
+    /// Missing or spurious deletions.
     pub deletions: u64,
-    /// Expansions.
     pub expansions: u64,
-    /// Versions.
     pub versions: u64,
-    /// What else was said of a message: its quote, its mentions.
+    /// Wrong quotes or mentions.
     pub qualities: u64,
-    /// Messages that a client should hold and does not.
+    /// Messages that the client lacks.
     pub missing: u64,
 }
 
@@ -124,12 +108,12 @@ impl std::ops::AddAssign for Mismatches {
     }
 }
 
-/// The messages of one channel as they must be, by position.
+/// The expected state of one channel's messages, by `seq`.
 #[derive(Debug, Default)]
 pub struct Model(BTreeMap<u64, State>);
 
 impl Model {
-    /// Starts with the messages as they were sent and makes the changes in their order.
+    /// Applies the changes in log order to the messages as they were sent.
     pub fn new(sent: impl IntoIterator<Item = Sent>, mut made: Vec<AckedChange>) -> Self {
         let message = |sent: Sent| {
             let state = State {
@@ -150,8 +134,7 @@ impl Model {
         Self(messages)
     }
 
-    /// Compares what a client holds, which must be every message after a position. Gives how many were
-    /// compared.
+    /// Checks that a client holds every message after `from` in its expected state. Also returns the number of comparisons.
     pub fn compare(&self, from: u64, held: &BTreeMap<u64, State>) -> (u64, Mismatches) {
         let mut wrong = Mismatches::default();
         let due = self.0.range(from.saturating_add(1)..);
@@ -166,12 +149,12 @@ impl Model {
         (compared, wrong)
     }
 
-    /// Whether a client holds a message that another one quotes as it must be.
+    /// Whether `held` is the expected state of the message at `seq`.
     pub fn is(&self, seq: u64, held: Option<&State>) -> bool {
         self.0.get(&seq).is_some_and(|expected| Some(expected) == held)
     }
 
-    /// Compares only what a client holds.
+    /// Like [`Self::compare`], but only for the messages that the client holds.
     pub fn compare_held(&self, held: &BTreeMap<u64, State>) -> (u64, Mismatches) {
         let mut wrong = Mismatches::default();
         let mut compared = 0;

@@ -9,25 +9,25 @@ use throng_protocol::ids::MessageId;
 use super::super::context::Context;
 use crate::Error;
 
-/// Places read at once, as many as the protocol allows.
+/// Messages per read request: the protocol's limit.
 const READ_AT_ONCE: usize = 300;
 
-/// The last change of each message that another channel quotes, by channel and position.
+/// The version of each changed message, by channel and `seq`.
 pub type Versions = BTreeMap<(ChannelId, u64), u64>;
 
-/// What one observer holds of quoted messages.
+/// One observer's state for quoted messages.
 #[derive(Debug, Clone, Default)]
 pub struct References {
-    /// Of other channels, by the channel that quotes them.
+    /// Originals in other channels, by the quoting channel.
     others: BTreeMap<ChannelId, Originals>,
-    /// Of the same channel, from before what is held: still to be read.
+    /// Originals in the same channel that the timeline has not loaded, and that must still be fetched.
     unread: BTreeMap<ChannelId, (Epoch, BTreeSet<Seq>)>,
-    /// Quotes, and news of what is quoted, that came since the last reading.
+    /// Deliveries with a quote since the last fetch, including notices that an original has changed.
     waiting: usize,
 }
 
 impl References {
-    /// Takes a delivery that `timeline` has taken.
+    /// Tracks the quote of a delivery, which must already be applied to `timeline`.
     pub fn take(&mut self, delivery: &Delivery, timeline: &Timeline) {
         let Some(quote) = delivery
             .qualities
@@ -52,12 +52,12 @@ impl References {
         }
     }
 
-    /// How many are to be read at most.
+    /// An upper bound of the originals that wait to be fetched.
     pub fn waiting(&self) -> usize {
         self.waiting
     }
 
-    /// Reads what is wanted.
+    /// Fetches all missing and outdated originals.
     pub async fn read(
         &mut self,
         context: &Context,
@@ -72,7 +72,7 @@ impl References {
             while !seqs.is_empty() {
                 let asked: Vec<Seq> = seqs.iter().take(READ_AT_ONCE).copied().collect();
                 let (head, entries) = read(context, client, &channel, epoch, asked.clone()).await?;
-                // What an empty page was asked for is gone.
+                // An empty page means that all requested messages are gone.
                 let through = entries.last().map(|entry| entry.seq).or(asked.last().copied());
                 seqs.retain(|seq| Some(*seq) > through);
                 if let Some(timeline) = timelines.get_mut(&channel) {
@@ -81,7 +81,7 @@ impl References {
             }
         }
         for others in self.others.values_mut() {
-            // Each page answers for one message at least.
+            // This terminates, because each page resolves at least one message.
             while let Some(wanted) = others.wanted().first() {
                 let seqs = wanted.seqs.clone();
                 let (_, entries) = read(context, client, &wanted.channel, wanted.epoch, seqs).await?;
@@ -91,7 +91,7 @@ impl References {
         Ok(())
     }
 
-    /// How many messages of other channels have a change that this observer was not told of.
+    /// The number of originals in other channels whose last change this observer has not been notified of.
     pub fn behind(&self, versions: &Versions) -> u64 {
         let others = self.others.values().flat_map(Originals::known);
         let told = |(channel, seq, version): (&ChannelId, Seq, Seq)| {
@@ -101,7 +101,7 @@ impl References {
         others.map(told).sum()
     }
 
-    /// What is held of a message of another channel that `channel` quotes.
+    /// The observer's copy of a message in another channel that `channel` quotes.
     pub fn original(&self, channel: &ChannelId, original: MessageId) -> Option<&Entry> {
         match self
             .others

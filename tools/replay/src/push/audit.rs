@@ -48,7 +48,6 @@ pub struct Absence {
 pub struct Message<'a> {
     /// Its line of the trace.
     pub line: &'a Line,
-    /// Its position.
     pub seq: u64,
     /// From its first attempt to its ack.
     pub sent: Span,

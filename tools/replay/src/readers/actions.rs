@@ -11,19 +11,19 @@ use super::recount::{Entrance, Span};
 use super::scenario;
 use crate::Error;
 
-/// Readers from this one on join late, leave and come back. The others stay: retention removes something every half a minute or so, and who
-/// has just come has nothing unread that it could remove.
+/// Readers from this index on join late, leave and rejoin. The others stay: retention passes are 10 s apart, and a recent member has no
+/// unread messages for it to remove.
 pub const FIRST_TO_LEAVE: usize = 2;
 
-/// Messages that a reader hides in a turn at most: in all turns fewer than the thousand that a count leaves out.
+/// The most messages hidden per turn. Over all turns this stays below the 1,000 hidden messages that a count can exclude.
 const HIDDEN_AT_ONCE: u64 = 3;
 
 impl Reader {
-    /// Makes the user a member before the first message, unless this is one who comes late.
+    /// Joins the group before the first message, or leaves it if this reader joins late.
     pub(super) async fn enter(&mut self) -> Result<(), Error> {
         let is_late = self.context.scenario.is_set() && self.number >= FIRST_TO_LEAVE;
         match is_late {
-            // In a group that was there before, the user may be a member from then.
+            // In an existing group, the user may still be a member from an earlier run.
             true => self.leave().await,
             false => {
                 self.join().await?;
@@ -33,7 +33,7 @@ impl Reader {
         }
     }
 
-    /// Some of all this, by chance.
+    /// Performs the random actions of one turn, if a device is online.
     pub(super) async fn act(&mut self, random: &mut StdRng) -> Result<(), Error> {
         if self.here().next().is_none() {
             return Ok(());
@@ -90,7 +90,7 @@ impl Reader {
         let left = self.client()?.leave(&self.context.group).await;
         left.map_err(|error| self.refused("leave", &error))?;
         self.standing.is_member = false;
-        // Places on access lists end with the membership.
+        // Leaving also removes the user from all access lists.
         self.standing.let_in = None;
         Ok(())
     }
@@ -110,8 +110,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Takes the private channel from the reader. Where its shard has no quorum for a while, that holds once it has heard of it: asked again,
-    /// the cluster answers when it has, or after two seconds.
+    /// Revokes the reader's access to the private channel. A request returns after two seconds even if the channel's shard has no quorum,
+    /// so it is repeated until that shard has acknowledged the fence.
     async fn lose_access(&mut self) -> Result<(), Error> {
         let private = scenario::private();
 
@@ -142,7 +142,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Hides some messages of a channel that are there.
+    /// Hides a few consecutive entries of a random channel.
     async fn hide(&mut self, random: &mut StdRng) -> Result<(), Error> {
         let sample = self.devices.iter().flat_map(|device| &device.latest);
         let may_hide = |(channel, (head, _)): &(&ChannelId, &(u64, _))| *head > 0 && self.may_read(channel);
@@ -165,7 +165,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Says something, and takes some of it back.
+    /// Sends a message to the public channel, and recalls one in five.
     async fn talk(&mut self, random: &mut StdRng) -> Result<(), Error> {
         let (client, open) = (self.client()?, scenario::open());
         let position = scenario::say(&self.context, &client, &self.name, &open, 1, random).await?;
@@ -175,7 +175,7 @@ impl Reader {
         }
     }
 
-    /// Whether the reader reads a channel.
+    /// Whether the reader may mark or hide messages in a channel. The retention channel is never read.
     pub(super) fn may_read(&self, channel: &ChannelId) -> bool {
         !scenario::is_short(channel) && (!scenario::is_private(channel) || self.standing.let_in.is_some())
     }

@@ -11,11 +11,11 @@ use super::recount::{Audience, Log, LogEntry, Mentioned, Span};
 use crate::collect::CollectTree as _;
 use crate::context::Context;
 
-/// Written by all who store something, and read when everything is acked.
+/// Written by all tasks that store entries, and read once all sends are answered.
 #[derive(Debug, Default)]
 pub struct Ledger(Mutex<BTreeMap<ChannelId, ChannelLedger>>);
 
-/// What is known of one channel.
+/// The record of one channel.
 #[derive(Debug, Clone, Default)]
 struct ChannelLedger {
     entries: Vec<LogEntry>,
@@ -25,12 +25,12 @@ struct ChannelLedger {
 }
 
 impl Ledger {
-    /// Notes an entry.
+    /// Records an entry.
     pub fn add(&self, channel: &ChannelId, entry: LogEntry) {
         self.page(channel, |page| page.entries.push(entry));
     }
 
-    /// Notes an entry that is no message, and that the replay has stored or has come across.
+    /// Records an entry that is not a message. `stored` is `None` if the replay has only observed it.
     pub fn no_message(&self, channel: &ChannelId, seq: u64, stored: Option<Span>) {
         let entry = LogEntry {
             seq,
@@ -42,7 +42,7 @@ impl Ledger {
         self.add(channel, entry);
     }
 
-    /// Notes that somebody has asked for a message to be recalled or deleted for all.
+    /// Records a request to recall or delete a message.
     pub fn removed(&self, channel: &ChannelId, seq: u64, span: Span) {
         self.page(channel, |page| page.removed.push((seq, span)));
     }
@@ -55,17 +55,17 @@ impl Ledger {
         acked.map(|(seq, span)| (*seq, span.answered_us)).collect()
     }
 
-    /// Notes the only edit of a message's mentions.
+    /// Records the only edit of a message's mentions.
     pub fn edited(&self, channel: &ChannelId, seq: u64, span: Span, mentioned: Mentioned) {
         self.page(channel, |page| page.edits.extend([(seq, (span, mentioned))]));
     }
 
-    /// Notes that a user has hidden messages.
+    /// Records that a user has hidden messages.
     pub fn hidden(&self, channel: &ChannelId, user: &str, seqs: RangeInclusive<u64>, span: Span) {
         self.page(channel, |page| {
             let hidden = page.hidden.entry(user.to_owned()).or_default();
             for seq in seqs {
-                // What is hidden again was hidden before.
+                // The first hiding of a message counts.
                 hidden.entry(seq).or_insert(span);
             }
         });
@@ -75,7 +75,7 @@ impl Ledger {
         write(self.0.lock().entry(channel.clone()).or_default());
     }
 
-    /// The logs of all channels, with the messages of the trace.
+    /// The logs of all channels, including the messages of the trace.
     pub fn logs(&self, context: &Context) -> BTreeMap<ChannelId, Log> {
         let mut pages = self.0.lock().clone();
         for (index, line) in context.trace.lines.iter().enumerate() {

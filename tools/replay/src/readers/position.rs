@@ -5,9 +5,9 @@ use std::fmt;
 /// A read position in a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ReadPosition {
-    /// The incarnation of the log; 0 for a channel that was not read yet.
+    /// The epoch of the channel's log; 0 if the channel was never read.
     pub epoch: u32,
-    /// The last position that was read.
+    /// The last entry that was read.
     pub seq: u64,
     /// How often messages were marked as unread again.
     pub generation: u32,
@@ -22,18 +22,18 @@ impl fmt::Display for ReadPosition {
     }
 }
 
-/// What a device reports.
+/// A device's report of a read position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
-    /// The place, with the last generation that the device has heard of.
+    /// The position, with the last generation that the device has seen.
     pub position: ReadPosition,
-    /// Whether what comes after the place is to be unread again.
+    /// Whether it marks the messages after the position as unread again.
     pub back: bool,
 }
 
 impl ReadPosition {
-    /// What holds after reports that were made at once, of which one at most goes back. They may arrive in any order, and the outcome is
-    /// the same: what goes back begins a generation of which the others have not heard.
+    /// The position after concurrent reports, of which at most one marks as unread. Their order does not matter: marking as unread starts a
+    /// new generation, which makes the other reports stale.
     pub fn after(self, marks: &[Mark]) -> Self {
         let (back, forward): (Vec<Mark>, Vec<Mark>) = marks.iter().partition(|mark| mark.back);
         let counts = |mark: &&Mark| mark.position.generation >= self.generation;

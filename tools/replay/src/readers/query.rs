@@ -12,16 +12,15 @@ use super::position::ReadPosition;
 use super::recount::{Entrance, Span};
 use crate::context::Context;
 
-/// What is known of a reader when its devices ask.
+/// The expected state of a reader, against which its polls are checked.
 #[derive(Debug, Clone, Default)]
 pub struct ReaderState {
-    /// Whether the user is a member.
     pub is_member: bool,
-    /// When the user became one; `None` if that was before anything was said.
+    /// The user's last join; `None` if it preceded all messages.
     pub joined: Option<Entrance>,
-    /// The private channel of the replay, and when the user was let in; `None` while the user is out.
+    /// The private channel and the grant of access to it; `None` without access.
     pub let_in: Option<(ChannelId, Entrance)>,
-    /// Up to where each channel is read, as far as the devices have reported it.
+    /// The read position of each channel, merged from the devices' reports.
     pub positions: BTreeMap<ChannelId, ReadPosition>,
     /// The rows that the user has hidden, each up to a position.
     pub hidden_rows: BTreeMap<ChannelId, u64>,
@@ -30,21 +29,18 @@ pub struct ReaderState {
 /// One device's responses in one turn: the counts per channel and the channel list, twice each, with the group's total in between.
 #[derive(Debug)]
 pub struct Poll {
-    /// The user.
     pub user: String,
-    /// The device.
     pub device: String,
     /// Whether the user was a member.
     pub is_member: bool,
-    /// Whether the user was in the private channel of the replay.
+    /// Whether the user had access to the private channel.
     pub is_let_in: bool,
-    /// By channel; `None` if the user was taken for no member.
+    /// The counts per channel; `None` if the request was refused with `NotMember`.
     pub first: Option<Vec<Sample>>,
-    /// By group.
     pub total: Total,
-    /// By channel again.
+    /// The counts per channel after the total.
     pub second: Option<Vec<Sample>>,
-    /// In the list that the device keeps, also while it is away; `None` if the group was not in it.
+    /// The group's rows in the device's stored list, before and after the counts; `None` if it had none.
     pub lists: [Option<Vec<Sample>>; 2],
     /// With `--notify-cases`, the levels and badges of those lists.
     pub views: Vec<ListView>,
@@ -53,34 +49,29 @@ pub struct Poll {
 /// One channel's row in a response, with the state to check it against.
 #[derive(Debug, Clone)]
 pub struct Sample {
-    /// When.
+    /// The span of the request.
     pub asked: Span,
-    /// What.
     pub answer: Answer,
-    /// Up to where the user has read it, by what the devices have reported.
+    /// The expected read position, from the devices' reports.
     pub read: ReadPosition,
-    /// When the user got in.
+    /// When the user got access to the channel.
     pub entrance: Option<Entrance>,
     /// The position up to which the user has hidden the row.
     pub hidden_at: Option<u64>,
 }
 
-/// A channel as lists and counts tell it.
+/// The fields that a list row and an unread count have in common.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// The channel.
     pub channel: ChannelId,
-    /// The incarnation of its log.
     pub epoch: Epoch,
-    /// The last entry that the count knows of.
+    /// The last entry that the count covers.
     pub head: Seq,
-    /// The oldest entry that there is.
+    /// The oldest retained entry.
     pub oldest: Seq,
-    /// How many messages are unread.
     pub unread: u64,
-    /// How many of them mention the user.
+    /// The unread messages that mention the user.
     pub mentions: u64,
-    /// Up to where the user has read.
     pub read: ReadUpTo,
 }
 
@@ -115,14 +106,14 @@ impl From<&ListRow> for Answer {
 /// The group's total in a response.
 #[derive(Debug, Clone, Copy)]
 pub struct Total {
-    /// When.
+    /// The span of the request.
     pub asked: Span,
-    /// How many messages are unread, and how many of them mention the user; `None` if the group was not named.
+    /// The unread messages and unread mentions; `None` if the response lacks the group.
     pub unread: Option<(u64, u64)>,
 }
 
-/// Brings the list up to date. Then asks for all channels, for the group, and for all channels again: the group's total lies between the two
-/// sums. What has changed meanwhile, the list must know in the end.
+/// Syncs the list, queries the channels, the group's total and the channels again, and syncs the list again. The total must lie between the
+/// sums of the two channel queries.
 pub async fn ask(
     context: &Context,
     client: &Client,
@@ -166,7 +157,7 @@ async fn by_list(
     let sample: Vec<Sample> = rows
         .map(|(_, row)| {
             let mut sample = Sample::new(asked, row.into(), standing);
-            // A list does not tell of which log it is that nothing has been read.
+            // A list row omits the epoch of a read position at `seq` 0, so take the expected one.
             if sample.answer.read.position.seq == Seq(0) && sample.read.seq == 0 {
                 sample.answer.read.position.epoch = Epoch(sample.read.epoch);
             }
@@ -214,12 +205,12 @@ async fn of_group(context: &Context, client: &Client) -> Result<Total, RequestEr
 }
 
 impl Sample {
-    /// What was told, and what is known to compare it with.
+    /// Pairs a row with the reader's current expected state.
     pub fn new(asked: Span, answer: Answer, standing: &ReaderState) -> Self {
         let read = standing.positions.get(&answer.channel).copied();
         Self {
             asked,
-            // A group that was there before may know of a place from then.
+            // Adopt the first reported position: an existing group may have one from an earlier run.
             read: read.unwrap_or_else(|| read_position(answer.read)),
             entrance: standing.entrance(&answer.channel),
             hidden_at: standing.hidden_rows.get(&answer.channel).copied(),
@@ -229,7 +220,7 @@ impl Sample {
 }
 
 impl ReaderState {
-    /// When the user got into a channel.
+    /// When the user got access to a channel.
     fn entrance(&self, channel: &ChannelId) -> Option<Entrance> {
         match &self.let_in {
             Some((private, entrance)) if private == channel => Some(*entrance),

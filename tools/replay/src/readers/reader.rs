@@ -17,32 +17,32 @@ use super::scenario;
 use crate::Error;
 use crate::context::Context;
 
-/// Devices of each: what one reads the other one has read.
+/// Devices per reader. They share one read position per channel.
 const DEVICES: usize = 2;
 
-/// Turns of a reader in a trace: with all channels counted at each, some ten thousand counts even if a device is away half of the time.
+/// Turns per reader and trace. Each queries all channels, which gives about ten thousand counts even if devices are offline half the time.
 const TURNS: usize = 150;
 
-/// How often a device goes away.
+/// Offline periods per device.
 const ABSENCES: usize = 4;
 
-/// Channels read in one turn, at once: an edge sends such reports on once a second.
+/// Channels marked per turn. They are marked concurrently, because an edge forwards read positions only once per second.
 const READ_AT_ONCE: usize = 4;
 
-/// One report in so many goes back.
+/// One in this many of a turn's channels is marked as unread again.
 const BACK_ONE_IN: u32 = 6;
 
-/// One channel in so many is never read by a user: all of it stays unread.
+/// A reader never reads one channel in this many, so all its messages stay unread.
 const NEVER_READ_ONE_IN: usize = 5;
 
-/// Between two questions for a channel from which the cluster is about to remove something: it does so within half a minute or so.
+/// The poll interval while waiting for a retention pass to remove messages.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A user who reads.
+/// A user who moves read positions and polls unread counts.
 #[derive(Debug)]
 pub struct Reader {
     pub(super) name: String,
-    /// Which one it is: chances differ by it.
+    /// Its index among the readers, which is part of its random seed.
     pub(super) number: usize,
     pub(super) context: Arc<Context>,
 
@@ -51,29 +51,28 @@ pub struct Reader {
     pub(super) standing: ReaderState,
     /// Whether the user has been a member before.
     pub(super) was_member: bool,
-    /// Whether the user has been let into the private channel before.
+    /// Whether the user has had access to the private channel before.
     pub(super) was_let_in: bool,
     pub(super) polls: Vec<Poll>,
 }
 
-/// One device.
 #[derive(Debug)]
 pub struct Device {
     name: String,
-    /// Its session, unless it is away.
+    /// Its session; `None` while it is offline.
     pub(super) client: Option<Client>,
-    /// The edge that it is at, or was at last.
+    /// The index of its current or last edge.
     edge: usize,
-    /// When it is away: from one place of the trace to another.
+    /// The ranges of trace indices during which it is offline.
     absences: Vec<(usize, usize)>,
-    /// What it was told last of each channel: its end, and up to where it is read, in the epoch of its log.
+    /// Each channel's head and read position from its last poll. The position has the epoch of the channel's log.
     pub(super) latest: BTreeMap<ChannelId, (u64, ReadPosition)>,
-    /// Its list of all channels, which it keeps while it is away.
+    /// Its channel list, which it keeps while offline.
     list: ChannelList,
 }
 
 impl Reader {
-    /// Connects a reader's devices, and makes the user a member who reads from the first message on.
+    /// Connects a reader's devices, and joins the group unless the reader joins late.
     pub async fn come(context: &Arc<Context>, number: usize, seed: u64) -> Result<Self, Error> {
         let mut random = random_at(seed, number, usize::MAX);
         let device = |device: usize| Device {
@@ -103,7 +102,7 @@ impl Reader {
         Ok(reader)
     }
 
-    /// Reads until the trace is over, and asks once more when everything is stored.
+    /// Takes turns until the trace is over, and polls again once all sends are answered.
     pub async fn read(mut self) -> Result<Self, Error> {
         let messages = self.context.trace.lines.len();
         let mut random = random_at(self.seed, self.number, messages);
@@ -112,7 +111,7 @@ impl Reader {
         let mut finished = self.context.finished();
         let answered = self.context.answered();
         for (turn, index) in turns.iter().enumerate() {
-            // Who is late goes on with the last turn that has come, so that nobody waits for readers in the end.
+            // A reader that lags skips to the last turn that is due, so that it does not delay the end of the replay.
             let is_past = |next: &usize| *next <= *answered.borrow();
             if turns.get(turn + 1).is_some_and(is_past) {
                 continue;
@@ -123,7 +122,7 @@ impl Reader {
             }
             self.turn(*index).await?;
         }
-        // The context is ours: it does not end while we wait.
+        // Cannot fail: the context owns the sender.
         let _ = finished.wait_for(Option::is_some).await;
         for device in 0..DEVICES {
             self.come_or_go(device, messages).await?;
@@ -145,7 +144,7 @@ impl Reader {
         self.polls
     }
 
-    /// Whether a short trace was over before the cluster has removed anything.
+    /// Whether the last poll shows that retention has not yet removed anything, as after a short trace.
     fn awaits_retention(&self) -> bool {
         let sample = self.polls.last().and_then(|poll| poll.second.as_ref());
         let mut sample = sample.into_iter().flatten();
@@ -169,7 +168,7 @@ impl Reader {
         self.ask().await
     }
 
-    /// The sessions of the devices that are not away.
+    /// The sessions of the online devices.
     pub(super) fn here(&self) -> impl Iterator<Item = &Client> {
         self.devices.iter().filter_map(|device| device.client.as_ref())
     }
@@ -181,7 +180,7 @@ impl Reader {
         Ok(())
     }
 
-    /// A device goes away or comes back, if a place of the trace is one where it does.
+    /// Disconnects or reconnects a device according to its offline periods.
     async fn come_or_go(&mut self, device: usize, index: usize) -> Result<(), Error> {
         let Device { client, absences, .. } = &mut self.devices[device];
         let is_away = absences.iter().any(|(from, to)| (*from..*to).contains(&index));
@@ -197,7 +196,7 @@ impl Reader {
         }
     }
 
-    /// A device comes back at another edge. If the other device is there, that one goes on where this one was.
+    /// Reconnects a device at the next edge. If the other device uses that edge, the two swap edges.
     async fn come_back(&mut self, device: usize) -> Result<(), Error> {
         let other = 1 - device;
         let before = self.devices[device].edge;
@@ -213,7 +212,7 @@ impl Reader {
         self.connect(device).await
     }
 
-    /// Reads some channels up to random places, or marks what comes after one as unread again.
+    /// Marks a few channels as read, or as unread again, at random positions, and updates the expected positions.
     async fn mark(&mut self, random: &mut StdRng) -> Result<(), Error> {
         let channels: Vec<&ChannelId> = self.standing.positions.keys().collect();
         let channels = channels.into_iter().enumerate();
@@ -246,14 +245,14 @@ impl Reader {
         Ok(())
     }
 
-    /// What the devices report of a channel at once: one of them goes back at most.
+    /// Draws the devices' concurrent reports for a channel. At most one marks it as unread.
     fn marks_of(&self, channel: &ChannelId, random: &mut StdRng) -> Vec<(usize, Mark)> {
         let (mut marks, mut goes_back) = (Vec::new(), random.random_range(0..BACK_ONE_IN) == 0);
         for (device, at) in self.devices.iter().enumerate() {
             let (reports, part) = (random.random_bool(0.7), random.random::<f64>());
             let sample = at.latest.get(channel).filter(|_| reports && at.client.is_some());
             let Some((head, read)) = sample else { continue };
-            // From the place before the first entry to the last one.
+            // Uniform in `0..=head`.
             let seq = (part * (*head as f64 + 1.0)) as u64;
             let position = ReadPosition { seq, ..*read };
             let back = std::mem::take(&mut goes_back);
@@ -262,7 +261,7 @@ impl Reader {
         marks
     }
 
-    /// All devices that are there ask at once.
+    /// Polls on all online devices concurrently, and records the results.
     pub(super) async fn ask(&mut self) -> Result<(), Error> {
         let (context, user, standing) = (&self.context, &self.name, &self.standing);
         let here = self.devices.iter_mut().filter_map(|device| {
@@ -292,13 +291,13 @@ impl Reader {
     }
 }
 
-/// Chances of a reader at a trace index, whenever the reader gets there.
+/// A generator that depends only on the seed, the reader and the trace index, not on timing.
 fn random_at(seed: u64, reader: usize, index: usize) -> StdRng {
     let index = (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     StdRng::seed_from_u64(seed ^ 0x0ead_e125 ^ ((reader as u64) << 56) ^ index)
 }
 
-/// When a device is away: nobody is at the last message.
+/// Draws a device's offline periods. All end by the last message.
 fn absences(random: &mut StdRng, messages: usize) -> Vec<(usize, usize)> {
     let mut indices: Vec<usize> = (0..2 * ABSENCES)
         .map(|_| random.random_range(0..messages))

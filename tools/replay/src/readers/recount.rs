@@ -9,22 +9,22 @@ use std::fmt;
 
 use super::tally::{Case, Cases};
 
-/// Between asking for something and its answer, in microseconds of the replay: it has happened in between.
+/// The interval from a request to its response, in microseconds of the replay. The operation took effect within it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
-    /// Just before it was asked for.
+    /// Just before the request.
     pub asked_us: u64,
-    /// Just after the answer; [`u64::MAX`] if there was none.
+    /// Just after the response; [`u64::MAX`] if the outcome is unknown.
     pub answered_us: u64,
 }
 
 impl Span {
-    /// Whether it was over when the other one began.
+    /// Whether it ended before `other` began.
     pub fn is_before(&self, other: &Self) -> bool {
         self.answered_us < other.asked_us
     }
 
-    /// The same if it was done; if nobody knows, it may still happen at any time.
+    /// Leaves the span open unless `is_done`: an operation with an unknown outcome may still take effect at any time.
     pub fn if_done(self, is_done: bool) -> Self {
         match is_done {
             true => self,
@@ -36,28 +36,27 @@ impl Span {
     }
 }
 
-/// For whom an entry counts as unread.
+/// The users for whom an entry counts as unread.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Audience {
-    /// For everybody but its sender.
+    /// All users but its sender.
     Everybody,
-    /// For these users alone, unless one of them is its sender.
+    /// Only these users, except its sender.
     Only(Vec<String>),
-    /// For nobody, as its sender has said.
+    /// No user, because the sender flagged it as uncounted.
     Uncounted,
-    /// For nobody: it is no message.
+    /// No user, because it is not a message.
     Nobody,
 }
 
-/// Whom an entry mentions.
+/// The mentions of an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Mentioned {
-    /// Nobody who reads.
+    /// No reader is mentioned.
     #[default]
     Nobody,
-    /// Everybody.
     Everybody,
-    /// One user.
+    /// One user by name.
     One(String),
     /// A role, which these users hold.
     Role(Vec<String>),
@@ -95,59 +94,53 @@ impl Mentioned {
 /// An entry of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Its position.
     pub seq: u64,
-    /// Who sent it; empty for somebody who does not read.
+    /// The sender's name; it may be empty if the sender is not a reader.
     pub sender: String,
-    /// For whom it counts.
     pub audience: Audience,
-    /// Whom it mentions.
     pub mentioned: Mentioned,
-    /// When it was stored; `None` for an entry that the cluster has made by itself.
+    /// The span of its write; `None` for an entry that the cluster has generated.
     pub stored: Option<Span>,
 }
 
-/// What somebody was told to have read of a channel, and up to where the count goes.
+/// The parameters of one unread count, to which [`Log::count`] gives the bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CountQuery<'a> {
-    /// Who asked.
     pub user: &'a str,
     /// The messages to count.
     pub filter: Filter,
-    /// When.
+    /// The span of the request.
     pub asked: Span,
-    /// The last position that was read; `None` if none was.
+    /// The last entry that was read; `None` if none was.
     pub read: Option<u64>,
-    /// When the user got in, this time; `None` if that was before anything was said.
+    /// The user's latest join or grant of access; `None` if it preceded all messages.
     pub entrance: Option<Entrance>,
-    /// The oldest entry kept.
+    /// The oldest retained entry.
     pub oldest: u64,
-    /// The last entry that the answer knew of.
+    /// The last entry that the response covers.
     pub head: u64,
 }
 
-/// When a user became a member, or was let into a private channel.
+/// A join of the group, or a grant of access to a private channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entrance {
-    /// When that was asked for and done.
+    /// The span of the request.
     pub span: Span,
-    /// Whether the user had been in before.
+    /// Whether the user had access before.
     pub is_return: bool,
 }
 
-/// How many messages may be told to be unread.
+/// The inclusive bounds of a correct unread count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Count {
-    /// At least.
     pub least: u64,
-    /// At most.
     pub most: u64,
-    /// Because of what some messages do not count, or count for the user alone.
+    /// The counting rules that applied to some entry, for the coverage report.
     pub cases: Cases,
 }
 
 impl Count {
-    /// Whether a figure may be told.
+    /// Whether a count is within the bounds.
     pub fn allows(&self, unread: u64) -> bool {
         (self.least..=self.most).contains(&unread)
     }
@@ -165,28 +158,28 @@ impl fmt::Display for Count {
 /// The log of one channel, as far as the replay knows it.
 #[derive(Debug, Default)]
 pub struct Log {
-    /// By position, each with when it was taken back.
+    /// Sorted by `seq`, each with the span of its recall or deletion.
     entries: Vec<(LogEntry, Option<Span>)>,
-    /// When each user has hidden which positions.
+    /// The span in which each user hid each entry, by user and `seq`.
     hidden: BTreeMap<String, BTreeMap<u64, Span>>,
     /// The edits that replaced a message's mentions, by its position: at most one each.
     edits: BTreeMap<u64, (Span, Mentioned)>,
-    /// When acks came, ascending, and the last position that was acked by then.
+    /// The times of acks, ascending, each with the highest `seq` acked by then.
     acked: Vec<(u64, u64)>,
-    /// When entries were sent, ascending, and the first position of all that were sent then or later.
+    /// The times of sends, ascending, each with the lowest `seq` sent then or later.
     sent: Vec<(u64, u64)>,
 }
 
 /// Whether a message counts.
 enum Counts {
     Yes,
-    /// What decides about it was under way.
+    /// It depends on a concurrent operation.
     Maybe,
     No,
 }
 
 impl Log {
-    /// From its entries, the positions of messages that were recalled or deleted for all, and those that users have hidden.
+    /// Builds a log from its entries, its recalls and deletions, and the messages that each user has hidden.
     pub fn new(
         mut entries: Vec<LogEntry>,
         removed: &[(u64, Span)],
@@ -219,7 +212,7 @@ impl Log {
         for (seq, span) in removed {
             if let Ok(index) = entries.binary_search_by_key(seq, |(entry, _)| entry.seq) {
                 let gone = entries[index].1.get_or_insert(*span);
-                // Of several who take it back the first one does.
+                // Of several removals, the earliest takes effect.
                 gone.asked_us = gone.asked_us.min(span.asked_us);
                 gone.answered_us = gone.answered_us.min(span.answered_us);
             }
@@ -253,24 +246,24 @@ impl Log {
         (may_be_hidden, may_be_visible)
     }
 
-    /// The first position that is known.
+    /// The lowest known `seq`.
     pub fn first(&self) -> u64 {
         self.entries.first().map_or(u64::MAX, |(entry, _)| entry.seq)
     }
 
-    /// The last position that was acked before a moment.
+    /// The highest `seq` that was acked before `us`.
     pub fn acked_before(&self, us: u64) -> u64 {
         let before = self.acked.partition_point(|(acked, _)| *acked < us);
         before.checked_sub(1).map_or(0, |last| self.acked[last].1)
     }
 
-    /// The first position of what was sent after a moment.
+    /// The lowest `seq` of the entries that were sent after `us`.
     fn sent_after(&self, us: u64) -> u64 {
         let before = self.sent.partition_point(|(sent, _)| *sent <= us);
         self.sent.get(before).map_or(u64::MAX, |(_, first)| *first)
     }
 
-    /// What may be told. An entry that the replay does not know is somebody else's, and may be one that counts.
+    /// The bounds of a correct response. An unknown entry is from outside the replay, and may or may not count.
     pub fn count(&self, query: &CountQuery<'_>) -> Count {
         let first = query.read.unwrap_or_default().saturating_add(1);
         let from = self.entries.partition_point(|(entry, _)| entry.seq < first);
@@ -287,7 +280,7 @@ impl Log {
             query,
             hidden: self.hidden.get(query.user),
             edits: &self.edits,
-            // What was acked before the user asked to get in came before that, and what was sent after the answer came after it.
+            // Entries acked before the join request precede the join, and those sent after its response follow it.
             before: query
                 .entrance
                 .map_or(0, |entrance| self.acked_before(entrance.span.asked_us)),
@@ -304,19 +297,19 @@ impl Log {
     }
 }
 
-/// Judges the entries of a log for one question.
+/// Decides for one query whether each entry counts.
 struct Judge<'a> {
     query: &'a CountQuery<'a>,
     hidden: Option<&'a BTreeMap<u64, Span>>,
     edits: &'a BTreeMap<u64, (Span, Mentioned)>,
-    /// Entries up to this one came before the user.
+    /// Entries up to this `seq` certainly precede the user's access.
     before: u64,
-    /// Entries from this one on came after the user.
+    /// Entries from this `seq` on certainly follow the user's access.
     after: u64,
 }
 
 impl Judge<'_> {
-    /// Whether an entry passes the filter and is unread; notes the cases that decide it.
+    /// Whether an entry passes the filter and is unread. Adds the deciding rules to `cases`.
     fn counts(&self, entry: &LogEntry, gone: Option<&Span>, cases: &mut Cases) -> Counts {
         let CountQuery {
             user, filter, asked, ..
@@ -403,7 +396,7 @@ mod tests {
         }
     }
 
-    /// Ten entries of bob, each stored within ten microseconds: the first from 10 to 20.
+    /// Ten entries from bob. The write of entry N lasts from 10 × N to 10 × N + 10 µs.
     fn entries() -> Vec<LogEntry> {
         let entry = |seq| LogEntry {
             seq,
@@ -431,7 +424,7 @@ mod tests {
         }
     }
 
-    /// The least and the most, and what decided about some.
+    /// The bounds and the cases of a count.
     fn sample(log: &Log, query: &CountQuery<'_>) -> (u64, u64, Cases) {
         let Count { least, most, cases } = log.count(query);
         (least, most, cases)
@@ -491,7 +484,7 @@ mod tests {
             let either = (9, 10, Cases::default());
             assert_eq!(count(&[(4, under_way)]), either, "{under_way:?}");
         }
-        // Two take it back: it is gone when the first one is answered.
+        // With two removals, the message is gone once the first is acked.
         assert_eq!(
             count(&[(4, span(150, 300)), (4, span(160, 190))]),
             (9, 9, removed)
@@ -526,7 +519,7 @@ mod tests {
                 },
             )
         };
-        // Acked by then: up to 3. Sent after the answer: from 7 on.
+        // Entries up to 3 are acked before the join request, and those from 7 on are sent after its response.
         let late = Cases::of(Case::NotReadYet);
         assert_eq!(since(span(45, 65), false, None), (4, 7, late));
         assert_eq!(

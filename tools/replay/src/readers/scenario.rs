@@ -16,31 +16,31 @@ use super::recount::{Audience, LogEntry, Mentioned};
 use crate::Error;
 use crate::context::Context;
 
-/// The channel that everybody is in.
+/// The public channel.
 const OPEN: &str = "unread-open";
 
-/// The channel that some are let into.
+/// The private channel, to which readers gain and lose access.
 const PRIVATE: &str = "unread-private";
 
-/// The channel that keeps little.
+/// The channel with a small retention limit.
 const SHORT: &str = "unread-short";
 
-/// What it keeps: the least that a channel may.
+/// Its retention limit: the smallest allowed.
 const SHORT_BYTES: u64 = 1024 * 1024;
 
-/// Bytes of a message in it.
+/// The body size of its messages.
 const SHORT_BODY: usize = 64 * 1024;
 
-/// How many of its messages are always kept.
+/// The number of its newest messages that retention must keep.
 const SHORT_KEPT: u64 = SHORT_BYTES / SHORT_BODY as u64;
 
-/// Messages in it before the trace begins: more than it keeps, so that something is removed soon.
+/// The messages that it gets at the start: over its limit, so that retention soon removes some.
 const SHORT_FIRST: usize = 24;
 
-/// What the owner says in a trace: enough for a few messages between two turns of a reader.
+/// The owner's messages per trace: enough for a few between two turns of a reader.
 const TALKS: usize = 1_000;
 
-/// One message of the trace in so many is uncounted.
+/// One in this many messages of the trace is flagged as uncounted.
 const UNCOUNTED_ONE_IN: u32 = 20;
 
 /// The scenario of `--unread-cases`; inactive without the flag.
@@ -50,7 +50,7 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// One whose chances come from a seed, or none; refused if the trace has a channel of the same name.
+    /// An active scenario if there is a seed. Fails if the trace then uses one of its channel names.
     pub fn new(seed: Option<u64>, channels: &[ChannelId]) -> Result<Self, Error> {
         let own = [OPEN, PRIVATE, SHORT];
         match channels.iter().find(|channel| own.contains(&channel.as_str())) {
@@ -63,7 +63,7 @@ impl Scenario {
         }
     }
 
-    /// Whether there is one.
+    /// Whether the scenario is active.
     pub fn is_set(&self) -> bool {
         self.seed.is_some()
     }
@@ -75,22 +75,22 @@ impl Scenario {
     }
 }
 
-/// The channel that everybody is in.
+/// The public channel.
 pub fn open() -> ChannelId {
     channel(OPEN)
 }
 
-/// The channel that some are let into.
+/// The private channel.
 pub fn private() -> ChannelId {
     channel(PRIVATE)
 }
 
-/// The channel that keeps little; nobody reads it, so that what it removes was unread.
+/// Whether this is the channel with a retention limit. Readers never read it, so retention removes unread messages.
 pub fn is_short(channel: &ChannelId) -> bool {
     channel.as_str() == SHORT
 }
 
-/// The last entry that a channel may have removed: those of the trace keep everything.
+/// The highest `seq` that retention may have removed. All other channels keep every entry.
 pub fn may_be_gone(channel: &ChannelId, head: u64) -> u64 {
     match is_short(channel) {
         true => head.saturating_sub(SHORT_KEPT),
@@ -98,17 +98,16 @@ pub fn may_be_gone(channel: &ChannelId, head: u64) -> u64 {
     }
 }
 
-/// Whether a channel is the one that some are let into.
 pub fn is_private(channel: &ChannelId) -> bool {
     channel.as_str() == PRIVATE
 }
 
-/// The channels that every member is in, beside those of the trace.
+/// The scenario's channels that every member can read.
 pub fn public() -> [ChannelId; 2] {
     [open(), channel(SHORT)]
 }
 
-/// Makes the channels.
+/// Creates the channels, and sets their access and retention.
 pub async fn set(context: &Context) -> Result<(), Error> {
     let (open, private, short) = (open(), private(), channel(SHORT));
     for channel in [&open, &private, &short] {
@@ -139,7 +138,7 @@ pub fn owner(context: &Context) -> String {
     context.trace.users().into_keys().next().unwrap_or_default()
 }
 
-/// The owner talks while the trace is played.
+/// Sends and removes the owner's messages while the trace is played.
 pub async fn talk(context: Arc<Context>) -> Result<(), Error> {
     let (messages, seed) = (
         context.trace.lines.len(),
@@ -183,7 +182,7 @@ pub async fn talk(context: Arc<Context>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Says something to all, to some readers, or without being counted. What is for all may mention a reader.
+/// Sends a message of a random kind: uncounted, targeted at one or two readers, mentioning a reader, or plain.
 pub async fn say(
     context: &Context,
     client: &Client,

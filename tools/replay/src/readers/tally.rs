@@ -6,24 +6,24 @@ use serde::Serialize;
 
 use crate::collect::CollectTree as _;
 
-/// A reason.
+/// A rule that decides whether a message counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Case {
     /// The user's own and uncounted messages never count.
     OwnOrUncounted,
-    /// Messages that were recalled or deleted for all count until then.
+    /// Recalled and deleted messages stop counting.
     Removed,
-    /// What retention has removed does not count.
+    /// Messages that retention has removed do not count.
     Retention,
-    /// Messages for some count for these alone.
+    /// Targeted messages count only for their recipients.
     Targeted,
-    /// What a user has hidden does not count for this user.
+    /// Messages that the user has hidden do not count.
     Hidden,
-    /// Where the user has read nothing yet, what came after the user got in counts.
+    /// Without a read position, only messages after the user's join count.
     NotReadYet,
-    /// What came while the user was out does not count.
+    /// Messages from before a rejoin do not count.
     CameBack,
-    /// Nothing counts where the user does not get in.
+    /// Channels without access do not count.
     NoAccess,
     /// A mention by name counts. This and the following cases are reported with the badges only.
     ByName,
@@ -49,28 +49,25 @@ const ALL: [(Case, &str); 8] = [
     (Case::NoAccess, "no_access"),
 ];
 
-/// The cases that one answer has met.
+/// A bit set of the cases that one check has covered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Cases(u16);
 
 impl Cases {
-    /// One alone.
     pub fn of(case: Case) -> Self {
         Self(1 << case as u8)
     }
 
-    /// Adds one.
     pub fn insert(&mut self, case: Case) {
         self.0 |= Self::of(case).0;
     }
 
-    /// Whether a case is among them.
     pub fn contains(self, case: Case) -> bool {
         self.0 & Self::of(case).0 != 0
     }
 }
 
-/// How many checks met each case.
+/// The number of checks that covered each case.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Tally(pub BTreeMap<&'static str, u64>);
 
@@ -88,7 +85,7 @@ impl Tally {
         }
     }
 
-    /// A case that no check has met.
+    /// The first case that no check has covered.
     pub fn unmet(&self) -> Option<&'static str> {
         let mut cases = self.0.iter();
         cases.find_map(|(name, checks)| (*checks == 0).then_some(*name))

@@ -14,13 +14,13 @@ use super::{Readers, scenario};
 use crate::Error;
 use crate::context::Context;
 
-/// Wrong answers that are described: the first ones say what is wrong, and thousands may follow from it.
+/// The mismatches that the report describes. The first ones show the cause, and thousands may follow from it.
 pub const DESCRIBED_MAX: usize = 3;
 
-/// Wrong answers that are logged: more would hide everything else.
+/// The mismatches of each kind that are logged, so that they do not flood the log.
 pub const LOGGED_MAX: u64 = 100;
 
-/// What a reader was told a figure of.
+/// The kind of a check, which selects its counters in the report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Unread,
@@ -28,36 +28,36 @@ enum Kind {
     List,
 }
 
-/// What is reported of unread messages.
+/// The result of the unread checks.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct UnreadReport {
-    /// Counts of unread messages that were compared with the recount: one for each channel in each answer, and totals of the group.
+    /// Checks of unread counts: one per channel in each response, one of its set of channels, and one per group total.
     #[serde(rename = "unread_checked")]
     pub checked: u64,
-    /// Of these, with another count, another place read up to, or an end of the log before what had been acked.
+    /// Those that failed, such as by a wrong count, a wrong read position or a stale head.
     #[serde(rename = "unread_wrong")]
     pub wrong: u64,
-    /// The same for messages that mention the user.
+    /// Checks of mention counts, per channel and per group total.
     pub mentions_checked: u64,
-    /// Of these, the wrong ones.
+    /// Those that failed.
     pub mentions_wrong: u64,
-    /// Rows of lists of all channels that were compared with the recount, each time after the device had asked what had changed.
+    /// Checks of channel lists after an incremental sync: one per row, and one of each list's set of channels.
     pub lists_checked: u64,
-    /// Of these, the wrong ones.
+    /// Those that failed.
     pub lists_wrong: u64,
-    /// How many of those checked met each reason why a message does not count; absent without `--unread-cases`.
+    /// The number of checks that covered each counting rule; absent without `--unread-cases`.
     #[serde(rename = "unread_cases", skip_serializing_if = "Option::is_none")]
     pub cases: Option<Tally>,
     /// The checks of `--notify-cases`; absent without it.
     #[serde(flatten)]
     pub badges: Option<BadgeReport>,
-    /// The first wrong ones, for people.
+    /// Descriptions of the first mismatches.
     #[serde(skip)]
     pub examples: Vec<String>,
 }
 
 impl UnreadReport {
-    /// A line for people.
+    /// The line of the text report.
     pub fn line(&self) -> String {
         let (checked, wrong) = (
             self.checked + self.mentions_checked + self.lists_checked,
@@ -71,7 +71,7 @@ impl UnreadReport {
         format!("unread: {wrong} of {checked} counts are wrong{examples}")
     }
 
-    /// What does not hold.
+    /// The failed check, if any. A kind or case without any check also fails.
     pub fn failure(&self) -> Option<String> {
         let wrong = self.wrong + self.mentions_wrong + self.lists_wrong;
         if wrong > 0 || self.checked == 0 || self.mentions_checked == 0 || self.lists_checked == 0 {
@@ -103,7 +103,7 @@ impl UnreadReport {
                     tracing::error!(user, device, why, "wrong unread count");
                 }
                 let example = format!("{user} {why}");
-                // Both devices are told the same, and again until something changes.
+                // Skip duplicates: both devices get the same response, and get it again until the state changes.
                 if self.examples.len() < DESCRIBED_MAX && !self.examples.contains(&example) {
                     self.examples.push(example);
                 }
@@ -113,7 +113,7 @@ impl UnreadReport {
 }
 
 impl Readers {
-    /// Waits for the readers, and judges what they were told. Everything has to be acked by now.
+    /// Waits for the readers, and checks all their polls. All sends must be answered by now.
     pub async fn judged(self, context: &Context) -> Result<UnreadReport, Error> {
         let (polls, badges) = self.finish().await?;
         let logs = context.ledger.logs(context);
@@ -221,7 +221,7 @@ impl Sample {
             user,
             filter,
             asked: self.asked,
-            // A log that was made anew nobody has read.
+            // A read position of another epoch does not apply.
             read: (self.read.epoch == answer.epoch.0).then_some(self.read.seq),
             entrance: self.entrance,
             oldest: answer.oldest.0,
@@ -231,7 +231,7 @@ impl Sample {
 }
 
 impl Poll {
-    /// Whether the user was told of the channels that the user gets into: of others there may be more in the group.
+    /// Checks that a response has exactly the replay's channels that the user can access. The group may have others, which are ignored.
     fn judge_channels(&self, public: &[ChannelId], sample: Option<&[Sample]>) -> Result<Cases, String> {
         let sample = match (self.is_member, sample) {
             (true, Some(sample)) => sample,
@@ -256,9 +256,8 @@ impl Poll {
         }
     }
 
-    /// The total names no place that it is exact at. It was asked for after the first counts and before the second ones, so each channel
-    /// was counted up to an entry between those of the two, and from one that was kept then: retention goes on as well. A hidden row
-    /// adds nothing.
+    /// Checks the group's total, which names no position. It was requested between the two channel queries, so each channel's head and
+    /// oldest entry lie between those of the two. A hidden row adds nothing.
     fn judge_total(&self, logs: &Logs, filter: Filter) -> Result<Cases, String> {
         let nothing_known = Log::default();
         let sum =

@@ -45,7 +45,7 @@ impl Reader {
         }
     }
 
-    /// Sets a level for good, or removes it.
+    /// Sets a level without an expiry, or removes it.
     pub(super) async fn set(&self, scope: Scope, level: Option<Level>) -> Result<(), Error> {
         self.write(scope, level.map(Setting::from)).await
     }
