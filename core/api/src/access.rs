@@ -9,16 +9,16 @@ use throng_protocol::cluster::{
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId, UserNumber};
 
 use crate::Api;
-use crate::answers::Fenced;
+use crate::replies::Fenced;
 use crate::caller::Caller;
-use crate::deciding::{Deciding, ask, change_by, is_listed, numbered, page, unlike};
+use crate::access_requests::{Actor, ask, change_by, is_listed, numbered, page, unexpected_answer};
 use crate::error::ApiError;
 use crate::fields;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoChannel};
-use crate::people::known_number;
+use crate::user_numbers::known_number;
 
 /// A channel's access list, excluding individually listed members.
 #[derive(Debug, Deserialize)]
@@ -76,7 +76,7 @@ pub async fn get_access(
 ) -> Result<Json<Access>, ApiError> {
     match ask(&api, caller, group, AccessQuestion::List { channel }).await? {
         AccessAnswer::List(list) => Ok(Json(list.into())),
-        other => Err(unlike(other)),
+        other => Err(unexpected_answer(other)),
     }
 }
 
@@ -87,7 +87,7 @@ pub async fn get_access(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/access",
-    params(Deciding),
+    params(Actor),
     request_body = NewAccess,
     responses(Committed, (status = NOT_FOUND, description = "No such group, channel, role or user group")),
 ))]
@@ -95,7 +95,7 @@ pub async fn put_access(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
     Input(new): Input<NewAccess>,
 ) -> Result<Json<Fenced>, ApiError> {
     let listed = new.roles.len() + new.user_groups.len();
@@ -106,7 +106,7 @@ pub async fn put_access(
         roles: new.roles,
         user_groups: new.user_groups,
     };
-    let done = change_by(&api, caller, group, &deciding, wanted).await;
+    let done = change_by(&api, caller, group, &actor, wanted).await;
     done.map_err(|error| error.in_fields(invalid))
 }
 
@@ -139,7 +139,7 @@ pub async fn list_listed(
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/access/members",
-    params(Deciding),
+    params(Actor),
     request_body = NewMembers,
     responses(
         Committed,
@@ -150,7 +150,7 @@ pub async fn let_in(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
     Input(new): Input<NewMembers>,
 ) -> Result<Json<Fenced>, ApiError> {
     let members = numbered(&api, &caller.app, &group, new.users).await?;
@@ -158,7 +158,7 @@ pub async fn let_in(
         &api,
         caller,
         group,
-        &deciding,
+        &actor,
         AccessChange::LetIn { channel, members },
     )
     .await
@@ -170,14 +170,14 @@ pub async fn let_in(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/access/members/{user}",
-    params(("user" = String, Path, description = "The user"), Deciding),
+    params(("user" = String, Path, description = "The user"), Actor),
     responses(Committed, (status = NOT_FOUND, description = "No such group, channel or user")),
 ))]
 pub async fn put_out(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel, user)): Names<(GroupId, ChannelId, UserId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<Fenced>, ApiError> {
     let number = known_number(&api, &caller.app, &group, &user).await?;
     let question = |after| AccessQuestion::Listed {
@@ -191,7 +191,7 @@ pub async fn put_out(
         user,
         number,
     };
-    Ok(change_by(&api, caller, group, &deciding, wanted)
+    Ok(change_by(&api, caller, group, &actor, wanted)
         .await?
         .0
         .of_deletion(existed))

@@ -17,7 +17,7 @@ use crate::input::{Names, Parameters};
 use crate::limits::UNREAD_LISTED_MAX;
 use crate::memberships::memberships;
 use crate::notifications::{NotificationLevel, app_default};
-use crate::people::number_or_nobody;
+use crate::user_numbers::number_or_zero;
 use crate::{Api, now_ms, unexpected};
 
 /// The options of a count.
@@ -114,7 +114,7 @@ pub async fn count_unread(
     Parameters(options): Parameters<UnreadOptions>,
 ) -> Result<Json<Badge>, ApiError> {
     let (number, app_default) =
-        try_join(number_or_nobody(&api, &app, &user), app_default(&api, &app)).await?;
+        try_join(number_or_zero(&api, &app, &user), app_default(&api, &app)).await?;
     let lists_channels = options.channels.unwrap_or(false);
     let mut badge = Badge {
         channels: lists_channels.then(Vec::new),

@@ -38,7 +38,7 @@ pub struct Credential(Key);
 
 impl Credential {
     pub fn of(headers: &HeaderMap) -> Result<Self, ApiError> {
-        presented(headers).map(Self)
+        bearer_key(headers).map(Self)
     }
 
     /// Fails unless the key is valid now.
@@ -48,7 +48,7 @@ impl Credential {
             let known = api.keys.get(key.app(), Instant::now());
             let is_known = known.as_ref().is_some_and(|keys| key.is_among(keys));
             // An unknown app and a wrong key get the same error.
-            if !is_known && !key.is_among(&confirmed(api, key.app(), known.is_some()).await?) {
+            if !is_known && !key.is_among(&fetch_keys(api, key.app(), known.is_some()).await?) {
                 return Err(ApiError::unauthorized("the API key is unknown or revoked"));
             }
             Ok(())
@@ -56,7 +56,7 @@ impl Credential {
     }
 }
 
-fn presented(headers: &HeaderMap) -> Result<Key, ApiError> {
+fn bearer_key(headers: &HeaderMap) -> Result<Key, ApiError> {
     let header = input::header(headers, header::AUTHORIZATION)?;
     let header =
         header.ok_or_else(|| ApiError::unauthorized("missing header `Authorization: Bearer KEY`"))?;
@@ -68,26 +68,26 @@ fn presented(headers: &HeaderMap) -> Result<Key, ApiError> {
         .ok_or_else(|| ApiError::unauthorized("expected the header `Authorization: Bearer KEY`"))
 }
 
-/// Reads an app's keys from a quorum. `anew` bypasses the cache, since a key that is missing from it may have
+/// Reads an app's keys from a quorum. `is_refresh` bypasses the cache, since a key that is missing from it may have
 /// just been created.
-async fn confirmed(api: &Api, app: &AppId, anew: bool) -> Result<Vec<ApiKey>, ApiError> {
-    let came = Instant::now();
+async fn fetch_keys(api: &Api, app: &AppId, is_refresh: bool) -> Result<Vec<ApiKey>, ApiError> {
+    let arrived = Instant::now();
     // Single flight: concurrent requests with wrong keys share one quorum read.
-    let _turn = match anew {
-        true => Some(api.keys.turn().await),
+    let _refresh = match is_refresh {
+        true => Some(api.keys.lock_refresh().await),
         false => None,
     };
-    if let Some(keys) = api.keys.since(app, came) {
+    if let Some(keys) = api.keys.since(app, arrived) {
         return Ok(keys);
     }
     // Taken before the query, so that the TTL also bounds a revocation that happens during it.
-    let asked = Instant::now();
+    let queried = Instant::now();
     match api
         .ask(Request::Meta(MetaRequest::ApiKeys { app: app.clone() }))
         .await?
     {
         Reply::ApiKeys(keys) => {
-            api.keys.put(app.clone(), asked, keys.clone());
+            api.keys.put(app.clone(), queried, keys.clone());
             Ok(keys)
         }
         other => Err(unexpected(&other)),

@@ -15,9 +15,9 @@ use crate::caller::Caller;
 use crate::content::{body, client_message_id};
 use crate::error::ApiError;
 use crate::fields;
-use crate::found::{self, found, written};
-use crate::input::{Input, Names, Parameters, Spoken, named, pairs};
-use crate::people::by as right;
+use crate::channel_lookup::{self, channel_for_write, find_channel};
+use crate::input::{Input, Names, Parameters, OptionalJson, non_null, pairs};
+use crate::user_numbers::by as authority;
 use crate::qualities::Mentioned;
 use crate::{Api, now_ms, unexpected};
 
@@ -28,7 +28,7 @@ use crate::{Api, now_ms, unexpected};
 pub struct NewBody {
     /// The acting member; defaults to the app.
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
-    #[serde(default, deserialize_with = "named")]
+    #[serde(default, deserialize_with = "non_null")]
     by: Option<UserId>,
     /// The new body as text.
     #[cfg_attr(test, schema(example = "better"))]
@@ -46,7 +46,7 @@ pub struct NewBody {
 pub struct Recalling {
     /// The acting member; defaults to the app.
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
-    #[serde(default, deserialize_with = "named")]
+    #[serde(default, deserialize_with = "non_null")]
     by: Option<UserId>,
 }
 
@@ -55,7 +55,7 @@ pub struct Recalling {
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, into_params(parameter_in = Query))]
-pub struct Deleting {
+pub struct DeleteQuery {
     /// The acting member; defaults to the app.
     #[cfg_attr(test, param(value_type = Option<String>))]
     by: Option<UserId>,
@@ -68,7 +68,7 @@ pub struct Deleting {
 pub struct NewKeys {
     /// The acting member; defaults to the app.
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
-    #[serde(default, deserialize_with = "named")]
+    #[serde(default, deserialize_with = "non_null")]
     by: Option<UserId>,
     /// Keys to set (1 to 32 bytes) and their values (at most 4,096 bytes).
     #[serde(default, deserialize_with = "pairs")]
@@ -102,7 +102,7 @@ pub struct Changed {
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, into_params(parameter_in = Query))]
-pub struct Behind {
+pub struct ExpansionAfter {
     /// The `next` of the previous page, which is its last key.
     after: Option<String>,
 }
@@ -190,7 +190,7 @@ pub async fn recall_message(
     caller: Caller,
     Names(target): Names<Target>,
     headers: HeaderMap,
-    Spoken(new): Spoken<Recalling>,
+    OptionalJson(new): OptionalJson<Recalling>,
 ) -> Result<Json<Changed>, ApiError> {
     change(&api, caller, target, &headers, new.by, Change::Recall.into()).await
 }
@@ -201,7 +201,7 @@ pub async fn recall_message(
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
     params(
         ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
-        Deleting,
+        DeleteQuery,
     ),
     responses(
         (status = OK, description = "The message was deleted", body = Changed),
@@ -216,9 +216,9 @@ pub async fn delete_message(
     caller: Caller,
     Names(target): Names<Target>,
     headers: HeaderMap,
-    Parameters(deleting): Parameters<Deleting>,
+    Parameters(query): Parameters<DeleteQuery>,
 ) -> Result<Json<Changed>, ApiError> {
-    change(&api, caller, target, &headers, deleting.by, Change::Delete.into()).await
+    change(&api, caller, target, &headers, query.by, Change::Delete.into()).await
 }
 
 /// Set and remove key-value extensions of a message
@@ -257,7 +257,7 @@ pub async fn expand_message(
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/expansion",
-    params(Behind),
+    params(ExpansionAfter),
     responses(
         (status = OK, description = "Keys and values, sorted bytewise by key", body = Expansion),
         (status = NOT_FOUND, description = "No such message, group or channel"),
@@ -267,17 +267,17 @@ pub async fn read_expansion(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel, message)): Names<Target>,
-    Parameters(behind): Parameters<Behind>,
+    Parameters(paging): Parameters<ExpansionAfter>,
 ) -> Result<Json<Expansion>, ApiError> {
     let target = position("message", &message)?;
-    let info = found(&api, caller.app, group, channel).await?;
+    let info = find_channel(&api, caller.app, group, channel).await?;
     let request = ChannelRequest::Expansion {
         target,
-        after: behind.after.unwrap_or_default(),
+        after: paging.after.unwrap_or_default(),
         grant: None,
     }
     .of(info.shard, info.number);
-    match found::ask(&api, &info, request).await? {
+    match channel_lookup::ask(&api, &info, request).await? {
         Reply::Expansion {
             version,
             expansion,
@@ -308,18 +308,18 @@ async fn change(
         .map_err(|error| ApiError::new(error.code(), error.to_string()))?;
     let client_message_id = client_message_id(headers)?;
     let app = caller.app;
-    let right = right(api, &app, &group, by.as_ref()).await?;
-    let info = written(api, &app, &group, &channel, by.as_ref()).await?;
+    let authority = authority(api, &app, &group, by.as_ref()).await?;
+    let info = channel_for_write(api, &app, &group, &channel, by.as_ref()).await?;
     let request = ShardRequest::Change(AppendChange {
         channel: info.number,
-        by: right,
+        by: authority,
         client_message_id,
         first_attempt_ms: now_ms(),
         target,
         change,
     })
     .to(info.shard);
-    match found::ask(api, &info, request).await? {
+    match channel_lookup::ask(api, &info, request).await? {
         Reply::Changed {
             epoch,
             seq,

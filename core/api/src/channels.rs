@@ -11,11 +11,11 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::rate_limit::Target;
 
-use crate::answers::{Fenced, fenced};
+use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
-use crate::deciding::{Deciding, ask, change_by, unlike};
+use crate::access_requests::{Actor, ask, change_by, unexpected_answer};
 use crate::error::ApiError;
-use crate::found::found;
+use crate::channel_lookup::find_channel;
 use crate::input::{Input, Names, Parameters, limit};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoChannel, NoGroup};
@@ -180,7 +180,7 @@ pub async fn get_channel(
 ) -> Result<Json<Listed>, ApiError> {
     match ask(&api, caller, group, AccessQuestion::Channel { channel }).await? {
         AccessAnswer::Channel(listed) => Ok(Json(listed.into())),
-        other => Err(unlike(other)),
+        other => Err(unexpected_answer(other)),
     }
 }
 
@@ -191,7 +191,7 @@ pub async fn get_channel(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}",
-    params(Deciding),
+    params(Actor),
     responses(
         Committed,
         (status = NOT_FOUND, description = "No such group, or no such channel for the acting member"),
@@ -201,16 +201,16 @@ pub async fn delete_channel(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<Fenced>, ApiError> {
     let app = caller.app.clone();
-    let number = match found(&api, app, group.clone(), channel.clone()).await {
+    let number = match find_channel(&api, app, group.clone(), channel.clone()).await {
         Ok(info) => info.number,
         // Treated as a retry of an earlier deletion. No channel has the number 0.
         Err(error) if error.code() == Code::ChannelUnknown => {
             // An earlier attempt may have failed before it removed the rate limits. For a member, the extra step would distinguish
             // this channel from a private one.
-            if deciding.by.is_none() {
+            if actor.by.is_none() {
                 let (group, channel) = (group.clone(), channel.clone());
                 let removal = RuleChange::RemoveChannel(ChannelNames { group, channel });
                 remove_deleted(&api, &caller.app, removal).await?;
@@ -220,7 +220,7 @@ pub async fn delete_channel(
         Err(error) => return Err(error),
     };
     let change = AccessChange::DeleteChannel { channel, number };
-    let deleted = change_by(&api, caller.clone(), group, &deciding, change).await?;
+    let deleted = change_by(&api, caller.clone(), group, &actor, change).await?;
     // By number, because the name may already belong to a new channel.
     let target = Target::Channel(number);
     remove_deleted(&api, &caller.app, RuleChange::Remove { target, kind: None }).await?;
@@ -244,7 +244,7 @@ pub struct DefaultChannel {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/default-channel",
-    params(Deciding),
+    params(Actor),
     request_body = DefaultChannel,
     responses((status = OK, description = "Committed", body = Fenced), NoChannel),
 ))]
@@ -252,14 +252,14 @@ pub async fn set_default_channel(
     State(api): State<Api>,
     caller: Caller,
     Names(group): Names<GroupId>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
     Input(DefaultChannel { channel }): Input<DefaultChannel>,
 ) -> Result<Json<Fenced>, ApiError> {
     change_by(
         &api,
         caller,
         group,
-        &deciding,
+        &actor,
         AccessChange::SetDefault { channel },
     )
     .await
@@ -273,7 +273,7 @@ pub async fn set_default_channel(
     utoipa::path(
         put,
         path = "/v1/groups/{group}/channels/{channel}/archive",
-        params(Deciding),
+        params(Actor),
         responses(Committed, NoChannel),
     )
 )]
@@ -281,9 +281,9 @@ pub async fn archive_channel(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<Fenced>, ApiError> {
-    archive(&api, caller, group, channel, &deciding, true).await
+    archive(&api, caller, group, channel, &actor, true).await
 }
 
 /// Unarchive a channel
@@ -292,7 +292,7 @@ pub async fn archive_channel(
     utoipa::path(
         delete,
         path = "/v1/groups/{group}/channels/{channel}/archive",
-        params(Deciding),
+        params(Actor),
         responses(Committed, NoChannel),
     )
 )]
@@ -300,9 +300,9 @@ pub async fn reopen_channel(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<Fenced>, ApiError> {
-    archive(&api, caller, group, channel, &deciding, false).await
+    archive(&api, caller, group, channel, &actor, false).await
 }
 
 async fn archive(
@@ -310,10 +310,10 @@ async fn archive(
     caller: Caller,
     group: GroupId,
     channel: ChannelId,
-    deciding: &Deciding,
+    actor: &Actor,
     archived: bool,
 ) -> Result<Json<Fenced>, ApiError> {
-    let by = deciding.number(api, &caller.app, &group).await?;
+    let by = actor.number(api, &caller.app, &group).await?;
     let request = FenceRequest::ArchiveChannel {
         channel,
         archived,

@@ -20,7 +20,7 @@ use crate::input::{Names, Parameters, SecretInput};
 use crate::limits::{LOOKUPS_AT_ONCE, SIGN_OUT_WAIT_MAX};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoUser};
-use crate::people::{existing_number, number};
+use crate::user_numbers::{existing_number, number};
 use crate::{Api, now_ms, unexpected};
 
 /// A registered device.

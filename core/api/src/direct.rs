@@ -14,7 +14,7 @@ use throng_protocol::placement::{PlacementKey, Plane};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Names, Parameters, limit};
-use crate::people::{number, number_or_nobody};
+use crate::user_numbers::{number, number_or_zero};
 use crate::{Api, unexpected};
 
 /// A direct chat.
@@ -225,7 +225,7 @@ pub async fn list_blocks(
     let query = BlocksQuery {
         limit: limit(paging.limit, MEMBERS_PAGE_MAX, MEMBERS_PAGE_MAX)?,
         after: UserNumber(paging.after.unwrap_or(0)),
-        number: number_or_nobody(&api, &app, &user).await?,
+        number: number_or_zero(&api, &app, &user).await?,
         app,
     };
     let shards: Vec<_> = api.map().await?.shard_ids(Plane::Management).collect();
@@ -259,7 +259,7 @@ async fn resolve(
     let numbered = |name: UserId| async move {
         let found = match registers {
             true => number(api, app, &name).await,
-            false => number_or_nobody(api, app, &name).await,
+            false => number_or_zero(api, app, &name).await,
         };
         found.map(|number| (name, number))
     };

@@ -15,7 +15,7 @@ use crate::error::ApiError;
 use crate::input::{Names, Parameters, limit};
 #[cfg(test)]
 use crate::openapi::responses::NoUser;
-use crate::people::existing_number;
+use crate::user_numbers::existing_number;
 use crate::{Api, unexpected};
 
 /// A user's name and number.

@@ -13,7 +13,7 @@ use crate::input::{Names, Parameters};
 use crate::limits::{ERASURE_POLL, ERASURE_WAIT};
 #[cfg(test)]
 use crate::openapi::responses::NeedsVersion3;
-use crate::people::number_or_nobody;
+use crate::user_numbers::number_or_zero;
 use crate::{Api, unexpected};
 
 /// The options of an erasure.
@@ -94,7 +94,7 @@ pub async fn erase_user(
     Parameters(options): Parameters<ErasureOptions>,
 ) -> Result<Json<Erasure>, ApiError> {
     let app = caller.app;
-    let number = number_or_nobody(&api, &app, &user).await?;
+    let number = number_or_zero(&api, &app, &user).await?;
     let begin = ErasureRequest::Begin {
         app: app.clone(),
         user: user.clone(),

@@ -228,9 +228,9 @@ mod tests {
             let status = status(*code);
             assert!(status.is_client_error() || status.is_server_error(), "{code:?}");
             // The status must imply a retry exactly if the code's class does.
-            let passing = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
+            let is_retryable = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
             assert!(
-                passing == (code.class() != Class::Fatal) || *code == Code::Timeout,
+                is_retryable == (code.class() != Class::Fatal) || *code == Code::Timeout,
                 "{code:?} {status}"
             );
         }

@@ -12,14 +12,14 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId};
 use throng_protocol::placement::{Plane, ShardInfo};
 
-use crate::answers::{Fenced, fenced};
+use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{self, Input, Names, Parameters, clearable};
 use crate::list_updates::ListUpdates;
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup};
-use crate::people::number;
+use crate::user_numbers::number;
 use crate::presence::PresenceVisibility;
 use crate::rate_limits::remove_deleted;
 use crate::{Api, unexpected};

@@ -183,9 +183,9 @@ fn object<T: DeserializeOwned>(text: &str, describe: Describe) -> Result<T, ApiE
 
 /// An optional JSON body: a missing body or `null` counts as an empty object.
 #[derive(Debug)]
-pub struct Spoken<T>(pub T);
+pub struct OptionalJson<T>(pub T);
 
-impl<T: DeserializeOwned + Default + Send> FromRequest<Api> for Spoken<T> {
+impl<T: DeserializeOwned + Default + Send> FromRequest<Api> for OptionalJson<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, ApiError> {
@@ -219,7 +219,7 @@ pub fn limit(given: Option<u32>, default: u32, max: u32) -> Result<u32, ApiError
 }
 
 /// Deserializes an optional field and rejects `null`, where omitting the field has a far-reaching meaning, such as acting as the app.
-pub fn named<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+pub fn non_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
 }
 

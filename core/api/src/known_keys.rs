@@ -11,7 +11,7 @@ use throng_protocol::cluster::ApiKey;
 use throng_protocol::ids::AppId;
 
 /// The TTL of a cache entry.
-pub const FRESH: Duration = Duration::from_secs(1);
+pub const TTL: Duration = Duration::from_secs(1);
 
 /// Maximum number of cached apps; the cache is cleared when it overflows.
 const APPS_MAX: usize = 1_024;
@@ -20,15 +20,15 @@ const APPS_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub struct KnownKeys {
     apps: Mutex<HashMap<AppId, (Instant, Vec<ApiKey>)>>,
-    asking: tokio::sync::Mutex<()>,
+    refresh: tokio::sync::Mutex<()>,
 }
 
 impl KnownKeys {
-    /// An app's keys, if they were confirmed within [`FRESH`].
+    /// An app's keys, if they were confirmed within [`TTL`].
     pub fn get(&self, app: &AppId, now: Instant) -> Option<Vec<ApiKey>> {
         let known = self.apps.lock();
         let (at, keys) = known.get(app)?;
-        (now.saturating_duration_since(*at) < FRESH).then(|| keys.clone())
+        (now.saturating_duration_since(*at) < TTL).then(|| keys.clone())
     }
 
     /// An app's keys, if their query started at or after `moment`.
@@ -39,17 +39,17 @@ impl KnownKeys {
     }
 
     /// Waits until no other refresh is in flight.
-    pub async fn turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.asking.lock().await
+    pub async fn lock_refresh(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.refresh.lock().await
     }
 
-    /// Caches the result of a query that started at `asked`.
-    pub fn put(&self, app: AppId, asked: Instant, keys: Vec<ApiKey>) {
+    /// Caches the result of a query that started at `queried`.
+    pub fn put(&self, app: AppId, queried: Instant, keys: Vec<ApiKey>) {
         let mut known = self.apps.lock();
         if known.len() >= APPS_MAX && !known.contains_key(&app) {
             known.clear();
         }
-        known.insert(app, (asked, keys));
+        known.insert(app, (queried, keys));
     }
 }
 
@@ -63,9 +63,9 @@ mod tests {
         let app = |number: usize| AppId::new(&format!("app-{number}")).unwrap();
         assert_eq!(known.get(&app(1), now), None);
         known.put(app(1), now, Vec::new());
-        let last = now + FRESH - Duration::from_millis(1);
+        let last = now + TTL - Duration::from_millis(1);
         assert_eq!(known.get(&app(1), last), Some(Vec::new()));
-        assert_eq!(known.get(&app(1), now + FRESH), None);
+        assert_eq!(known.get(&app(1), now + TTL), None);
         assert_eq!(known.get(&app(2), now), None);
         assert_eq!(known.since(&app(1), now), Some(Vec::new()));
         assert_eq!(known.since(&app(1), now + Duration::from_millis(1)), None);

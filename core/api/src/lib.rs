@@ -12,7 +12,7 @@
 //! leaders. It also has the [worker](webhooks::deliver) that sends events to webhooks, whose progress the cluster stores.
 
 mod access;
-mod answers;
+mod replies;
 mod badges;
 mod body;
 mod call_limit;
@@ -20,7 +20,7 @@ mod caller;
 mod changes;
 mod channels;
 mod content;
-mod deciding;
+mod access_requests;
 mod deletion;
 mod delivery;
 mod devices;
@@ -30,7 +30,7 @@ mod erasure;
 mod error;
 pub mod events;
 mod fields;
-mod found;
+mod channel_lookup;
 mod groups;
 mod headings;
 mod input;
@@ -47,9 +47,9 @@ mod objects;
 mod openapi;
 mod paging;
 mod parameters;
-mod patient;
-mod people;
-mod plain;
+mod timeout_stream;
+mod user_numbers;
+mod plain_http;
 mod presence;
 mod profiles;
 pub mod push;
@@ -64,7 +64,7 @@ mod serve;
 mod settings;
 mod signals;
 pub mod token;
-mod unread;
+mod body_drain;
 mod user_groups;
 mod users;
 pub mod webhooks;
@@ -152,7 +152,7 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .method_not_allowed_fallback(async || ApiError::no_such_method())
         .layer(middleware::from_fn_with_state(
             Arc::clone(&parameters),
-            parameters::measured,
+            parameters::measure_body,
         ))
         .with_state(Api {
             cluster,

@@ -37,7 +37,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub const SIGNAL_HEDGE_DELAY: Duration = Duration::from_secs(1);
 
 /// Grace period for in-flight requests at shutdown. The node drains concurrently, within three seconds.
-pub const GOODBYE: Duration = Duration::from_secs(2);
+pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 /// Maximum concurrent user number lookups, or profile updates, per request.
 pub const LOOKUPS_AT_ONCE: usize = 32;

@@ -8,7 +8,7 @@ use throng_protocol::ids::GroupId;
 use throng_protocol::limits::LIST_INTERVALS_S;
 
 use crate::Api;
-use crate::answers::{Fenced, fenced};
+use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Input, Names};

@@ -7,14 +7,14 @@ use throng_protocol::cluster::{FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, Mem
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, RoleId, UserId, UserNumber};
 
-use crate::answers::{Fenced, fenced};
+use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::limits::MUTE_SECONDS_MAX;
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup, NoMember};
-use crate::people::{known_number, numbers};
+use crate::user_numbers::{known_number, numbers};
 use crate::{Api, now_ms, unexpected};
 
 /// Users to add.
@@ -95,7 +95,7 @@ pub struct MembersAfter {
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, into_params(parameter_in = Query))]
-pub struct Meant {
+pub struct MembershipQuery {
     /// The membership's `since` from the member list. A later membership of the same user is not removed.
     since: Option<u64>,
 }
@@ -138,8 +138,8 @@ pub async fn add_members(
     check_user_count(&new.users)?;
     let (api, app) = (&api, &caller.app);
     // Checked first, so that no user is registered for a group that does not exist.
-    let group_there = GroupRequest::Info.of(app, &group);
-    match api.ask(group_there).await? {
+    let group_info = GroupRequest::Info.of(app, &group);
+    match api.ask(group_info).await? {
         Reply::Group(_) => {}
         other => return Err(unexpected(&other)),
     }
@@ -221,7 +221,7 @@ pub async fn get_member(
     utoipa::path(
         delete,
         path = "/v1/groups/{group}/members/{user}",
-        params(Meant),
+        params(MembershipQuery),
         responses(Committed, NoMember),
     )
 )]
@@ -229,14 +229,14 @@ pub async fn remove_member(
     State(api): State<Api>,
     caller: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
-    Parameters(meant): Parameters<Meant>,
+    Parameters(membership): Parameters<MembershipQuery>,
 ) -> Result<Json<Fenced>, ApiError> {
     let number = known_number(&api, &caller.app, &group, &user).await?;
     let request = FenceRequest::Kick {
         user,
         number,
         by: None,
-        since: meant.since,
+        since: membership.since,
     }
     .of(&caller.app, &group);
     Ok(Json(fenced(&api, request).await?))

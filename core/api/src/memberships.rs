@@ -11,7 +11,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::groups::{Groups, Paging};
 use crate::input::{Names, Parameters, limit};
-use crate::people::number_or_nobody;
+use crate::user_numbers::number_or_zero;
 use crate::{Api, unexpected};
 
 /// List the groups of a user
@@ -33,7 +33,7 @@ pub async fn list_memberships(
     Parameters(paging): Parameters<Paging>,
 ) -> Result<Json<Groups>, ApiError> {
     let most = limit(paging.limit, GROUPS_PAGE_MAX, GROUPS_PAGE_MAX)?;
-    let number = number_or_nobody(&api, &caller.app, &user).await?;
+    let number = number_or_zero(&api, &caller.app, &user).await?;
     let found = memberships(&api, &caller.app, number, paging.after, most, false).await?;
     let last = found.groups.last().filter(|_| found.more);
     Ok(Json(Groups {

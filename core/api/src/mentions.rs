@@ -12,14 +12,14 @@ use throng_protocol::ids::{AppId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::limits::MENTIONS_PAGE_MAX;
 use throng_protocol::mentions::{Ask, Cursor};
 
-use crate::answers::extent;
+use crate::replies::extent;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Names, Parameters, limit};
 use crate::limits::LOOKUPS_AT_ONCE;
 #[cfg(test)]
 use crate::openapi::responses::NoMember;
-use crate::people::{grant, number_or_nobody};
+use crate::user_numbers::{grant, number_or_zero};
 use crate::{Api, changes, unexpected};
 
 /// A message that mentions the member.
@@ -63,7 +63,7 @@ impl From<cluster::Mention> for Mention {
             sender: (mention.sender_number != UserNumber(0)).then(|| mention.sender.to_string()),
             by: by
                 .into_iter()
-                .filter(|(_, so)| *so)
+                .filter(|(_, applies)| *applies)
                 .map(|(name, _)| name)
                 .collect(),
         }
@@ -89,7 +89,7 @@ pub struct Mentions {
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, into_params(parameter_in = Query))]
-pub struct Wanted {
+pub struct MentionsQuery {
     /// The `next` of an earlier response. Returns older mentions while `more` is true, then new ones. If
     /// omitted, returns the newest.
     since: Option<String>,
@@ -104,30 +104,30 @@ pub struct Wanted {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/members/{user}/mentions",
-    params(Wanted),
+    params(MentionsQuery),
     responses((status = OK, description = "A page of mentions", body = Mentions), NoMember),
 ))]
 pub async fn list_mentions(
     State(api): State<Api>,
     caller: Caller,
     Names((group, user)): Names<(GroupId, UserId)>,
-    Parameters(wanted): Parameters<Wanted>,
+    Parameters(query): Parameters<MentionsQuery>,
 ) -> Result<Json<Mentions>, ApiError> {
-    let limit = limit(wanted.limit, MENTIONS_PAGE_MAX, MENTIONS_PAGE_MAX)?;
+    let limit = limit(query.limit, MENTIONS_PAGE_MAX, MENTIONS_PAGE_MAX)?;
     // The grant is read second, so that it is at least as new as the group version of the shard list.
     let (_, shards) = extent(&api, &caller.app, &group, Some(&user)).await?;
     let grant = grant(&api, &caller.app, &group, &user).await?;
-    let since = wanted.since.unwrap_or_default();
+    let since = query.since.unwrap_or_default();
     // The id of the key that seals grants is the incarnation number.
-    let cursor = Cursor::open_in(grant.key_id, &since, &shards, wanted.newer.unwrap_or_default())
+    let cursor = Cursor::open_in(grant.key_id, &since, &shards, query.newer.unwrap_or_default())
         .map_err(|error| ApiError::invalid(format!("`since`: {error}")))?;
-    let asking = cursor
+    let requests = cursor
         .asks()
         .into_iter()
-        .map(|ask| known(&api, ask, limit, &grant));
-    let answers = stream::iter(asking).buffer_unordered(LOOKUPS_AT_ONCE);
+        .map(|ask| shard_mentions(&api, ask, limit, &grant));
+    let answers = stream::iter(requests).buffer_unordered(LOOKUPS_AT_ONCE);
     let digest = cursor.merge(answers.try_collect().await?, limit);
-    let mentions = open_ones(&api, &caller.app, &group, &user, digest.mentions).await?;
+    let mentions = retain_accessible(&api, &caller.app, &group, &user, digest.mentions).await?;
     Ok(Json(Mentions {
         mentions: mentions.into_iter().map(Mention::from).collect(),
         next: digest.next,
@@ -137,7 +137,7 @@ pub async fn list_mentions(
 }
 
 /// Keeps the mentions in channels that exist and that the member can access; inboxes know neither.
-async fn open_ones(
+async fn retain_accessible(
     api: &Api,
     app: &AppId,
     group: &GroupId,
@@ -149,7 +149,7 @@ async fn open_ones(
         return Ok(mentions);
     }
     let request = GroupRequest::Accessible {
-        number: number_or_nobody(api, app, user).await?,
+        number: number_or_zero(api, app, user).await?,
         channels: channels.into_iter().cloned().collect(),
     }
     .of(app, group);
@@ -164,7 +164,7 @@ async fn open_ones(
 }
 
 /// The mentions on one shard; `None` if it is unavailable.
-async fn known(
+async fn shard_mentions(
     api: &Api,
     ask: Ask,
     limit: u32,

@@ -22,11 +22,11 @@ use crate::changes;
 use crate::content::{body, client_message_id};
 use crate::error::ApiError;
 use crate::fields;
-use crate::found::{self, found, written};
-use crate::input::{Input, Names, Parameters, limit, named, pairs};
+use crate::channel_lookup::{self, channel_for_write, find_channel};
+use crate::input::{Input, Names, Parameters, limit, non_null, pairs};
 #[cfg(test)]
 use crate::openapi::responses::NoChannel;
-use crate::people::by;
+use crate::user_numbers::by;
 use crate::qualities::{MessageQualities, expansion};
 use crate::{Api, now_ms, unexpected};
 
@@ -37,7 +37,7 @@ use crate::{Api, now_ms, unexpected};
 pub struct NewMessage {
     /// The sending member. If omitted, the app sends a system message.
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
-    #[serde(default, deserialize_with = "named")]
+    #[serde(default, deserialize_with = "non_null")]
     sender: Option<UserId>,
     /// The body as text.
     #[cfg_attr(test, schema(example = "hello"))]
@@ -185,7 +185,7 @@ fn next(page: &Page, direction: Direction) -> Option<String> {
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, into_params(parameter_in = Query))]
-pub struct Wanted {
+pub struct HistoryQuery {
     /// Return entries after this seq: 0 for the oldest, or the `next` of a page requested with `after`.
     after: Option<u64>,
     /// Return entries before this seq: the `next` of a page requested without `after`. With neither
@@ -235,7 +235,7 @@ pub async fn send_message(
         (options.push_text, options.silent) = (new.push_text, new.silent);
     }
     let by = by(&api, &caller.app, &group, new.sender.as_ref()).await?;
-    let info = written(&api, &caller.app, &group, &channel, new.sender.as_ref()).await?;
+    let info = channel_for_write(&api, &caller.app, &group, &channel, new.sender.as_ref()).await?;
     let quoted = qualities
         .as_deref()
         .and_then(|qualities| qualities.said.quote.as_ref());
@@ -255,7 +255,7 @@ pub async fn send_message(
         expansion,
     })
     .to(info.shard);
-    let stored = found::ask(&api, &info, request)
+    let stored = channel_lookup::ask(&api, &info, request)
         .await
         .map_err(|error| match error.code() {
             Code::TargetUnknown if unquotable => ApiError::new(
@@ -294,30 +294,30 @@ fn check_push_text(push_text: &str) -> Result<(), ApiError> {
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages",
-    params(Wanted),
+    params(HistoryQuery),
     responses((status = OK, description = "A page of messages", body = Messages), NoChannel),
 ))]
 pub async fn list_messages(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(wanted): Parameters<Wanted>,
+    Parameters(query): Parameters<HistoryQuery>,
 ) -> Result<Json<Messages>, ApiError> {
-    let (anchor, direction) = match (wanted.after, wanted.before) {
+    let (anchor, direction) = match (query.after, query.before) {
         (Some(_), Some(_)) => return Err(ApiError::invalid("provide `after` or `before`, not both")),
         (Some(after), None) => (after, Direction::After),
         (None, before) => (before.unwrap_or(u64::MAX), Direction::Before),
     };
-    let info = found(&api, caller.app, group, channel).await?;
+    let info = find_channel(&api, caller.app, group, channel).await?;
     let request = ChannelRequest::Page {
         anchor: Anchor::Seq(Seq(anchor)),
         direction,
-        limit: limit(wanted.limit, PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX)?,
+        limit: limit(query.limit, PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX)?,
         grant: None,
         fences: false,
     }
     .of(info.shard, info.number);
-    let page = match found::ask(&api, &info, request).await? {
+    let page = match channel_lookup::ask(&api, &info, request).await? {
         Reply::Page(page) => page,
         other => return Err(unexpected(&other)),
     };
@@ -362,14 +362,14 @@ pub async fn read_message(
     message: &str,
 ) -> Result<Message, ApiError> {
     let place = changes::position("message", message)?;
-    let info = found(api, app, group, channel).await?;
+    let info = find_channel(api, app, group, channel).await?;
     let request = ChannelRequest::Messages {
         epoch: place.epoch,
         seqs: vec![place.seq],
         grant: None,
     }
     .of(info.shard, info.number);
-    let mut page = match found::ask(api, &info, request).await? {
+    let mut page = match channel_lookup::ask(api, &info, request).await? {
         Reply::Page(page) => page,
         other => return Err(unexpected(&other)),
     };

@@ -32,7 +32,7 @@ impl KnownParameters {
     }
 
     /// The accepted inputs of an operation; `None` if it does not exist.
-    fn takes(&self, path: Option<&MatchedPath>, method: &Method) -> Option<&Operation> {
+    fn operation(&self, path: Option<&MatchedPath>, method: &Method) -> Option<&Operation> {
         let method = match method {
             &Method::HEAD => Method::GET,
             method => method.clone(),
@@ -42,19 +42,19 @@ impl KnownParameters {
 
     /// Rejects a request with an unknown parameter or an unexpected body.
     pub fn check(&self, parts: &Parts) -> Result<(), ApiError> {
-        let known = self.takes(parts.extensions.get(), &parts.method);
+        let known = self.operation(parts.extensions.get(), &parts.method);
         if has_body(&parts.headers) && known.is_some_and(|known| !known.takes_body) {
             let text = "this request takes no body; pass its arguments as query parameters";
             return Err(ApiError::invalid(text));
         }
         let known = known.map_or(&[][..], |known| &known.parameters);
         let given = given(&parts.uri)?;
-        for (place, name) in given.iter().enumerate() {
+        for (index, name) in given.iter().enumerate() {
             if !known.contains(&name.as_str()) {
                 let text = format!("this request has no parameter `{name}`");
                 return Err(ApiError::invalid(text));
             }
-            if given[..place].contains(name) {
+            if given[..index].contains(name) {
                 let text = format!("the parameter `{name}` appears twice; pass it once");
                 return Err(ApiError::invalid(text));
             }
@@ -72,13 +72,13 @@ fn given(uri: &Uri) -> Result<Vec<String>, ApiError> {
 
 /// Measures a body of unknown length on an operation that takes none, so that the empty chunked body of some
 /// proxies is accepted. A longer body is left to be rejected.
-pub async fn measured(
+pub async fn measure_body(
     State(known): State<Arc<KnownParameters>>,
     mut request: Request,
     next: Next,
 ) -> Response {
-    let takes = known.takes(request.extensions().get(), request.method());
-    if takes.is_none_or(|known| known.takes_body)
+    let operation = known.operation(request.extensions().get(), request.method());
+    if operation.is_none_or(|known| known.takes_body)
         || !request.headers().contains_key(header::TRANSFER_ENCODING)
     {
         return next.run(request).await;
@@ -102,7 +102,7 @@ pub async fn measured(
 /// Whether the request has a body that is, or may be, more than the `{}` that many clients send by default.
 fn has_body(headers: &HeaderMap) -> bool {
     let length = headers.get(header::CONTENT_LENGTH).map(|length| length.to_str());
-    let says_nothing = |length: &str| length.parse().is_ok_and(|bytes: usize| bytes < OBJECT_BYTES_MIN);
+    let is_trivial = |length: &str| length.parse().is_ok_and(|bytes: usize| bytes < OBJECT_BYTES_MIN);
     headers.contains_key(header::TRANSFER_ENCODING)
-        || length.is_some_and(|length| !length.is_ok_and(says_nothing))
+        || length.is_some_and(|length| !length.is_ok_and(is_trivial))
 }

@@ -18,7 +18,7 @@ use crate::input::{Input, Names};
 use crate::limits::{LOOKUPS_AT_ONCE, PRESENCE_TIMEOUT};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoGroup};
-use crate::people::number_or_nobody;
+use crate::user_numbers::number_or_zero;
 use crate::routes::{Routes, routes};
 use crate::{Api, unexpected};
 
@@ -123,7 +123,7 @@ pub async fn query_presence(
     }
     let (api, app, nobody) = (&api, &app, UserNumber::default());
     let lookups =
-        stream::iter(users.clone()).map(|user| async move { number_or_nobody(api, app, &user).await });
+        stream::iter(users.clone()).map(|user| async move { number_or_zero(api, app, &user).await });
     let numbers: Vec<UserNumber> = lookups.buffered(LOOKUPS_AT_ONCE).try_collect().await?;
     let map = api.map().await?;
     let named = || users.iter().zip(numbers.iter().copied());

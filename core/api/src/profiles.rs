@@ -19,7 +19,7 @@ use crate::input::{Input, Names, clearable};
 use crate::limits::{LOOKUPS_AT_ONCE, PROFILE_BATCH_MAX};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoUser};
-use crate::people::{existing_number, existing_users};
+use crate::user_numbers::{existing_number, existing_users};
 use crate::{Api, unexpected};
 
 /// A user's profile. A field that is not set is empty.

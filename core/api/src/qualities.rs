@@ -8,12 +8,12 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, RoleId, ShardId, UserGroupId, UserId};
 use throng_protocol::model::{Found, KeptMentions, KeptQualities};
 
-use crate::answers::extent;
+use crate::replies::extent;
 use crate::changes;
 use crate::error::ApiError;
 use crate::fields;
-use crate::found::found;
-use crate::people::number_or_nobody;
+use crate::channel_lookup::find_channel;
+use crate::user_numbers::number_or_zero;
 use crate::{Api, unexpected};
 
 /// A reference to a quoted message.
@@ -155,7 +155,7 @@ impl MessageQualities {
             ..said.into()
         };
         for user in &qualities.said.targets {
-            let number = number_or_nobody(api, app, user).await?;
+            let number = number_or_zero(api, app, user).await?;
             qualities.target_numbers.push(number);
         }
         qualities.mention(self.mentions.resolved(api, app, group).await?);
@@ -172,13 +172,13 @@ async fn quotable(
     sender: Option<&UserId>,
 ) -> Result<Option<ChannelInfo>, ApiError> {
     let Some(sender) = sender else {
-        return match found(api, app.clone(), group.clone(), channel.clone()).await {
+        return match find_channel(api, app.clone(), group.clone(), channel.clone()).await {
             Err(error) if error.code() == Code::ChannelUnknown => Ok(None),
             found => found.map(Some),
         };
     };
     let request = GroupRequest::Accessible {
-        number: number_or_nobody(api, app, sender).await?,
+        number: number_or_zero(api, app, sender).await?,
         channels: vec![channel.clone()],
     }
     .of(app, group);

@@ -14,11 +14,11 @@ use throng_protocol::rate_limit::{Rule, Scope, Target};
 use self::json::{AppRateLimits, RateLimits, RateLimitsPatch};
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::found::found;
+use crate::channel_lookup::find_channel;
 use crate::input::{Input, Names};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};
-use crate::{Api, people, unexpected};
+use crate::{Api, unexpected, user_numbers};
 
 /// Get the rate limits of the app
 ///
@@ -138,7 +138,7 @@ pub async fn get_channel_rate_limits(
     Caller { app }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
 ) -> Result<Json<RateLimits>, ApiError> {
-    let info = found(&api, app, group, channel).await?;
+    let info = find_channel(&api, app, group, channel).await?;
     in_effect(&api, &info.app, Target::Channel(info.number)).await
 }
 
@@ -162,7 +162,7 @@ pub async fn update_channel_rate_limits(
     Input(patch): Input<RateLimitsPatch>,
 ) -> Result<Json<RateLimits>, ApiError> {
     let update = patch.check(Scope::Channel)?;
-    let info = found(&api, app.clone(), group.clone(), channel.clone()).await?;
+    let info = find_channel(&api, app.clone(), group.clone(), channel.clone()).await?;
     let (target, names) = (Target::Channel(info.number), ChannelNames { group, channel });
     change(&api, &app, update.changes(&target, Some(&names))).await?;
     in_effect(&api, &app, target).await
@@ -181,7 +181,7 @@ pub async fn get_user_rate_limits(
     Caller { app }: Caller,
     Names(user): Names<UserId>,
 ) -> Result<Json<RateLimits>, ApiError> {
-    let number = people::number_or_nobody(&api, &app, &user).await?;
+    let number = user_numbers::number_or_zero(&api, &app, &user).await?;
     in_effect(&api, &app, Target::User(number)).await
 }
 
@@ -206,8 +206,8 @@ pub async fn update_user_rate_limits(
 ) -> Result<Json<RateLimits>, ApiError> {
     let update = patch.check(Scope::User)?;
     let target = Target::User(match update.sets_any() {
-        true => people::number(&api, &app, &user).await?,
-        false => people::number_or_nobody(&api, &app, &user).await?,
+        true => user_numbers::number(&api, &app, &user).await?,
+        false => user_numbers::number_or_zero(&api, &app, &user).await?,
     });
     change(&api, &app, update.changes(&target, None)).await?;
     in_effect(&api, &app, target).await

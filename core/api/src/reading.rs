@@ -11,9 +11,9 @@ use throng_protocol::placement::PlacementKey;
 use crate::caller::Caller;
 use crate::changes::{place, position};
 use crate::error::ApiError;
-use crate::input::{Names, Spoken, named};
-use crate::people::{grant, known_number};
-use crate::{Api, found, unexpected};
+use crate::input::{Names, OptionalJson, non_null};
+use crate::user_numbers::{grant, known_number};
+use crate::{Api, channel_lookup, unexpected};
 
 /// The end of the messages that a member has read.
 #[derive(Debug, Default, Deserialize)]
@@ -22,7 +22,7 @@ use crate::{Api, found, unexpected};
 pub struct NewReadPosition {
     /// The id of the last message that was read; by default the channel's last entry.
     #[cfg_attr(test, schema(value_type = String, required = false, example = "1-42"))]
-    #[serde(default, deserialize_with = "named")]
+    #[serde(default, deserialize_with = "non_null")]
     place: Option<String>,
 }
 
@@ -50,7 +50,7 @@ pub async fn mark_read(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names((user, group, channel)): Names<(UserId, GroupId, ChannelId)>,
-    Spoken(new): Spoken<NewReadPosition>,
+    OptionalJson(new): OptionalJson<NewReadPosition>,
 ) -> Result<Json<ReadPosition>, ApiError> {
     let wanted = new.place.map(|text| position("place", &text)).transpose()?;
     let number = known_number(&api, &app, &group, &user).await?;
@@ -61,8 +61,8 @@ pub async fn mark_read(
         grant: Some(grant(&api, &app, &group, &user).await?),
         fences: false,
     };
-    let info = found::found(&api, app.clone(), group.clone(), channel.clone()).await?;
-    let end = match found::ask(&api, &info, newest.of(info.shard, info.number)).await? {
+    let info = channel_lookup::find_channel(&api, app.clone(), group.clone(), channel.clone()).await?;
+    let end = match channel_lookup::ask(&api, &info, newest.of(info.shard, info.number)).await? {
         Reply::Page(page) => Position {
             epoch: page.epoch,
             seq: page.head,

@@ -14,7 +14,7 @@ use crate::limits::UNIX_MS_MIN;
 use crate::members::check_user_count;
 #[cfg(test)]
 use crate::openapi::responses::NoGroup;
-use crate::people::existing_users;
+use crate::user_numbers::existing_users;
 use crate::{Api, unexpected};
 
 /// Users to remove.

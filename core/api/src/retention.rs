@@ -7,9 +7,9 @@ use throng_protocol::cluster::{FenceRequest, Retention};
 use throng_protocol::ids::{ChannelId, GroupId};
 
 use crate::Api;
-use crate::answers::{Fenced, fenced};
+use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
-use crate::deciding::Deciding;
+use crate::access_requests::Actor;
 use crate::error::ApiError;
 use crate::fields;
 use crate::input::{Input, Names, Parameters};
@@ -61,7 +61,7 @@ impl From<Kept> for Retention {
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/retention",
-    params(Deciding),
+    params(Actor),
     request_body = Kept,
     responses(Committed, NoChannel),
 ))]
@@ -69,10 +69,10 @@ pub async fn set_retention(
     State(api): State<Api>,
     caller: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
     Input(kept): Input<Kept>,
 ) -> Result<Json<Fenced>, ApiError> {
-    let by = deciding.number(&api, &caller.app, &group).await?;
+    let by = actor.number(&api, &caller.app, &group).await?;
     let invalid = fields::of_retention(&kept.into());
     let request = FenceRequest::SetRetention {
         channel,

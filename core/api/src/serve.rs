@@ -22,12 +22,12 @@ use tokio_util::task::TaskTracker;
 
 use crate::error::ApiError;
 use crate::limits::{
-    BUFFER_BYTES, CONNECTIONS_MAX, EVENTS_WAIT_MAX, GOODBYE, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT,
+    BUFFER_BYTES, CONNECTIONS_MAX, EVENTS_WAIT_MAX, SHUTDOWN_GRACE, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT,
     REQUEST_TIMEOUT, RETRY_AFTER_S, WRITE_TIMEOUT,
 };
-use crate::patient::Patient;
-use crate::unread::Unread;
-use crate::{Cluster, plain, router};
+use crate::timeout_stream::TimeoutStream;
+use crate::body_drain::UnreadInput;
+use crate::{Cluster, plain_http, router};
 
 /// Serves a port until `stop`, then gives in-flight requests a short grace period.
 ///
@@ -37,32 +37,32 @@ pub fn serve(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) 
 }
 
 async fn run(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) {
-    let router = router(cluster).layer(middleware::from_fn(in_time));
-    let (room, connections) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), TaskTracker::new());
-    while let Some((handshake, place)) = next(&port, &room, &stop).await {
+    let router = router(cluster).layer(middleware::from_fn(with_timeout));
+    let (slots, connections) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), TaskTracker::new());
+    while let Some((handshake, slot)) = accept(&port, &slots, &stop).await {
         let (router, stop) = (router.clone(), stop.clone());
         connections.spawn(async move {
             connection(handshake, router, stop).await;
-            drop(place);
+            drop(slot);
         });
     }
     // Close the listener, so that new connections are refused instead of queued.
     drop(port);
     connections.close();
-    let _ = timeout(GOODBYE, connections.wait()).await;
+    let _ = timeout(SHUTDOWN_GRACE, connections.wait()).await;
 }
 
 /// The next connection and its slot; `None` when the node stops.
-async fn next(
+async fn accept(
     port: &TcpPort,
-    room: &Arc<Semaphore>,
+    slots: &Arc<Semaphore>,
     stop: &CancellationToken,
 ) -> Option<(TcpHandshake, OwnedSemaphorePermit)> {
     loop {
         let accepted = async {
             // At the limit, new connections wait in the accept queue. The semaphore is never closed.
-            let place = Arc::clone(room).acquire_owned().await.map_err(io::Error::other)?;
-            Ok::<_, io::Error>((port.accept().await?, place))
+            let slot = Arc::clone(slots).acquire_owned().await.map_err(io::Error::other)?;
+            Ok::<_, io::Error>((port.accept().await?, slot))
         };
         let accepted = tokio::select! {
             accepted = accepted => accepted,
@@ -87,25 +87,25 @@ async fn next(
 async fn connection(handshake: TcpHandshake, router: Router, stop: CancellationToken) {
     let from = handshake.remote_address();
     let finished = tokio::select! {
-        finished = timeout(HANDSHAKE_TIMEOUT, finished(handshake)) => finished,
+        finished = timeout(HANDSHAKE_TIMEOUT, accept_tls(handshake)) => finished,
         () = stop.cancelled() => return,
     };
-    let unread = Unread::default();
+    let unread = UnreadInput::default();
     let link = match finished {
-        Ok(Ok(Some(link))) => Patient::new(link, WRITE_TIMEOUT, unread.clone()),
+        Ok(Ok(Some(link))) => TimeoutStream::new(link, WRITE_TIMEOUT, unread.clone()),
         Ok(Ok(None)) => return tracing::debug!(%from, "Server API request without TLS"),
         Ok(Err(error)) => return tracing::debug!(%from, %error, "Server API handshake failed"),
         Err(_) => return tracing::debug!(%from, "Server API handshake timed out"),
     };
     let router = TowerToHyperService::new(router);
-    let follow = service_fn(move |request: hyper::Request<Incoming>| {
-        router.call(request.map(|body| unread.follow(body)))
+    let service = service_fn(move |request: hyper::Request<Incoming>| {
+        router.call(request.map(|body| unread.track(body)))
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
         .max_buf_size(BUFFER_BYTES)
         .header_read_timeout(HEAD_TIMEOUT)
-        .serve_connection(TokioIo::new(link), follow);
+        .serve_connection(TokioIo::new(link), service);
     let mut served = std::pin::pin!(served);
     let ended = tokio::select! {
         ended = served.as_mut() => ended,
@@ -120,16 +120,16 @@ async fn connection(handshake: TcpHandshake, router: Router, stop: CancellationT
 }
 
 /// Completes the TLS handshake; `None` for a plain HTTP client, which has been sent an error.
-async fn finished(handshake: TcpHandshake) -> io::Result<Option<TcpLink>> {
-    if handshake.first_byte().await?.is_some_and(plain::is_http) {
-        let refused = plain::refuse(handshake.without_tls(), HANDSHAKE_TIMEOUT).await;
+async fn accept_tls(handshake: TcpHandshake) -> io::Result<Option<TcpLink>> {
+    if handshake.first_byte().await?.is_some_and(plain_http::is_http) {
+        let refused = plain_http::refuse(handshake.without_tls(), HANDSHAKE_TIMEOUT).await;
         return refused.map(|()| None).map_err(io::Error::other);
     }
     handshake.finish().await.map(Some)
 }
 
 /// Applies the request timeout, which covers both the cluster and a slow body.
-async fn in_time(request: Request, next: Next) -> Response {
+async fn with_timeout(request: Request, next: Next) -> Response {
     let long_poll = match request.uri().path() {
         "/v1/events" => EVENTS_WAIT_MAX,
         _ => Duration::ZERO,

@@ -14,10 +14,10 @@ use crate::caller::Caller;
 use crate::content::body;
 use crate::error::ApiError;
 use crate::fields;
-use crate::found::{self, written};
-use crate::input::{Input, Names, named};
+use crate::channel_lookup::{self, channel_for_write};
+use crate::input::{Input, Names, non_null};
 use crate::limits::SIGNAL_HEDGE_DELAY;
-use crate::people::{by, number_or_nobody};
+use crate::user_numbers::{by, number_or_zero};
 use crate::{Api, unexpected};
 
 /// A signal to send.
@@ -27,7 +27,7 @@ use crate::{Api, unexpected};
 pub struct NewSignal {
     /// The sending member; defaults to the app.
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
-    #[serde(default, deserialize_with = "named")]
+    #[serde(default, deserialize_with = "non_null")]
     sender: Option<UserId>,
     /// The channel whose subscribers receive the signal. Without `channel` and `users`, the subscribers of
     /// all channels of the group receive it.
@@ -104,40 +104,40 @@ pub async fn send_signal(
         ApiError::new(code, text).in_fields(fields::of_invalid_signal(&content, body_field))
     })?;
     let (app, sender) = (&caller.app, new.sender.as_ref());
-    let (places, by) = match new.channel {
+    let (targets, by) = match new.channel {
         // The grant comes first, so that a non-member cannot probe which channels exist.
         Some(channel) => {
             let by = by(&api, app, &group, sender).await?;
-            let info = written(&api, app, &group, &channel, sender).await?;
+            let info = channel_for_write(&api, app, &group, &channel, sender).await?;
             (vec![SignalTarget::of_channel(&api, app, info, &users).await?], by)
         }
         // The grant is fetched after the recipient lookup, so that it reflects any mute until then.
         None => {
-            let places = places(&api, app, &group, &users).await?;
-            (places, by(&api, app, &group, sender).await?)
+            let targets = shard_targets(&api, app, &group, &users).await?;
+            (targets, by(&api, app, &group, sender).await?)
         }
     };
     let id = rand::random();
     let send = |index: usize, is_copy: bool| {
-        let place = &places[index];
+        let target = &targets[index];
         let signal = Signal {
             id,
-            channel: place.channel.as_ref().map(|info| info.number),
+            channel: target.channel.as_ref().map(|info| info.number),
             by: by.clone(),
             content: SignalContent {
-                users: place.users.clone(),
+                users: target.users.clone(),
                 ..content.clone()
             },
             is_copy,
         };
-        pass(&api, place.shard, place.channel.clone(), signal)
+        forward(&api, target.shard, target.channel.clone(), signal)
     };
     // One shard charges the rate limits for all, and the others get copies.
-    let charged = hedge(places.len(), SIGNAL_HEDGE_DELAY, is_final, |index| {
+    let charged = hedge(targets.len(), SIGNAL_HEDGE_DELAY, is_final, |index| {
         send(index, false)
     })
     .await?;
-    let others = (0..places.len()).filter(|index| Some(*index) != charged);
+    let others = (0..targets.len()).filter(|index| Some(*index) != charged);
     let copies = join_all(others.map(|index| send(index, true)));
     copies.await.into_iter().collect::<Result<(), _>>()?;
     Ok(Json(Passed { passed: true }))
@@ -149,7 +149,7 @@ fn is_final(error: &ApiError) -> bool {
 }
 
 /// Forwards a signal through one shard.
-async fn pass(
+async fn forward(
     api: &Api,
     shard: ShardId,
     channel: Option<ChannelInfo>,
@@ -157,7 +157,7 @@ async fn pass(
 ) -> Result<(), ApiError> {
     let request = ShardRequest::Signal(signal).to(shard);
     let reply = match &channel {
-        Some(info) => found::ask(api, info, request).await?,
+        Some(info) => channel_lookup::ask(api, info, request).await?,
         None => api.ask(request).await?,
     };
     match reply {
@@ -194,14 +194,14 @@ impl SignalTarget {
 async fn numbers(api: &Api, app: &AppId, named: &[UserId]) -> Result<Vec<UserNumber>, ApiError> {
     let mut numbers = Vec::with_capacity(named.len());
     for user in named {
-        numbers.push(number_or_nobody(api, app, user).await?);
+        numbers.push(number_or_zero(api, app, user).await?);
     }
     Ok(numbers)
 }
 
 /// The shards for a signal without a channel: the recipients' session shards, or all shards that may hold
 /// channels of the group. Of the latter, those that are down are left out, unless all are.
-async fn places(
+async fn shard_targets(
     api: &Api,
     app: &AppId,
     group: &GroupId,
@@ -218,7 +218,7 @@ async fn places(
     };
     let map = api.map().await?;
     let shards = map.session_shards(app, named.iter().zip(users.iter().copied()));
-    let place = |shard, users| SignalTarget {
+    let target = |shard, users| SignalTarget {
         shard,
         channel: None,
         users,
@@ -226,11 +226,11 @@ async fn places(
     if !shards.is_empty() {
         return Ok(shards
             .into_iter()
-            .map(|(shard, users)| place(shard, users))
+            .map(|(shard, users)| target(shard, users))
             .collect());
     }
     let all = map.shard_ids(Plane::Message);
     let (down, up): (Vec<_>, Vec<_>) = all.partition(|shard| api.cluster.is_down(*shard));
     let shards = if up.is_empty() { down } else { up }.into_iter();
-    Ok(shards.map(|shard| place(shard, users.clone())).collect())
+    Ok(shards.map(|shard| target(shard, users.clone())).collect())
 }

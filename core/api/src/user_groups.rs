@@ -7,16 +7,16 @@ use throng_protocol::cluster::{AccessAnswer, AccessChange, AccessQuestion, MEMBE
 use throng_protocol::ids::{GroupId, UserGroupId, UserId, UserNumber};
 
 use crate::Api;
-use crate::answers::Fenced;
+use crate::replies::Fenced;
 use crate::caller::Caller;
-use crate::deciding::{ask, change, is_listed, numbered, page, unlike};
+use crate::access_requests::{ask, change, is_listed, numbered, page, unexpected_answer};
 use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup};
 use crate::paging::NamesAfter;
-use crate::people::known_number;
+use crate::user_numbers::known_number;
 
 /// A user group.
 #[derive(Debug, Serialize)]
@@ -66,7 +66,7 @@ pub async fn list_user_groups(
             let (user_groups, next) = after.page(all, |one: &UserGroup| &one.user_group)?;
             Ok(Json(UserGroups { user_groups, next }))
         }
-        other => Err(unlike(other)),
+        other => Err(unexpected_answer(other)),
     }
 }
 
@@ -110,7 +110,7 @@ pub async fn remove_user_group(
 ) -> Result<Json<Fenced>, ApiError> {
     let existed = match ask(&api, caller.clone(), group.clone(), AccessQuestion::UserGroups).await? {
         AccessAnswer::UserGroups(all) => all.iter().any(|known| known.user_group == user_group),
-        other => return Err(unlike(other)),
+        other => return Err(unexpected_answer(other)),
     };
     let removed = change(&api, caller, group, AccessChange::RemoveUserGroup { user_group }).await?;
     Ok(removed.0.of_deletion(existed))

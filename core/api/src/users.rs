@@ -9,9 +9,9 @@ use throng_protocol::ids::{UserId, UserNumber};
 
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::input::{Names, Spoken};
+use crate::input::{Names, OptionalJson};
 use crate::limits::{TOKEN_SECONDS, TOKEN_SECONDS_MAX};
-use crate::people::number_or_nobody;
+use crate::user_numbers::number_or_zero;
 use crate::{Api, now_ms, token, unexpected};
 
 /// A token request.
@@ -52,7 +52,7 @@ pub async fn make_token(
     State(api): State<Api>,
     caller: Caller,
     Names(user): Names<UserId>,
-    Spoken(new): Spoken<NewToken>,
+    OptionalJson(new): OptionalJson<NewToken>,
 ) -> Result<Json<Token>, ApiError> {
     let seconds = new.seconds.unwrap_or(TOKEN_SECONDS);
     if !(1..=TOKEN_SECONDS_MAX).contains(&seconds) {
@@ -61,7 +61,7 @@ pub async fn make_token(
     }
     let app = caller.app;
     // The reserved name stays valid if it was registered before its reservation.
-    if user.as_str() == ERASED_NAME && number_or_nobody(&api, &app, &user).await? == UserNumber::default() {
+    if user.as_str() == ERASED_NAME && number_or_zero(&api, &app, &user).await? == UserNumber::default() {
         let text = format!("the name {ERASED_NAME} is reserved; choose another");
         return Err(ApiError::invalid(text));
     }

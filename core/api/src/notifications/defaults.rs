@@ -9,7 +9,7 @@ use throng_protocol::ids::{ChannelId, GroupId};
 use super::{NotificationLevel, Resolved, Scope};
 use crate::Api;
 use crate::caller::Caller;
-use crate::deciding::Deciding;
+use crate::access_requests::Actor;
 use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters};
 #[cfg(test)]
@@ -68,7 +68,7 @@ pub async fn get_group_notification_default(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/notifications",
-    params(Deciding),
+    params(Actor),
     request_body = NewNotificationDefault,
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
@@ -80,10 +80,10 @@ pub async fn set_group_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names(group): Names<GroupId>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
     Input(new): Input<NewNotificationDefault>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
-    write(&api, Scope::new(app, group, None), &deciding, Some(new.level)).await
+    write(&api, Scope::new(app, group, None), &actor, Some(new.level)).await
 }
 
 /// Remove the default notification level of a group
@@ -92,7 +92,7 @@ pub async fn set_group_notification_default(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/notifications",
-    params(Deciding),
+    params(Actor),
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
         (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3"),
@@ -103,9 +103,9 @@ pub async fn remove_group_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names(group): Names<GroupId>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
-    write(&api, Scope::new(app, group, None), &deciding, None).await
+    write(&api, Scope::new(app, group, None), &actor, None).await
 }
 
 /// Get the default notification level of a channel
@@ -133,7 +133,7 @@ pub async fn get_channel_notification_default(
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
-    params(Deciding),
+    params(Actor),
     request_body = NewNotificationDefault,
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
@@ -145,13 +145,13 @@ pub async fn set_channel_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
     Input(new): Input<NewNotificationDefault>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
     write(
         &api,
         Scope::new(app, group, Some(channel)),
-        &deciding,
+        &actor,
         Some(new.level),
     )
     .await
@@ -163,7 +163,7 @@ pub async fn set_channel_notification_default(
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/notifications",
-    params(Deciding),
+    params(Actor),
     responses(
         (status = OK, description = "The default after the change", body = NotificationDefault),
         (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3"),
@@ -174,18 +174,18 @@ pub async fn remove_channel_notification_default(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names((group, channel)): Names<(GroupId, ChannelId)>,
-    Parameters(deciding): Parameters<Deciding>,
+    Parameters(actor): Parameters<Actor>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
-    write(&api, Scope::new(app, group, Some(channel)), &deciding, None).await
+    write(&api, Scope::new(app, group, Some(channel)), &actor, None).await
 }
 
 async fn write(
     api: &Api,
     Scope { app, group, channel }: Scope,
-    deciding: &Deciding,
+    actor: &Actor,
     level: Option<NotificationLevel>,
 ) -> Result<Json<NotificationDefault>, ApiError> {
-    let by = deciding.number(api, &app, &group).await?;
+    let by = actor.number(api, &app, &group).await?;
     let request = NotifyRequest::SetDefault {
         app,
         group,

@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::input::{Input, Names, clearable};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoUser};
-use crate::people::{existing_number, number};
+use crate::user_numbers::{existing_number, number};
 use crate::{Api, now_ms};
 
 /// The settings that apply in all groups of a user. Both can only lower a level.

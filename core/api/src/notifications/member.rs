@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoMember};
-use crate::people::known_number;
+use crate::user_numbers::known_number;
 use crate::{Api, now_ms};
 
 /// A member's setting for a group or channel, and the level that results from all settings and defaults.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 use utoipa::{IntoResponses, ToSchema as _};
 
-use crate::answers::Fenced;
+use crate::replies::Fenced;
 
 macro_rules! responses {
     ($($name:ident = $status:literal: $response:expr;)+) => {$(

@@ -13,10 +13,10 @@ use super::{PushStatus, execute, unexpected};
 use crate::Api;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::input::{Names, Spoken};
+use crate::input::{Names, OptionalJson};
 #[cfg(test)]
 use crate::openapi::responses::NeedsVersion3;
-use crate::people::existing_number;
+use crate::user_numbers::existing_number;
 
 /// The state of an app's pushes.
 #[derive(Debug, Serialize)]
@@ -148,7 +148,7 @@ pub async fn get_push_status(
 pub async fn pause_push(
     State(api): State<Api>,
     Caller { app }: Caller,
-    Spoken(scope): Spoken<PushPauseScope>,
+    OptionalJson(scope): OptionalJson<PushPauseScope>,
 ) -> Result<Json<PushPause>, ApiError> {
     let provider = scope.check()?;
     if let Some(name) = &provider {
@@ -178,7 +178,7 @@ pub async fn pause_push(
 pub async fn resume_push(
     State(api): State<Api>,
     Caller { app }: Caller,
-    Spoken(scope): Spoken<PushPauseScope>,
+    OptionalJson(scope): OptionalJson<PushPauseScope>,
 ) -> Result<Json<PushPause>, ApiError> {
     let provider = scope.check()?;
     if let Some(name) = &provider {
@@ -217,7 +217,7 @@ pub async fn test_push(
     State(api): State<Api>,
     Caller { app }: Caller,
     Names(user): Names<UserId>,
-    Spoken(NewPushTest { device }): Spoken<NewPushTest>,
+    OptionalJson(NewPushTest { device }): OptionalJson<NewPushTest>,
 ) -> Result<Json<PushTest>, ApiError> {
     existing_number(&api, &app, &user).await?;
     match execute(

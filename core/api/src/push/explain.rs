@@ -14,7 +14,7 @@ use crate::devices::Device;
 use crate::error::ApiError;
 use crate::input::Names;
 use crate::notifications::EffectiveLevel;
-use crate::people::existing_number;
+use crate::user_numbers::existing_number;
 use crate::{Api, changes, messages};
 
 /// The push decision for a user and a message under the current state. Sent pushes are not recorded.

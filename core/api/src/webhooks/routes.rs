@@ -16,7 +16,7 @@ use crate::Api;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::events::{self, Reader, parse_filter, parse_id};
-use crate::input::{Input, Names, Spoken};
+use crate::input::{Input, Names, OptionalJson};
 use crate::limits::{ROTATION_OVERLAP_S, ROTATION_OVERLAP_S_MAX, WEBHOOK_URL_BYTES_MAX};
 #[cfg(test)]
 use crate::openapi::responses::NoWebhook;
@@ -362,7 +362,7 @@ async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>)
         NoWebhook,
     ),
 ))]
-async fn rotate_webhook_secret(webhook: Addressed, Spoken(rotation): Spoken<WebhookRotation>) -> Status {
+async fn rotate_webhook_secret(webhook: Addressed, OptionalJson(rotation): OptionalJson<WebhookRotation>) -> Status {
     let secret = given_or_random(rotation.secret.as_deref())?;
     let overlap_s = rotation.overlap_seconds.unwrap_or(ROTATION_OVERLAP_S);
     if overlap_s > ROTATION_OVERLAP_S_MAX {

@@ -17,7 +17,7 @@ use super::Transport;
 use super::endpoint::Endpoint;
 use crate::Cluster;
 use crate::events::Reader;
-use crate::limits::{GOODBYE, WEBHOOK_DISCOVERY_INTERVAL};
+use crate::limits::{SHUTDOWN_GRACE, WEBHOOK_DISCOVERY_INTERVAL};
 
 /// Delivers webhooks until `stop`, and then gives the requests in flight a short grace period.
 ///
@@ -60,7 +60,7 @@ async fn run(cluster: Arc<dyn Cluster>, transport: Arc<dyn Transport>, stop: Can
     for sender in revisions.values() {
         sender.send_replace(None);
     }
-    let _ = timeout(GOODBYE, running.count()).await;
+    let _ = timeout(SHUTDOWN_GRACE, running.count()).await;
 }
 
 /// The revisions of the webhooks to deliver; none if the node cannot serve.

@@ -268,9 +268,9 @@ async fn an_api_key_is_scoped_to_one_app_and_can_be_revoked() {
     let forged = Key::random(first.app().clone(), "next");
     let stranger = Key::random(AppId::new("third").unwrap(), "next");
     for key in [&first, &forged, &stranger] {
-        world.until_taken(key, false).await;
+        world.until_accepted(key, false).await;
     }
-    world.until_taken(&rotated, true).await;
+    world.until_accepted(&rotated, true).await;
     for header in [None, Some("Bearer"), Some("Bearer x"), Some("Basic dXNlcjpwYXNz")] {
         let mut request = HttpRequest::get("/v1/groups/town");
         if let Some(header) = header {
@@ -743,19 +743,19 @@ async fn an_unexpected_body_or_a_duplicate_key_is_refused() {
     assert_eq!((&kept["text"], &kept["hole"]), (&json!("hello"), &Value::Null));
 
     // Duplicate keys are rejected; an optional body may be `null`.
-    let say = |path: String, body: &'static str| {
+    let post_raw = |path: String, body: &'static str| {
         let request = HttpRequest::post(path)
             .header("authorization", format!("Bearer {}", world.keys[0].reveal()))
             .header("content-length", body.len())
             .body(Body::from(body));
         world.raw(request.unwrap())
     };
-    let (status, answer) = say(format!("{place}/expansion"), r#"{"set": {"a": "1", "a": "2"}}"#).await;
+    let (status, answer) = post_raw(format!("{place}/expansion"), r#"{"set": {"a": "1", "a": "2"}}"#).await;
     assert_eq!(
         (status, &answer["error"]["code"]),
         (StatusCode::BAD_REQUEST, &json!(105))
     );
-    assert_eq!(say(format!("{place}/recall"), "null").await.0, StatusCode::OK);
+    assert_eq!(post_raw(format!("{place}/recall"), "null").await.0, StatusCode::OK);
     world.node.stop().await;
 }
 
@@ -892,7 +892,7 @@ async fn empty_targets_and_null_users_mean_everybody() {
         world.post("/v1/groups/town/signals", signal).await;
         let signals = world
             .cluster
-            .asked()
+            .take_requests()
             .into_iter()
             .filter_map(|request| match request {
                 Request::Shard {

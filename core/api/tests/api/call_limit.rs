@@ -34,7 +34,7 @@ async fn a_shard_without_a_leader_does_not_block_a_signal(world: &World) {
     *world.cluster.leaderless.lock() = None;
     let signals = world
         .cluster
-        .asked()
+        .take_requests()
         .into_iter()
         .filter_map(|request| match request {
             ClusterRequest::Shard {

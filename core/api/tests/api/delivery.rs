@@ -121,10 +121,10 @@ async fn queries(world: &World) {
     };
     let sessions = map.shards.iter().find(|shard| shard.plane == Plane::Session);
     *world.cluster.leaderless.lock() = Some(sessions.unwrap().id);
-    world.cluster.asked();
+    world.cluster.take_requests();
     let found = world.post("/v1/presence", json!({"users": ["zoe", "ann"]})).await;
     let expected = json!([{"user": "zoe", "state": "offline"}, {"user": "ann", "state": "unknown"}]);
     assert_eq!(found["users"], expected);
     let registers = |request: &Request| matches!(request, Request::User(UserRequest::Number { .. }));
-    assert!(!world.cluster.asked().iter().any(registers));
+    assert!(!world.cluster.take_requests().iter().any(registers));
 }

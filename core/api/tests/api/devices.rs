@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use throng_transport::clock::now_ms;
 
-use crate::support::{PATIENCE, World};
+use crate::support::{TIMEOUT, World};
 
 /// The receiver's keys in the example of RFC 8291.
 pub const P256DH: &str =
@@ -167,7 +167,7 @@ async fn a_token_has_one_owner_and_sign_out_and_erasure_remove_devices() {
         // Each request waits for the end of this state.
         while world.delete("/v1/users/bob").await["state"] == "revoking" {}
     };
-    tokio::time::timeout(PATIENCE, erased).await.unwrap();
+    tokio::time::timeout(TIMEOUT, erased).await.unwrap();
     assert_eq!(
         world.refused("GET", "/v1/users/bob/devices", Value::Null).await.0,
         404

@@ -62,17 +62,17 @@ pub struct Operation {
     pub method: String,
     pub path: String,
     /// The OpenAPI operation object.
-    pub says: Value,
+    pub spec: Value,
 }
 
 impl Operation {
     pub fn id(&self) -> &str {
-        self.says["operationId"].as_str().unwrap()
+        self.spec["operationId"].as_str().unwrap()
     }
 
     /// The location (`in`) and name of each parameter.
     fn parameters(&self) -> Vec<(&str, &str)> {
-        let given = self.says["parameters"].as_array().into_iter().flatten();
+        let given = self.spec["parameters"].as_array().into_iter().flatten();
         given
             .map(|one| (one["in"].as_str().unwrap(), one["name"].as_str().unwrap()))
             .collect()
@@ -84,7 +84,7 @@ impl Operation {
 
     /// The field names of the request body.
     pub fn fields(&self, document: &Value) -> BTreeSet<String> {
-        let schema = &self.says["requestBody"]["content"]["application/json"]["schema"];
+        let schema = &self.spec["requestBody"]["content"]["application/json"]["schema"];
         let mut named = references(schema);
         let Some(name) = named.pop() else {
             return BTreeSet::new();
@@ -109,11 +109,11 @@ pub async fn document(world: &World) -> Value {
 pub fn operations(document: &Value) -> Vec<Operation> {
     let mut operations = Vec::new();
     for (path, item) in document["paths"].as_object().unwrap() {
-        for (method, says) in item.as_object().unwrap() {
+        for (method, spec) in item.as_object().unwrap() {
             operations.push(Operation {
                 method: method.to_uppercase(),
                 path: path.clone(),
-                says: says.clone(),
+                spec: spec.clone(),
             });
         }
     }
@@ -147,8 +147,8 @@ async fn the_document_is_valid_and_keeps_released_operation_ids() {
     let world = World::start().await;
     let document = document(&world).await;
     assert!(document["openapi"].as_str().unwrap().starts_with("3.1"));
-    for told in ["title", "version"] {
-        assert!(document["info"][told].is_string(), "{told}");
+    for field in ["title", "version"] {
+        assert!(document["info"][field].is_string(), "{field}");
     }
     let tags = document["tags"].as_array().unwrap().iter();
     let tags: Vec<&Value> = tags.map(|tag| &tag["name"]).collect();
@@ -157,7 +157,7 @@ async fn the_document_is_valid_and_keeps_released_operation_ids() {
     for operation in &operations {
         let (id, name) = (operation.id(), format!("{} {}", operation.method, operation.path));
         assert_eq!(ids.insert(id, name.clone()), None, "duplicate operation id {id}");
-        assert!(operation.says["summary"].is_string(), "{name}");
+        assert!(operation.spec["summary"].is_string(), "{name}");
         let parameters = operation.parameters();
         let declared: BTreeSet<_> = parameters.iter().collect();
         assert_eq!(
@@ -168,19 +168,19 @@ async fn the_document_is_valid_and_keeps_released_operation_ids() {
         let of_path = parameters.iter().filter(|(place, _)| *place == "path");
         let of_path: BTreeSet<&str> = of_path.map(|(_, name)| *name).collect();
         assert_eq!(of_path, in_braces(&operation.path), "{name}");
-        for parameter in operation.says["parameters"].as_array().into_iter().flatten() {
+        for parameter in operation.spec["parameters"].as_array().into_iter().flatten() {
             assert!(parameter["schema"].is_object(), "{name}: {parameter}");
             assert!(parameter["description"].is_string(), "{name}: {parameter}");
             let of_path = parameter["in"] == "path";
             assert!(!of_path || parameter["required"] == true, "{name}: {parameter}");
         }
-        let responses = operation.says["responses"].as_object().unwrap();
+        let responses = operation.spec["responses"].as_object().unwrap();
         assert!(responses["200"]["content"].is_object(), "{name}");
         for (status, response) in responses {
             let described = response["description"].as_str();
             assert!(described.is_some_and(|text| !text.is_empty()), "{name} {status}");
         }
-        for tag in operation.says["tags"].as_array().unwrap() {
+        for tag in operation.spec["tags"].as_array().unwrap() {
             assert!(tags.contains(&tag), "{name}: {tag}");
         }
     }
@@ -202,7 +202,7 @@ async fn responses_are_open_and_inputs_are_not_nullable() {
     let operations = operations(&document);
     let responses = operations
         .iter()
-        .map(|one| &one.says["responses"])
+        .map(|one| &one.spec["responses"])
         .chain([&document["webhooks"]]);
     let (mut open, mut seen) = (Vec::from_iter(responses.flat_map(references)), BTreeSet::new());
     while let Some(reference) = open.pop() {
@@ -221,9 +221,9 @@ async fn responses_are_open_and_inputs_are_not_nullable() {
                 .filter(|inner| seen.insert(inner.clone())),
         );
     }
-    for Operation { says, path, .. } in &operations {
+    for Operation { spec, path, .. } in &operations {
         assert!(
-            !json!([says["requestBody"], says["parameters"]])
+            !json!([spec["requestBody"], spec["parameters"]])
                 .to_string()
                 .contains(r#""null""#),
             "{path}"
@@ -249,16 +249,16 @@ async fn the_router_serves_exactly_the_operations_of_the_document() {
     assert_eq!(served(&world), paths);
     for path in &paths {
         for method in ["GET", "PUT", "POST", "DELETE", "PATCH", "OPTIONS", "TRACE"] {
-            let asked = HttpRequest::builder()
+            let request = HttpRequest::builder()
                 .method(method)
                 .uri(path.replace(['{', '}'], ""))
                 .body(Body::empty());
-            let (status, _) = world.raw(asked.unwrap()).await;
+            let (status, _) = world.raw(request.unwrap()).await;
             let named = operations
                 .iter()
                 .find(|one| one.path == *path && one.method == method);
             // Without a key, every operation returns 401, except those that override `security`.
-            let expected = match named.map(|operation| operation.says["security"].is_array()) {
+            let expected = match named.map(|operation| operation.spec["security"].is_array()) {
                 None => StatusCode::METHOD_NOT_ALLOWED,
                 Some(true) => StatusCode::OK,
                 Some(false) => StatusCode::UNAUTHORIZED,

@@ -137,7 +137,7 @@ async fn a_key_that_is_revoked_during_a_long_poll_or_an_upload_gets_nothing() {
     let revoke = async {
         reads.await.unwrap();
         world.remove_key(key).await;
-        world.until_taken(key, false).await;
+        world.until_accepted(key, false).await;
         revoked.send(()).unwrap();
         world
             .with_key(&next, "PUT", "/v1/groups/village", json!({"creator": "ann"}))

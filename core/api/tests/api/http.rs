@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::support::World;
 
 /// The timeout for one response.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A listening Server API, with the group `town`.
 struct Served {
@@ -29,13 +29,13 @@ struct Served {
 
 /// A complete HTTP response.
 #[derive(Debug)]
-struct Answer {
+struct Response {
     status: u16,
     head: String,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
     }
@@ -56,23 +56,23 @@ impl Answer {
 }
 
 /// Reads one response. A response to `HEAD` has no body, despite its `Content-Length`.
-async fn answer(stream: &mut (impl AsyncRead + Unpin), of_head: bool) -> Answer {
+async fn read_response(stream: &mut (impl AsyncRead + Unpin), is_head: bool) -> Response {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         head.push(stream.read_u8().await.unwrap());
     }
     let head = String::from_utf8(head).unwrap();
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    let mut answer = Answer {
+    let mut response = Response {
         status,
         head,
         body: Vec::new(),
     };
-    if !of_head && let Some(length) = answer.header("content-length") {
-        answer.body = vec![0; length.parse().unwrap()];
-        stream.read_exact(&mut answer.body).await.unwrap();
+    if !is_head && let Some(length) = response.header("content-length") {
+        response.body = vec![0; length.parse().unwrap()];
+        stream.read_exact(&mut response.body).await.unwrap();
     }
-    answer
+    response
 }
 
 impl Served {
@@ -97,10 +97,10 @@ impl Served {
     }
 
     /// Sends a request on a new connection. `KEY` in `head` stands for the `Authorization` header.
-    async fn say(&self, head: &str, body: &[u8]) -> Answer {
+    async fn request(&self, head: &str, body: &[u8]) -> Response {
         let mut link = self.trust.connect(self.at).await.unwrap();
-        let of_head = head.starts_with("HEAD ");
-        said(&mut link, &self.lines(head), body, of_head).await
+        let is_head = head.starts_with("HEAD ");
+        exchange(&mut link, &self.lines(head), body, is_head).await
     }
 
     fn lines(&self, head: &str) -> String {
@@ -109,12 +109,12 @@ impl Served {
     }
 
     /// Posts a message with additional headers.
-    async fn post(&self, headers: &str, body: &[u8]) -> Answer {
+    async fn post(&self, headers: &str, body: &[u8]) -> Response {
         let length = body.len();
         let head = format!(
             "POST /v1/groups/town/channels/hall/messages HTTP/1.1\nHost: x\nKEY\nContent-Length: {length}\n{headers}"
         );
-        self.say(head.trim_end(), body).await
+        self.request(head.trim_end(), body).await
     }
 
     async fn end(self) {
@@ -124,16 +124,16 @@ impl Served {
     }
 }
 
-async fn said(
+async fn exchange(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     head: &str,
     body: &[u8],
-    of_head: bool,
-) -> Answer {
+    is_head: bool,
+) -> Response {
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(body).await.unwrap();
     stream.flush().await.unwrap();
-    timeout(PATIENCE, answer(stream, of_head)).await.unwrap()
+    timeout(TIMEOUT, read_response(stream, is_head)).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -152,16 +152,16 @@ async fn plain_http_gets_an_error_that_suggests_https() {
         ),
     ] {
         let mut stream = TcpStream::connect(served.at).await.unwrap();
-        let answer = said(&mut stream, &served.lines(head), body, false).await;
-        assert_eq!(answer.status, 400, "{answer:?}");
-        assert!(answer.text().contains("https://"), "{answer:?}");
+        let response = exchange(&mut stream, &served.lines(head), body, false).await;
+        assert_eq!(response.status, 400, "{response:?}");
+        assert!(response.text().contains("https://"), "{response:?}");
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0, "the connection ends");
     }
     // Input that is neither HTTP nor TLS goes to the TLS handshake, which rejects it.
     let mut stream = TcpStream::connect(served.at).await.unwrap();
     stream.write_all(&[0; 64]).await.unwrap();
     let mut alert = Vec::new();
-    let _ = timeout(PATIENCE, stream.read_to_end(&mut alert)).await.unwrap();
+    let _ = timeout(TIMEOUT, stream.read_to_end(&mut alert)).await.unwrap();
     assert_ne!(alert.first(), Some(&b'H'));
     served.end().await;
 }
@@ -178,13 +178,13 @@ async fn an_empty_chunked_body_counts_as_no_body() {
         "POST /v1/users/ann/token",
     ] {
         for nothing in [&b"0\r\n\r\n"[..], b"2\r\n{}\r\n0\r\n\r\n"] {
-            let answer = served.say(&format!("{line} {chunked}"), nothing).await;
-            assert_eq!(answer.status, 200, "{line}: {answer:?}");
+            let response = served.request(&format!("{line} {chunked}"), nothing).await;
+            assert_eq!(response.status, 200, "{line}: {response:?}");
         }
     }
     let bobs = b"5\r\n{\"by\"\r\n8\r\n: \"bob\"}\r\n0\r\n\r\n";
     let line = "PUT /v1/groups/town/channels/hall/archive";
-    let refused = served.say(&format!("{line} {chunked}"), bobs).await;
+    let refused = served.request(&format!("{line} {chunked}"), bobs).await;
     assert_eq!(refused.status, 400);
     assert!(refused.text().contains("takes no body"), "{refused:?}");
     served.end().await;
@@ -291,17 +291,17 @@ async fn all_valid_forms_of_a_request_target_are_accepted() {
         ("/v1/groups//channels", 400, "at least 1 byte"),
         ("/v2/groups", 404, "/openapi.json"),
     ] {
-        let answer = served.say(&format!("GET {target} {rest}"), b"").await;
-        assert_eq!(answer.status, status, "{target}: {answer:?}");
-        assert!(answer.text().contains(named), "{target}: {answer:?}");
+        let response = served.request(&format!("GET {target} {rest}"), b"").await;
+        assert_eq!(response.status, status, "{target}: {response:?}");
+        assert!(response.text().contains(named), "{target}: {response:?}");
     }
-    let head = served.say(&format!("HEAD /v1/groups/town {rest}"), b"").await;
+    let head = served.request(&format!("HEAD /v1/groups/town {rest}"), b"").await;
     assert_eq!(
         (head.status, head.header("content-type")),
         (200, Some("application/json"))
     );
     assert!(head.header("content-length").is_some_and(|length| length != "0"));
-    let method = served.say(&format!("OPTIONS /v1/groups {rest}"), b"").await;
+    let method = served.request(&format!("OPTIONS /v1/groups {rest}"), b"").await;
     assert_eq!((method.status, method.header("allow")), (405, Some("GET,HEAD")));
     served.end().await;
 }
@@ -314,7 +314,7 @@ async fn an_oversized_or_unauthorized_upload_still_receives_its_error() {
     let path = "/v1/groups/town/channels/hall/messages";
     for (key, status) in [("KEY", 413), ("Authorization: Bearer x", 401)] {
         let head = format!("POST {path} HTTP/1.1\nHost: x\n{key}\nContent-Length: {length}");
-        let refused = served.say(&head, &body).await;
+        let refused = served.request(&head, &body).await;
         assert_eq!(refused.status, status, "{refused:?}");
     }
     served.end().await;
@@ -332,32 +332,32 @@ async fn keep_alive_and_expect_continue_are_supported() {
 
     // `Expect: 100-continue` gets the interim response, and then the final one.
     let head = served.lines(&format!("{post}\nExpect: 100-continue"));
-    assert_eq!(said(&mut link, &head, b"", false).await.status, 100);
-    assert_eq!(said(&mut link, "", body, false).await.status, 200);
+    assert_eq!(exchange(&mut link, &head, b"", false).await.status, 100);
+    assert_eq!(exchange(&mut link, "", body, false).await.status, 200);
     // The connection stays usable after an error response.
     assert_eq!(
-        said(&mut link, &served.lines(&post), b"[\"text: hello\"]  ", false)
+        exchange(&mut link, &served.lines(&post), b"[\"text: hello\"]  ", false)
             .await
             .status,
         400
     );
     assert_eq!(
-        said(&mut link, &get("1.1\nHost: x\nKEY"), b"", false)
+        exchange(&mut link, &get("1.1\nHost: x\nKEY"), b"", false)
             .await
             .status,
         200
     );
     // HTTP/1.0 keeps the connection only with `Connection: keep-alive`.
     for _ in 0..2 {
-        let kept = said(&mut link, &get("1.0\nKEY\nConnection: keep-alive"), b"", false).await;
+        let kept = exchange(&mut link, &get("1.0\nKEY\nConnection: keep-alive"), b"", false).await;
         assert_eq!(kept.status, 200);
         assert!(
             kept.header("connection")
-                .is_some_and(|said| said.eq_ignore_ascii_case("keep-alive"))
+                .is_some_and(|value| value.eq_ignore_ascii_case("keep-alive"))
         );
     }
-    assert_eq!(said(&mut link, &get("1.0\nKEY"), b"", false).await.status, 200);
-    let ended = timeout(PATIENCE, link.read(&mut [0])).await.unwrap();
+    assert_eq!(exchange(&mut link, &get("1.0\nKEY"), b"", false).await.status, 200);
+    let ended = timeout(TIMEOUT, link.read(&mut [0])).await.unwrap();
     assert_eq!(ended.unwrap(), 0);
     served.end().await;
 }

@@ -9,7 +9,7 @@ use crate::support::World;
 
 /// Every operation with an acting user and a channel, and its body with the placeholders `USER` and `CHANNEL`. Methods and paths come
 /// from the OpenAPI document.
-const ASKED: [(&str, &str); 16] = [
+const OPERATIONS: [(&str, &str); 16] = [
     ("archive_channel", ""),
     ("delete_channel", ""),
     ("delete_message", ""),
@@ -29,8 +29,8 @@ const ASKED: [(&str, &str); 16] = [
 ];
 
 /// The top-level variant names of cluster requests, without reads of the cluster map and of API keys.
-fn steps(asked: &[Request]) -> Vec<String> {
-    let named = asked.iter().filter(|request| {
+fn steps(requests: &[Request]) -> Vec<String> {
+    let named = requests.iter().filter(|request| {
         !matches!(
             request,
             Request::Meta(MetaRequest::Map) | Request::Meta(MetaRequest::ApiKeys { .. })
@@ -76,13 +76,13 @@ async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
         let by = operation.has_parameter("query", "by");
         let of_user = by || fields.contains("by") || fields.contains("sender");
         let of_channel = operation.path.contains("{channel}") || fields.contains("channel");
-        let asked = ASKED.iter().find(|(id, _)| *id == operation.id());
-        let Some((_, body)) = asked.filter(|_| of_user && of_channel) else {
+        let listed = OPERATIONS.iter().find(|(id, _)| *id == operation.id());
+        let Some((_, body)) = listed.filter(|_| of_user && of_channel) else {
             assert!(!(of_user && of_channel), "{} is not in the table", operation.id());
             continue;
         };
         for (user, expected) in [("bob", Some(301)), ("eve", None), ("mallory", Some(302))] {
-            let mut told = Vec::new();
+            let mut outcomes = Vec::new();
             for channel in ["vault", "attic"] {
                 let path = operation
                     .path
@@ -92,7 +92,7 @@ async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
                 let path = if by { format!("{path}?by={user}") } else { path };
                 let body = body.replace("USER", user).replace("CHANNEL", channel);
                 let body = serde_json::from_str(&body).unwrap_or_default();
-                world.cluster.asked();
+                world.cluster.take_requests();
                 let (status, answer) = world.ask(&operation.method, &path, body).await;
                 let error = answer["error"].to_string().replace(channel, "CHANNEL");
                 if let Some(code) = expected {
@@ -103,9 +103,9 @@ async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
                         "{user} {path}: {answer}"
                     );
                 }
-                told.push((status, error, steps(&world.cluster.asked())));
+                outcomes.push((status, error, steps(&world.cluster.take_requests())));
             }
-            assert_eq!(told[0], told[1], "{} for {user}", operation.id());
+            assert_eq!(outcomes[0], outcomes[1], "{} for {user}", operation.id());
         }
     }
     world.node.stop().await;

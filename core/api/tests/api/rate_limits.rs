@@ -204,9 +204,9 @@ async fn a_deletion_removes_the_limits_even_as_a_retry() {
 async fn no_limit_is_removed_by_name_once_the_name_can_be_reused() {
     let world = limited_town().await;
     for path in ["/v1/groups/town/channels/hall", "/v1/groups/town"] {
-        world.cluster.asked();
+        world.cluster.take_requests();
         world.delete(path).await;
-        let asked = world.cluster.asked();
+        let asked = world.cluster.take_requests();
         let deletion = asked
             .iter()
             .rposition(|request| matches!(request, Request::Fence { .. }));

@@ -24,29 +24,29 @@ use tower::ServiceExt as _;
 
 const CLUSTER: &str = "test";
 const ME: NodeId = NodeId(1);
-pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+pub const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// A [`Cluster`] over a real node that records requests and can simulate shard failures.
 #[derive(Debug)]
-pub struct OfNode {
+pub struct RecordingCluster {
     back_ends: BackEnds,
-    asked: Mutex<Vec<Request>>,
+    requests: Mutex<Vec<Request>>,
     /// A shard that answers as if it had no leader.
     pub leaderless: Mutex<Option<ShardId>>,
     /// The shards that are reported as down.
     pub down: Mutex<Vec<ShardId>>,
 }
 
-impl OfNode {
+impl RecordingCluster {
     /// Takes the requests recorded since the last call.
-    pub fn asked(&self) -> Vec<Request> {
-        std::mem::take(&mut self.asked.lock())
+    pub fn take_requests(&self) -> Vec<Request> {
+        std::mem::take(&mut self.requests.lock())
     }
 }
 
-impl Cluster for OfNode {
+impl Cluster for RecordingCluster {
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
-        self.asked.lock().push(request.clone());
+        self.requests.lock().push(request.clone());
         if matches!(&request, Request::Shard { shard, .. } if Some(*shard) == *self.leaderless.lock()) {
             return std::future::ready(Err(Refusal::NotLeader { leader: None })).boxed();
         }
@@ -69,7 +69,7 @@ impl Cluster for OfNode {
 /// A single-node cluster with two apps, and an API key for each.
 pub struct World {
     pub router: Router,
-    pub cluster: Arc<OfNode>,
+    pub cluster: Arc<RecordingCluster>,
     pub ca: DevCa,
     pub node: CoreNode,
     admin: ClusterPool,
@@ -124,9 +124,9 @@ impl World {
         let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, CLUSTER).unwrap();
         let endpoint = ClusterEndpoint::bind("127.0.0.1:0".parse().unwrap(), &tls).unwrap();
         let keys = ["first", "second"].map(|app| Key::random(AppId::new(app).unwrap(), "test"));
-        let cluster = Arc::new(OfNode {
+        let cluster = Arc::new(RecordingCluster {
             back_ends: node.back_ends(),
-            asked: Mutex::default(),
+            requests: Mutex::default(),
             down: Mutex::default(),
             leaderless: Mutex::default(),
         });
@@ -163,7 +163,7 @@ impl World {
             .rpc(PeerId::Core(ME), self.address, REQUEST_LANE)
             .await
             .unwrap();
-        let answer = rpc.call(cluster::encode(&request), PATIENCE).await.unwrap();
+        let answer = rpc.call(cluster::encode(&request), TIMEOUT).await.unwrap();
         cluster::decode(&answer).unwrap()
     }
 
@@ -184,10 +184,10 @@ impl World {
     }
 
     /// Waits until a key is accepted or, with `false`, rejected.
-    pub async fn until_taken(&self, key: &Key, taken: bool) {
-        let is_awaited = |status, _: &Value| (status == StatusCode::OK) == taken;
+    pub async fn until_accepted(&self, key: &Key, accepted: bool) {
+        let is_awaited = |status, _: &Value| (status == StatusCode::OK) == accepted;
         let (status, answer) = self.poll(key, "/v1/groups/town", is_awaited).await;
-        assert!(taken || (status, &answer["error"]["code"]) == (StatusCode::UNAUTHORIZED, &json!(200)));
+        assert!(accepted || (status, &answer["error"]["code"]) == (StatusCode::UNAUTHORIZED, &json!(200)));
     }
 
     /// Reads a resource of the first app until it meets a condition.
@@ -203,7 +203,7 @@ impl World {
         path: &str,
         is_awaited: impl Fn(StatusCode, &Value) -> bool,
     ) -> (StatusCode, Value) {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         loop {
             let (status, answer) = self.with_key(key, "GET", path, Value::Null).await;
             if is_awaited(status, &answer) {

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::events::recording;
-use crate::support::{PATIENCE, World};
+use crate::support::{TIMEOUT, World};
 
 const HOOK: &str = "/v1/webhooks/hook";
 
@@ -88,7 +88,7 @@ impl Receiver {
     }
 
     async fn next(&mut self) -> Received {
-        timeout(PATIENCE, self.requests.recv()).await.unwrap().unwrap()
+        timeout(TIMEOUT, self.requests.recv()).await.unwrap().unwrap()
     }
 
     async fn expect(&mut self, exchanges: &[(&str, u16)]) {
@@ -182,7 +182,7 @@ async fn a_missing_shard_counts_as_lag_and_delays_no_other_shard() {
         };
         matches!(*reply, EventsReply::Webhooks(webhooks) if webhooks[0].pending_since_ms.is_some())
     };
-    timeout(PATIENCE, async { while !is_pending(&receiver.world).await {} })
+    timeout(TIMEOUT, async { while !is_pending(&receiver.world).await {} })
         .await
         .unwrap();
     receiver.world.send("ann", "b", "b").await;

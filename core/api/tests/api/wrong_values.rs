@@ -78,7 +78,7 @@ fn valid_body(operation: &Operation) -> Value {
         "register_device" => {
             json!({"provider": "fcm", "token": "t", "keys": {"p256dh": P256DH, "auth": AUTH}})
         }
-        _ if operation.says["requestBody"].is_null() => Value::Null,
+        _ if operation.spec["requestBody"].is_null() => Value::Null,
         _ => json!({}),
     }
 }
@@ -201,7 +201,7 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
     ];
     operations.sort_by_key(|operation| last.iter().position(|id| *id == operation.id()));
     for operation in operations {
-        let schema = &operation.says["requestBody"]["content"]["application/json"]["schema"];
+        let schema = &operation.spec["requestBody"]["content"]["application/json"]["schema"];
         for (field, schema) in fields(&document, schema) {
             // All routes of rate limits share one schema, and so do all kinds but slow mode.
             let valid = match (operation.id(), field[0].as_str()) {
@@ -253,7 +253,7 @@ async fn a_wrong_value_in_a_path_or_a_query_is_reported_with_its_name() {
     let (mut unnamed, mut refused) = (Vec::new(), 0);
     let long = "x".repeat(100);
     for operation in operations(&document(&world).await) {
-        for parameter in operation.says["parameters"].as_array().into_iter().flatten() {
+        for parameter in operation.spec["parameters"].as_array().into_iter().flatten() {
             let name = parameter["name"].as_str().unwrap();
             let mut values = vec!["%07", &long];
             // These routes would wait if a value were valid.
@@ -296,7 +296,7 @@ async fn only_an_empty_array_stands_for_an_object() {
     let document = document(&world).await;
     let mut swept = 0;
     for operation in operations(&document) {
-        let schema = &operation.says["requestBody"]["content"]["application/json"]["schema"];
+        let schema = &operation.spec["requestBody"]["content"]["application/json"]["schema"];
         for (field, _) in fields(&document, schema)
             .iter()
             .filter(|(field, _)| field.len() > 1)

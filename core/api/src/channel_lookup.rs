@@ -12,7 +12,7 @@ use crate::error::ApiError;
 use crate::{Api, unexpected};
 
 /// Looks up a channel as the app.
-pub async fn found(
+pub async fn find_channel(
     api: &Api,
     app: AppId,
     group: GroupId,
@@ -33,14 +33,14 @@ pub async fn found(
 /// message sent before access was lost. For a member, an unknown name therefore resolves to an unused channel
 /// number on a message shard chosen by the name, which rejects it as late as it rejects an inaccessible
 /// one.
-pub async fn written(
+pub async fn channel_for_write(
     api: &Api,
     app: &AppId,
     group: &GroupId,
     channel: &ChannelId,
     member: Option<&UserId>,
 ) -> Result<ChannelInfo, ApiError> {
-    let unknown = match found(api, app.clone(), group.clone(), channel.clone()).await {
+    let unknown = match find_channel(api, app.clone(), group.clone(), channel.clone()).await {
         Err(error) if error.code() == Code::ChannelUnknown && member.is_some() => error,
         found => return found,
     };

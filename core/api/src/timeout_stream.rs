@@ -13,63 +13,63 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
 use crate::limits::{LINGER, LINGER_BYTES_MAX};
-use crate::unread::Unread;
+use crate::body_drain::UnreadInput;
 
 /// Size of the buffer for discarded input.
-const FORGOTTEN: usize = 4 * 1024;
+const DRAIN_BUFFER_BYTES: usize = 4 * 1024;
 
 /// A stream that fails when a write is blocked for too long.
 #[derive(Debug)]
-pub struct Patient<S> {
+pub struct TimeoutStream<S> {
     stream: S,
-    patience: Duration,
-    /// The deadline; armed while `waits` is set.
-    until: Pin<Box<Sleep>>,
-    waits: bool,
-    unread: Unread,
+    timeout: Duration,
+    /// The deadline; armed while `is_blocked` is set.
+    deadline: Pin<Box<Sleep>>,
+    is_blocked: bool,
+    unread: UnreadInput,
     /// Remaining bytes to drain after shutdown; `None` before shutdown.
-    hears: Option<usize>,
+    drain_left: Option<usize>,
 }
 
-impl<S> Patient<S> {
-    pub fn new(stream: S, patience: Duration, unread: Unread) -> Self {
+impl<S> TimeoutStream<S> {
+    pub fn new(stream: S, timeout: Duration, unread: UnreadInput) -> Self {
         Self {
             stream,
-            patience,
-            until: Box::pin(sleep(patience)),
-            waits: false,
+            timeout,
+            deadline: Box::pin(sleep(timeout)),
+            is_blocked: false,
             unread,
-            hears: None,
+            drain_left: None,
         }
     }
 
     /// Clears the timeout on progress, or polls it while blocked.
-    fn judge<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn poll_timeout<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
-            self.waits = false;
+            self.is_blocked = false;
             return written;
         }
-        if !self.waits {
-            self.waits = true;
-            self.until.as_mut().reset(Instant::now() + self.patience);
+        if !self.is_blocked {
+            self.is_blocked = true;
+            self.deadline.as_mut().reset(Instant::now() + self.timeout);
         }
-        match self.until.as_mut().poll(context) {
+        match self.deadline.as_mut().poll(context) {
             Poll::Pending => Poll::Pending,
             Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> Patient<S> {
+impl<S: AsyncRead + Unpin> TimeoutStream<S> {
     /// Drains input, up to the byte budget and for at most [`LINGER`].
-    fn hear_out(&mut self, context: &mut Context<'_>, mut left: usize) -> Poll<()> {
+    fn drain_input(&mut self, context: &mut Context<'_>, mut left: usize) -> Poll<()> {
         while left > 0 {
-            let mut buffer = [0; FORGOTTEN];
+            let mut buffer = [0; DRAIN_BUFFER_BYTES];
             let mut buffer = ReadBuf::new(&mut buffer);
             match Pin::new(&mut self.stream).poll_read(context, &mut buffer) {
                 Poll::Pending => {
-                    self.hears = Some(left);
-                    return self.until.as_mut().poll(context);
+                    self.drain_left = Some(left);
+                    return self.deadline.as_mut().poll(context);
                 }
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
                     left = left.saturating_sub(buffer.filled().len());
@@ -82,7 +82,7 @@ impl<S: AsyncRead + Unpin> Patient<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TimeoutStream<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -92,34 +92,34 @@ impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Patient<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimeoutStream<S> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let me = self.get_mut();
         let written = Pin::new(&mut me.stream).poll_write(context, bytes);
-        me.judge(context, written)
+        me.poll_timeout(context, written)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let me = self.get_mut();
         let flushed = Pin::new(&mut me.stream).poll_flush(context);
-        me.judge(context, flushed)
+        me.poll_timeout(context, flushed)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let me = self.get_mut();
-        let left = match me.hears {
+        let left = match me.drain_left {
             Some(left) => left,
             None => {
                 let shut = Pin::new(&mut me.stream).poll_shutdown(context);
-                match me.judge(context, shut) {
+                match me.poll_timeout(context, shut) {
                     Poll::Ready(Ok(())) => {}
                     other => return other,
                 }
-                me.until.as_mut().reset(Instant::now() + LINGER);
+                me.deadline.as_mut().reset(Instant::now() + LINGER);
                 if me.unread.is_left() { LINGER_BYTES_MAX } else { 0 }
             }
         };
-        me.hear_out(context, left).map(Ok)
+        me.drain_input(context, left).map(Ok)
     }
 }
 
@@ -129,17 +129,17 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_reader_times_out_but_a_slow_one_does_not() {
         let (near, mut far) = duplex(10);
-        let mut stream = Patient::new(near, PATIENCE, Unread::default());
+        let mut stream = TimeoutStream::new(near, TIMEOUT, UnreadInput::default());
         // Reads ten bytes shortly before each timeout.
         let reading = tokio::spawn(async move {
             let mut got = [0; 10];
             for _ in 0..3 {
-                sleep(PATIENCE - Duration::from_secs(1)).await;
+                sleep(TIMEOUT - Duration::from_secs(1)).await;
                 far.read_exact(&mut got).await.unwrap();
             }
             far
@@ -149,6 +149,6 @@ mod tests {
         let began = Instant::now();
         let failed = stream.write_all(&[7; 1]).await.unwrap_err();
         assert_eq!(failed.kind(), io::ErrorKind::TimedOut);
-        assert_eq!(began.elapsed().as_secs(), PATIENCE.as_secs());
+        assert_eq!(began.elapsed().as_secs(), TIMEOUT.as_secs());
     }
 }

@@ -83,7 +83,7 @@ async fn existing_in_shard(
 }
 
 /// A user's number, or the reserved number of no user if the name is unknown.
-pub async fn number_or_nobody(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
+pub async fn number_or_zero(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
     let request = Request::User(UserRequest::KnownNumber {
         app: app.clone(),
         user: user.clone(),
@@ -96,7 +96,7 @@ pub async fn number_or_nobody(api: &Api, app: &AppId, user: &UserId) -> Result<U
 
 /// A user's number; `target_unknown` if the user does not exist.
 pub async fn existing_number(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
-    let number = number_or_nobody(api, app, user).await?;
+    let number = number_or_zero(api, app, user).await?;
     if number == UserNumber::default() {
         return Err(ApiError::new(
             Code::TargetUnknown,

@@ -9,25 +9,25 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 
-use crate::answers::{Fenced, fenced};
+use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::limits::LOOKUPS_AT_ONCE;
 use crate::members::{Member, Members};
-use crate::people::known_number;
+use crate::user_numbers::known_number;
 use crate::{Api, now_ms, unexpected};
 /// The actor of a channel management request.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, into_params(parameter_in = Query))]
-pub struct Deciding {
+pub struct Actor {
     /// The acting member, who needs the permission `manage` and access to the channel; defaults to the app.
     #[cfg_attr(test, param(value_type = Option<String>))]
     pub(crate) by: Option<UserId>,
 }
 
-impl Deciding {
+impl Actor {
     /// The member's user number; `None` for the app.
     pub async fn number(
         &self,
@@ -49,7 +49,7 @@ pub async fn change(
     group: GroupId,
     change: AccessChange,
 ) -> Result<Json<Fenced>, ApiError> {
-    change_by(api, caller, group, &Deciding { by: None }, change).await
+    change_by(api, caller, group, &Actor { by: None }, change).await
 }
 
 /// Executes an access change as a member or as the app.
@@ -57,10 +57,10 @@ pub async fn change_by(
     api: &Api,
     caller: Caller,
     group: GroupId,
-    deciding: &Deciding,
+    actor: &Actor,
     change: AccessChange,
 ) -> Result<Json<Fenced>, ApiError> {
-    let by = deciding.number(api, &caller.app, &group).await?;
+    let by = actor.number(api, &caller.app, &group).await?;
     let request = FenceRequest::ChangeAccess { change, by }.of(&caller.app, &group);
     Ok(Json(fenced(api, request).await?))
 }
@@ -91,21 +91,21 @@ pub async fn is_listed(
     let question = question(UserNumber(number.0.saturating_sub(1)));
     match ask(api, caller.clone(), group.clone(), question).await {
         Ok(AccessAnswer::Members { members, .. }) => Ok(members.iter().any(|member| member.number == number)),
-        Ok(other) => Err(unlike(other)),
+        Ok(other) => Err(unexpected_answer(other)),
         Err(error) if error.code().class() == Class::Fatal => Ok(false),
         Err(error) => Err(error),
     }
 }
 
 /// The error for a reply of the wrong type.
-pub fn unlike(answer: AccessAnswer) -> ApiError {
+pub fn unexpected_answer(answer: AccessAnswer) -> ApiError {
     unexpected(&Reply::Access(answer))
 }
 
 /// Converts a page of the members of an access list or a user group.
 pub fn page(answer: AccessAnswer) -> Result<Json<Members>, ApiError> {
     let AccessAnswer::Members { members, next } = answer else {
-        return Err(unlike(answer));
+        return Err(unexpected_answer(answer));
     };
     let now_ms = now_ms();
     let members = members.into_iter().map(|info| Member::at(now_ms, info)).collect();

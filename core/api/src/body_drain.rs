@@ -11,18 +11,18 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 
 /// A flag shared by a connection and its request bodies.
 #[derive(Debug, Clone, Default)]
-pub struct Unread(Arc<AtomicBool>);
+pub struct UnreadInput(Arc<AtomicBool>);
 
-impl Unread {
+impl UnreadInput {
     /// Whether unread input may remain.
     pub fn is_left(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
     /// Wraps a body to track whether it is read to the end.
-    pub fn follow(&self, body: Incoming) -> Followed {
+    pub fn track(&self, body: Incoming) -> TrackedBody {
         self.0.store(!body.is_end_stream(), Ordering::Relaxed);
-        Followed {
+        TrackedBody {
             body,
             unread: self.clone(),
         }
@@ -31,12 +31,12 @@ impl Unread {
 
 /// A body that clears the flag once it is fully read.
 #[derive(Debug)]
-pub struct Followed {
+pub struct TrackedBody {
     body: Incoming,
-    unread: Unread,
+    unread: UnreadInput,
 }
 
-impl Body for Followed {
+impl Body for TrackedBody {
     type Data = Bytes;
     type Error = hyper::Error;
 
