@@ -256,7 +256,7 @@ impl fmt::Display for Report {
         let line = |comparison: &Comparison| {
             let Comparison { full, empty, ratio } = comparison;
             format!(
-                "{:.3} ms of processor, {:.2} ms to the answer; where nothing is {:.3} and {:.2}; ratio {ratio:.2}",
+                "{:.3} ms of CPU time, latency {:.2} ms; baseline {:.3} and {:.2}; ratio {ratio:.2}",
                 full.cpu_ms, full.answer_ms, empty.cpu_ms, empty.answer_ms
             )
         };

@@ -222,7 +222,7 @@ async fn send(load: &Load, args: &CommitArgs) -> Result<u64> {
 /// The baseline: appends to a file with an fdatasync after each write, and returns the appends per second.
 fn synced_appends(args: &CommitArgs, folder: &Path) -> Result<f64> {
     let path = folder.join("bench.tmp");
-    let mut file = File::create(&path).context("making the baseline's file")?;
+    let mut file = File::create(&path).context("creating the baseline's file")?;
     let body = vec![b'x'; args.size];
     let (began, length) = (Instant::now(), Duration::from_secs(args.seconds));
     let mut count = 0u64;

@@ -69,7 +69,7 @@ async fn groups(factory: &Factory, count: usize) -> Result<Vec<String>> {
             owner
                 .create_channel(&group, &channel)
                 .await
-                .context("making a channel")?;
+                .context("creating a channel")?;
             Ok(())
         }
     })

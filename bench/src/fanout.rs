@@ -92,7 +92,7 @@ pub fn run(args: &FanoutArgs) -> Result<Outcome> {
             let run = || measure(*system, program, &scenario, round, &halves);
             let sample = undisturbed(run, args.foreign_max, &mut void_runs)?;
             eprintln!(
-                "round {round}, {system}: {:.2} us of processor a delivery, p99 {:.1} ms",
+                "round {round}, {system}: {:.2} us of CPU time per delivery, p99 {:.1} ms",
                 sample.cpu_us_per_delivery, sample.seen.p99_ms
             );
             samples.push(sample);
@@ -148,12 +148,12 @@ pub fn undisturbed(
         }
         *void_runs += 1;
         eprintln!(
-            "void: others took {:.0} % of the machine",
+            "void: other processes used {:.0} % of the machine",
             100.0 * sample.foreign_cpu
         );
         ensure!(
             *void_runs <= VOID_MAX,
-            "others use this machine too much to measure anything"
+            "other processes keep this machine too busy to measure"
         );
     }
 }
@@ -265,7 +265,7 @@ fn step<T: DeserializeOwned>(load: &mut Running, command: &str) -> Result<T> {
 }
 
 fn keep(folder: &Path, scenario: &Scenario, report: &Report, samples: &[Sample]) -> Result<()> {
-    std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+    std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
     let whole = serde_json::json!({ "report": report, "samples": samples });
     let (raw, page) = (
         folder.join(format!("{}.json", scenario.name())),
@@ -278,11 +278,11 @@ fn keep(folder: &Path, scenario: &Scenario, report: &Report, samples: &[Sample])
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}, {} s a run", self.scenario, self.seconds)?;
+        writeln!(f, "{}, {} s per run", self.scenario, self.seconds)?;
         for row in &self.rows {
             writeln!(
                 f,
-                "{:<16} {:>6.2} us a delivery ({:.2} to {:.2}, core nodes {:.2}), p99 {:.1} ms, last {:.1} ms, {:.2} packets, {:.1} KiB a connection, {} of {}",
+                "{:<16} {:>6.2} us per delivery ({:.2} to {:.2}, core nodes {:.2}), p99 {:.1} ms, last {:.1} ms, {:.2} packets, {:.1} KiB per connection, {} of {}",
                 row.system.to_string(),
                 row.cpu_us_per_delivery,
                 row.cpu_us_min,
@@ -300,11 +300,11 @@ impl fmt::Display for Report {
             writeln!(f, "{batching}")?;
         }
         for (system, ratio) in &self.ratios {
-            writeln!(f, "our processor time is {ratio:.2} of that of {system}")?;
+            writeln!(f, "our CPU time is {ratio:.2} of that of {system}")?;
         }
         for skipped in &self.skipped {
             writeln!(f, "skipped {}: {}", skipped.system, skipped.reason)?;
         }
-        writeln!(f, "{:.1} s on the wall", self.wall_s)
+        writeln!(f, "{:.1} s of wall time", self.wall_s)
     }
 }

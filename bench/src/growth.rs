@@ -56,7 +56,7 @@ impl FromStr for Point {
         );
         ensure!(
             point.subscribers.is_multiple_of(point.groups),
-            "`{text}`: every group must have as many subscribers"
+            "`{text}`: every group must have the same number of subscribers"
         );
         Ok(point)
     }
@@ -164,7 +164,7 @@ pub fn run(args: &GrowthArgs) -> Result<Outcome> {
             let run = || crate::fanout::measure(Kind::Throng, &program, &scenario, round, &halves);
             let sample = crate::fanout::undisturbed(run, args.foreign_max, &mut void_runs)?;
             eprintln!(
-                "round {round}, {} in {} groups at {} a second: {:.2} us of processor a delivery, last {:.1} ms",
+                "round {round}, {} in {} groups at {}/s: {:.2} us of CPU time per delivery, last {:.1} ms",
                 scenario.subscribers,
                 scenario.groups,
                 scenario.rate,
@@ -176,7 +176,7 @@ pub fn run(args: &GrowthArgs) -> Result<Outcome> {
     }
     let growth = judge(args, &points, &samples)?;
     if let Some(folder) = &args.out {
-        std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+        std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
         let whole = serde_json::json!({ "growth": growth, "samples": samples });
         std::fs::write(folder.join("growth.json"), serde_json::to_vec_pretty(&whole)?)?;
         std::fs::write(folder.join("growth.html"), plot::page(&growth))?;
@@ -195,7 +195,7 @@ fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result
             .rows
             .into_iter()
             .next()
-            .context("every point has a run at least")?;
+            .context("a point has no run")?;
         let wall_s = median(samples, |sample| sample.wall_s);
         measured.push(Measured {
             point,
@@ -213,7 +213,7 @@ fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result
         .filter(|one| one.load_share <= LOAD_SHARE_MAX)
         .map(|one| (one.load, one.busy_cpus))
         .collect();
-    let law = Law::fit(&known).context("the points are too much alike for a law")?;
+    let law = Law::fit(&known).context("the points are too similar to fit the model")?;
     let predicted = |one: Measured| Measured {
         predicted_cpus: law.cpus(&one.load),
         ..one
@@ -223,7 +223,7 @@ fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result
     let held_out_error = held_out.busy_cpus / held_out.predicted_cpus - 1.0;
     if held_out_error.abs() > ERROR_MAX {
         failures.push(format!(
-            "the held-out point costs {:.0} % other than the law says",
+            "the held-out point differs from the model by {:.0} %",
             100.0 * held_out_error
         ));
     }
@@ -291,8 +291,8 @@ impl fmt::Display for Growth {
         for one in self.points.iter().chain([&self.held_out]) {
             writeln!(
                 f,
-                "{:>6} subscribers, {:>3} groups, {:>3}/s: {:>6.2} us a delivery (edge {:.2}), last {:>6.1} ms, \
-             {:.2} packets, {:.3} processors ({:.3} predicted), load {:.0} % busy",
+                "{:>6} subscribers, {:>3} groups, {:>3}/s: {:>6.2} us per delivery (edge {:.2}), last {:>6.1} ms, \
+             {:.2} packets, {:.3} cores ({:.3} predicted), load {:.0} % busy",
                 one.point.subscribers,
                 one.point.groups,
                 one.point.rate,
@@ -308,7 +308,7 @@ impl fmt::Display for Growth {
         writeln!(f, "{}", self.law)?;
         writeln!(
             f,
-            "held out: {:+.1} %; largest audience beside smallest: {:.2}, at the edge and one rate: {:.2}",
+            "held out: {:+.1} %; largest audience relative to smallest: {:.2}, at the edge and one rate: {:.2}",
             100.0 * self.held_out_error,
             self.growth_ratio,
             self.edge_growth_ratio

@@ -368,16 +368,16 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{} people have read {} messages of {} channels",
+            "{} clients have read {} messages of {} channels",
             self.clients, self.messages, self.channels
         )?;
         for (what, read) in [
-            ("history is kept", &self.with_cache),
-            ("nothing is kept", &self.without),
+            ("with the cache", &self.with_cache),
+            ("without the cache", &self.without),
         ] {
             writeln!(
                 f,
-                "{what}: {} pages, {:.2} s of the core's processors, p50 {:.1} ms, p99 {:.1} ms",
+                "{what}: {} pages, {:.2} s of core CPU time, p50 {:.1} ms, p99 {:.1} ms",
                 read.pages, read.core_cpu_s, read.p50_ms, read.p99_ms
             )?;
         }

@@ -119,7 +119,7 @@ fn apply(rounds: u64) -> Result<()> {
         let reply = shard.reply(&Command::Message(message));
         ensure!(
             matches!(reply, Reply::Appended { repeat: false, .. }),
-            "a message was answered by {reply:?}"
+            "an append got the reply {reply:?}"
         );
     }
     Ok(())
@@ -234,7 +234,7 @@ fn fanout(rounds: u64) -> Result<()> {
         effects.clear();
         channel.on_batch(epoch, Seq(round - 1), &[said(round, &sender)], &mut effects);
         let Some(Effect::News { worker }) = effects.first().copied() else {
-            anyhow::bail!("the worker is told: {effects:?}");
+            anyhow::bail!("the worker was not notified: {effects:?}");
         };
         let mut goes_on = true;
         while goes_on {

@@ -94,14 +94,14 @@ pub async fn run(args: ListArgs) -> Result<Outcome> {
     let new_device = reader.refresh(&mut list, 0).await?;
     ensure!(
         new_device.rows == channels.len(),
-        "{} of {} rows came",
+        "{} of {} rows were received",
         new_device.rows,
         channels.len()
     );
     let some: Vec<_> = channels.iter().step_by(DAY).cloned().collect();
     write(&factory, &some, u32::try_from(some.len())?).await?;
     let known_device = reader.refresh(&mut list, u32::try_from(some.len())?).await?;
-    ensure!(known_device.rows == some.len(), "{} rows came", known_device.rows);
+    ensure!(known_device.rows == some.len(), "{} rows were received", known_device.rows);
     let lively = &channels[..channels.len().min(args.changed as usize)];
     let mut away = Vec::new();
     for missed in &args.away {
@@ -111,7 +111,7 @@ pub async fn run(args: ListArgs) -> Result<Outcome> {
         let come = list.unread().0 - before;
         ensure!(
             come == u64::from(*missed),
-            "{missed} messages came and {come} more are unread"
+            "{missed} messages were sent and {come} more are unread"
         );
     }
     reader.client.close().await;

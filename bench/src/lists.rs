@@ -73,7 +73,7 @@ pub fn run(args: &ListsArgs) -> Result<Outcome> {
             .and_then(|old| on_own_runtime(play(args, old.binary.path(), &scenes, &mut played)));
         let error = outcome.err().map(|error| format!("{error:#}"));
         if let Some(error) = &error {
-            eprintln!("the baseline {BASELINE} is incomplete, and this build is judged alone: {error}");
+            eprintln!("the baseline {BASELINE} is incomplete, and this build is checked alone: {error}");
         }
         report.baseline = Some(Baseline::new(played, error));
     }

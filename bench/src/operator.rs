@@ -94,7 +94,7 @@ impl Operator {
             .of(&self.app, group);
             match self.ask(&request).await? {
                 Reply::Joined { .. } => {}
-                other => bail!("members were let in with {other:?}"),
+                other => bail!("the reply to a bulk join is {other:?}"),
             }
             if first > 0 && first.is_multiple_of(100_000) {
                 eprintln!("{first} members");

@@ -156,11 +156,11 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{} people have read {} messages: {} reports",
+            "{} clients have read {} messages: {} reports",
             self.readers, self.messages, self.read
         )?;
         for (shard, rate) in &self.commands {
-            writeln!(f, "session shard {shard}: {rate:.2} commands a second")?;
+            writeln!(f, "session shard {shard}: {rate:.2} commands/s")?;
         }
         writeln!(f, "{COMMANDS_MAX} at most")
     }

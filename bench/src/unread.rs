@@ -94,7 +94,7 @@ struct Report {
 
 pub async fn run(args: UnreadArgs) -> Result<Outcome> {
     let began = Instant::now();
-    let folder = tempfile::tempdir().context("making a folder")?;
+    let folder = tempfile::tempdir().context("creating a directory")?;
     let node = NodeStore::open(&folder.path().join("store"), &StoreOptions::default())?;
     let mut groups = Groups::begin(&node).await?;
     let group_size = size::measure(&node, &mut groups, [SHARDS[1], SHARDS[2]], args.members).await?;
@@ -231,7 +231,7 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{} messages in {:.0} s", self.messages, self.fill_s)?;
         for (kind, comparison) in [
-            ("read to a place", &self.read),
+            ("with a read position", &self.read),
             ("joined, read nothing", &self.joined),
         ] {
             let Comparison {

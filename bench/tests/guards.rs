@@ -85,7 +85,7 @@ fn the_hot_kernels_take_no_more_instructions_than_written_down() {
             risen.push(format!("{kernel}: {before:.0} -> {now:.0}"));
         }
         if now < before * (1.0 - RISE_MAX) {
-            eprintln!("{kernel} takes fewer instructions now, write it down: {before:.0} -> {now:.0}");
+            eprintln!("{kernel} takes fewer instructions now, update guards.json: {before:.0} -> {now:.0}");
         }
         found.insert(kernel, now.round());
     }

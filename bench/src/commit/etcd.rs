@@ -36,7 +36,7 @@ pub struct Cluster {
 impl Cluster {
     /// Starts the members, without waiting until they are available.
     pub fn start(program: &Path) -> Result<Self> {
-        let folder = tempfile::tempdir().context("making a folder")?;
+        let folder = tempfile::tempdir().context("creating a directory")?;
         let leaf = DevCa::open(&folder.path().join("tls"))?.server("etcd", &[])?;
         let places = free_ports(2 * MEMBERS)?;
         let (peers, clients) = places.split_at(MEMBERS);

@@ -167,7 +167,7 @@ fn channels(replica: &Replica) -> Vec<ChannelNumber> {
 fn size(store: &Path) -> Result<u64> {
     let data = store.join("data").join("data.mdb");
     Ok(fs::metadata(&data)
-        .with_context(|| format!("looking at {}", data.display()))?
+        .with_context(|| format!("reading the size of {}", data.display()))?
         .len())
 }
 

@@ -248,7 +248,7 @@ impl System {
             load_us: a_message(load_s),
         };
         eprintln!(
-            "{}, {} writers: {:.0} acked a second in {:.2} ms, {:.0} us of the servers",
+            "{}, {} writers: {:.0} acks/s, p50 {:.2} ms, {:.0} us of server CPU time",
             sample.system, sample.clients, sample.acked_per_s, sample.p50_ms, sample.servers_us
         );
         Ok(sample)
@@ -325,7 +325,7 @@ impl fmt::Display for Report {
         for row in &self.rows {
             writeln!(
                 f,
-                "{:<12} {:>4} writers: {:.0} acked a second, ack after {:.2} ms (p99 {:.1}), {:.0} us of the servers (edge {:.0}), {:.0} us of the load",
+                "{:<12} {:>4} writers: {:.0} acks/s, p50 {:.2} ms (p99 {:.1}), CPU time: servers {:.0} us (edge {:.0}), load {:.0} us",
                 row.system,
                 row.clients,
                 row.acked_per_s,
@@ -341,12 +341,12 @@ impl fmt::Display for Report {
                 .iter()
                 .map(|(figure, ratio)| format!("{figure} {ratio:.2}"))
                 .collect();
-            writeln!(f, "of {system}'s: {}", figures.join(", "))?;
+            writeln!(f, "relative to {system}: {}", figures.join(", "))?;
         }
         for skipped in &self.skipped {
             writeln!(f, "skipped {}: {}", skipped.system, skipped.reason)?;
         }
-        writeln!(f, "{:.0} s on the wall", self.wall_s)
+        writeln!(f, "{:.0} s of wall time", self.wall_s)
     }
 }
 

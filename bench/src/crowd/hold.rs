@@ -188,7 +188,7 @@ impl fmt::Display for Report {
         )?;
         writeln!(
             f,
-            "deliveries p50 {:.1} ms, p99 {:.1} ms; edge {:.0} MiB and {:.0} s of processor, core nodes {:.0} s",
+            "deliveries p50 {:.1} ms, p99 {:.1} ms; edge {:.0} MiB and {:.0} s of CPU time, core nodes {:.0} s",
             self.delivery_p50_ms,
             self.delivery_p99_ms,
             self.edge_rss_bytes as f64 / 1_048_576.0,

@@ -76,7 +76,7 @@ pub async fn run(args: IdleArgs) -> Result<Outcome> {
             member.ping().await?;
         }
         tokio::time::sleep(REST).await;
-        ensure!(crowd.iter().all(Member::lives), "a connection did not stay");
+        ensure!(crowd.iter().all(Member::lives), "a connection was closed");
         let Pids { edges, cores } = cluster.pids()?;
         rows.push(Row {
             connections: size,
@@ -121,7 +121,7 @@ impl fmt::Display for Report {
         }
         writeln!(
             f,
-            "{:.1} KiB a connection at the edge, {:.1} KiB at all core nodes, of which {:.1} KiB is anonymous",
+            "{:.1} KiB per connection at the edge, {:.1} KiB at all core nodes, of which {:.1} KiB is anonymous",
             self.bytes_per_connection / 1_024.0,
             self.core_bytes_per_connection / 1_024.0,
             self.core_anonymous_bytes_per_connection / 1_024.0

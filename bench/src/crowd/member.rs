@@ -123,7 +123,7 @@ impl Member {
                     .await?,
             );
         }
-        let &(channel, position) = places.first().context("a member is in a group at least")?;
+        let &(channel, position) = places.first().context("a member needs at least one group")?;
         let place = Arc::new(Mutex::new(ChannelProgress {
             position,
             listed: false,
@@ -347,7 +347,7 @@ mod tests {
         assert_eq!(
             counts(&lanes),
             (2, 1, 1),
-            "another channel is not what is counted"
+            "other channels are not counted"
         );
     }
 }

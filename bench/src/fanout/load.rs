@@ -102,7 +102,7 @@ pub fn run(args: &LoadArgs) -> Result<()> {
     runtime.block_on(async {
         let meter = Meter::new(order.scenario)?;
         let connected = tokio::time::timeout(READY_TIMEOUT, ready(&order, &meter)).await;
-        let mut publishers = connected.context("not everybody got the first messages in time")??;
+        let mut publishers = connected.context("timed out while connecting and warming up")??;
         say("ready")?;
         await_command("go")?;
         let sent_s = offer(&order.scenario, &meter, &mut publishers).await?;

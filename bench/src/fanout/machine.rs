@@ -46,7 +46,7 @@ impl Halves {
     pub fn of_this_machine() -> Result<Self> {
         let all = all()?;
         if all.len() < 2 {
-            bail!("servers and load need a processor each, and there is one");
+            bail!("the servers and the load need a core each, but only one is available");
         }
         let (servers, load) = all.split_at(all.len() / 2);
         Ok(Self {
@@ -70,7 +70,7 @@ pub fn cpu_s(pids: &[u32]) -> Result<f64> {
     let mut ticks = 0;
     for pid in pids {
         ticks += process_ticks(&read(&format!("/proc/{pid}/stat"))?)
-            .with_context(|| format!("reading the processor time of process {pid}"))?;
+            .with_context(|| format!("reading the CPU time of process {pid}"))?;
     }
     Ok(ticks as f64 / TICKS_PER_S)
 }

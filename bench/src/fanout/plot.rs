@@ -20,8 +20,8 @@ pub fn page(report: &Report, samples: &[Sample]) -> String {
     let mut page = format!(
         "<!doctype html><meta charset=\"utf-8\"><title>{0}</title>\
          <style>body{{font:15px sans-serif;margin:2em;max-width:60em}}text{{font:13px sans-serif}}</style>\
-         <h1>{0}</h1><p>{1} s a run, {2} runs of each system in turns, {3} void runs. Bars are medians, dots \
-         are runs; less is better.</p>",
+         <h1>{0}</h1><p>{1} s per run, {2} interleaved runs of each system, {3} void runs. Bars are medians, dots \
+         are runs; lower is better.</p>",
         report.scenario,
         report.seconds,
         report.rows.iter().map(|row| row.runs).max().unwrap_or(0),
@@ -29,17 +29,17 @@ pub fn page(report: &Report, samples: &[Sample]) -> String {
     );
     let figures: [(&str, Figure<'_>); 5] = [
         (
-            "Processor time a delivery, all server processes (µs)",
+            "CPU time per delivery, all server processes (µs)",
             &|sample| sample.cpu_us_per_delivery,
         ),
-        ("99 of 100 deliveries within (ms)", &|sample| sample.seen.p99_ms),
+        ("p99 delivery latency (ms)", &|sample| sample.seen.p99_ms),
         ("Last subscriber of the median message (ms)", &|sample| {
             sample.seen.last_ms
         }),
-        ("Resident memory a connection (KiB)", &|sample| {
+        ("Resident memory per connection (KiB)", &|sample| {
             sample.rss_per_conn / 1_024.0
         }),
-        ("Packets a delivery, both sides", &|sample| {
+        ("Packets per delivery, both directions", &|sample| {
             sample.packets_per_delivery
         }),
     ];

@@ -232,7 +232,7 @@ mod tests {
             assert_eq!(peer.to_string().parse::<Kind>().unwrap(), peer);
             assert_eq!(serde_json::to_string(&peer).unwrap(), format!("\"{peer}\""));
         }
-        assert!("throng".parse::<Kind>().is_err(), "it is no peer of its own");
+        assert!("throng".parse::<Kind>().is_err(), "throng is not a peer");
     }
 
     #[test]

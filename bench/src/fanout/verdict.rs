@@ -45,7 +45,7 @@ pub fn of_deliveries(sample: &Sample) -> Option<String> {
     } = sample.seen;
     (delivered != expected || uneven > 0).then(|| {
         format!(
-            "{}, round {}: {delivered} of {expected} deliveries, {uneven} messages not once for everybody",
+            "{}, round {}: {delivered} of {expected} deliveries, {uneven} messages not delivered exactly once to each subscriber",
             sample.system, sample.round
         )
     })

@@ -74,7 +74,7 @@ impl fmt::Display for Law {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "processors = {:.3} + {:.0} µs × messages/s + {:.2} µs × deliveries/s + {:.2} µs × acknowledgements/s",
+            "cores = {:.3} + {:.0} µs × messages/s + {:.2} µs × deliveries/s + {:.2} µs × acknowledgements/s",
             self.idle_cpus, self.us_per_message, self.us_per_delivery, self.us_per_acknowledgement
         )
     }

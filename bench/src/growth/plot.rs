@@ -25,10 +25,10 @@ pub fn page(growth: &Growth) -> String {
         100.0 * growth.held_out_error
     );
     let plots: [(&str, Figure<'_>); 3] = [
-        ("Processor time a delivery, all server processes (µs)", &|one| {
+        ("CPU time per delivery, all server processes (µs)", &|one| {
             one.row.cpu_us_per_delivery
         }),
-        ("Processor time a delivery, edge (µs)", &|one| {
+        ("CPU time per delivery, edge (µs)", &|one| {
             one.edge_us_per_delivery
         }),
         ("Last subscriber of the median message (ms)", &|one| {
@@ -39,8 +39,8 @@ pub fn page(growth: &Growth) -> String {
         let _ = write!(page, "<h2>{title}</h2>{}", over_audience(growth, figure));
     }
     page.push_str(
-        "<h2>All points</h2><table><tr><th>subscribers<th>groups<th>messages/s<th>µs a delivery<th>of it edge\
-         <th>last ms<th>packets<th>processors<th>by the law</tr>",
+        "<h2>All points</h2><table><tr><th>subscribers<th>groups<th>messages/s<th>µs per delivery<th>edge µs\
+         <th>last ms<th>packets<th>cores<th>predicted</tr>",
     );
     for one in growth.points.iter().chain([&growth.held_out]) {
         let _ = write!(

@@ -113,7 +113,7 @@ impl Cluster {
             serde_json::from_slice(&std::fs::read(self.ctl.cluster.join("cluster.json"))?)?;
         file["app_id"] = app.id.as_str().into();
         file["app_secret"] = app.secret.as_str().into();
-        let copy = tempfile::tempdir().context("making a folder")?;
+        let copy = tempfile::tempdir().context("creating a directory")?;
         std::fs::write(copy.path().join("cluster.json"), file.to_string())?;
         let (group, channel) = (app.group.to_string(), channel.to_string());
         let export = ["export", "--group", &group, "--channel", &channel];

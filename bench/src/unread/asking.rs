@@ -129,14 +129,14 @@ impl Answers {
             (found, counting.records.get())
         });
         let took = u64::try_from(began.elapsed().as_nanos())?;
-        let found = found?.context("the channel is not there")?;
+        let found = found?.context("the channel does not exist")?;
         self.took_ns.saturating_record(took);
         self.records += records;
         self.records_max = self.records_max.max(records);
         if (found.count, found.head) != (of.recount.after(place), head) {
             self.wrong += 1;
             eprintln!(
-                "{} unread after {place} of {head}, {read:?}: the recount says {}",
+                "{} unread after {place} of {head}, {read:?}: the recount is {}",
                 found.count,
                 of.recount.after(place)
             );

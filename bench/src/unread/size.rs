@@ -147,7 +147,7 @@ impl Alone {
             let reply = Reply::decode(reply.context("a command without a reply")?)?;
             ensure!(
                 matches!(reply, Reply::Appended { repeat: false, .. }),
-                "a message was answered {reply:?}"
+                "an append got the reply {reply:?}"
             );
             self.replica.apply([command]).await?;
         }

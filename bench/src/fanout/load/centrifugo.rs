@@ -89,7 +89,7 @@ impl Connection {
         stream.flush().await?;
         let mut answer = Vec::new();
         while !answer.ends_with(b"\r\n\r\n") {
-            ensure!(answer.len() < UPGRADED_MAX, "the server's answer has no end");
+            ensure!(answer.len() < UPGRADED_MAX, "the upgrade response is too long");
             answer.push(stream.read_u8().await?);
         }
         ensure!(
@@ -326,7 +326,7 @@ fn number(bytes: &mut Bytes) -> Result<u64> {
             return Ok(number);
         }
     }
-    bail!("a number has no end")
+    bail!("a varint is too long")
 }
 
 fn put_number(bytes: &mut BytesMut, mut number: u64) {

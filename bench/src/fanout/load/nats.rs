@@ -70,7 +70,7 @@ impl Connection {
         // Read byte by byte, so that no byte of the TLS handshake is consumed.
         let mut greeting = Vec::new();
         while !greeting.ends_with(b"\r\n") {
-            ensure!(greeting.len() < GREETING_MAX, "the server's greeting has no end");
+            ensure!(greeting.len() < GREETING_MAX, "the server's greeting is too long");
             greeting.push(stream.read_u8().await?);
         }
         ensure!(

@@ -212,7 +212,7 @@ pub struct RetryableLogin(message::Error);
 
 impl Display for RetryableLogin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "not welcome: {:?}", self.0)
+        write!(f, "login refused: {:?}", self.0)
     }
 }
 
@@ -254,7 +254,7 @@ impl Control {
                     return Ok((link, control));
                 }
                 Message::Error(error) if error.class == Class::Retryable => bail!(RetryableLogin(error)),
-                other => bail!("not welcome: {other:?}"),
+                other => bail!("login failed: {other:?}"),
             }
         }
     }
