@@ -29,25 +29,25 @@ use crate::lmdb::pages;
 use crate::store::folder::{self, OpenError};
 use crate::store::{Store, when_settled};
 
-/// Bytes of a chunk at most.
+/// The maximum size of a chunk.
 pub const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Chunks that are read before somebody takes them: one on its way, and the next.
+/// The capacity of the channel to the receiver, in chunks: one to send now and one to send next.
 const CHUNKS_AHEAD: usize = 2;
 
 /// The interval of empty chunks while a large store is being measured, so that the receiver does not time out.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 
-/// Bytes of the trailer: level and checksum.
+/// The size of the trailer: format (level) and checksum.
 const TRAILER: usize = 2 + 4;
 
-/// What the format file of a folder says until the copy in it is whole. No build takes such a folder for a store.
+/// The contents of the `FORMAT` file until the backup is complete. No release opens such a directory as a store.
 const UNFINISHED: &str = "a copy of a store that is not finished";
 
-/// A copy of a store on its way out of the node. Dropping it gives the copy up.
+/// The stream of a backup in progress. Dropping it cancels the backup.
 ///
-/// Pages that are freed meanwhile are not used again before it ends, so the node's file grows with what is written: whoever
-/// sends the copy bounds how long a chunk may take.
+/// LMDB cannot reuse pages that are freed while the backup runs, so the node's file grows with every write. The caller must therefore
+/// put a timeout on sending each chunk.
 #[derive(Debug)]
 pub struct StoreCopy {
     chunks: mpsc::Receiver<io::Result<Bytes>>,
@@ -57,7 +57,7 @@ pub struct StoreCopy {
 }
 
 impl StoreCopy {
-    /// Begins a copy; `permit` is given back when it has ended.
+    /// Spawns the copying thread, which releases `permit` when it exits.
     pub(crate) fn begin(store: Arc<dyn Store>, permit: OwnedSemaphorePermit) -> io::Result<Self> {
         let (to, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let (start, started) = oneshot::channel();
@@ -68,7 +68,7 @@ impl StoreCopy {
                 if let Ok(only) = started.blocking_recv()
                     && let Err(error) = copy(&*store, only, &to)
                 {
-                    // Nobody may be there any more, which is then why it failed.
+                    // The receiver may be gone, in which case that caused the error.
                     let _ = to.blocking_send(Err(error));
                 }
                 drop((store, permit));
@@ -89,7 +89,7 @@ impl StoreCopy {
         }
     }
 
-    /// The next chunk, of 0 to [`CHUNK_BYTES`] bytes; `None` after the last. After an error the chunks before it are no copy.
+    /// The next chunk, of 0 to [`CHUNK_BYTES`] bytes; `None` after the last. After an error, the earlier chunks must be discarded.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
         if let Some(start) = self.start.take() {
             start
@@ -100,7 +100,7 @@ impl StoreCopy {
     }
 }
 
-/// Waits until the store has written what was handed to it. One that writes nothing more is copied if LMDB has everything that is durable.
+/// Waits until all submitted batches are written. Errors are ignored: a failed store can be backed up if LMDB has all durable data.
 fn settle(store: &dyn Store) {
     let (done, settled) = std::sync::mpsc::channel();
     when_settled(
@@ -127,7 +127,7 @@ fn copy(store: &dyn Store, only: Option<ShardId>, to: &mpsc::Sender<io::Result<B
     if !chunker.chunk.is_empty() {
         chunker.send()?;
     }
-    // Not before everything is read: the store has raised it before it wrote what needs it.
+    // Read the format last: the store raises it before writing a record that needs it, so it covers all exported records.
     send(to, Bytes::from(trailer(&mut chunker.crc, store.level())))
 }
 
@@ -178,19 +178,19 @@ fn send(to: &mpsc::Sender<io::Result<Bytes>>, chunk: Bytes) -> io::Result<()> {
     })
 }
 
-/// A finished copy, read as the stream that it came in.
+/// Reads a finished backup directory as a backup stream: the LMDB file, then the trailer.
 #[derive(Debug)]
 pub struct CopyReader {
     data: File,
     crc: crc32fast::Hasher,
     level: Level,
-    /// What is left of the end, once it has begun.
+    /// The unread part of the trailer, once the LMDB file is exhausted.
     trailer: Option<io::Cursor<Vec<u8>>>,
     bytes: u64,
 }
 
 impl CopyReader {
-    /// Begins with the copy in a folder, which nobody may change meanwhile.
+    /// Opens the backup in `dir`, which must not change while it is read.
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
         let io_error = |error| OpenError::io(dir, error);
         let level = folder::read_format(dir)?.unwrap_or(Level::FIRST);
@@ -205,7 +205,7 @@ impl CopyReader {
         })
     }
 
-    /// Bytes of the whole stream.
+    /// The length of the whole stream.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -236,19 +236,19 @@ fn trailer(crc: &mut crc32fast::Hasher, level: Level) -> Vec<u8> {
     trailer
 }
 
-/// The folder that a copy is written into. It opens as a store when it is finished, and as nothing before.
+/// The destination directory of a backup stream. It can be opened as a store only after [`finish`](Self::finish).
 #[derive(Debug)]
 pub struct BackupFolder {
     dir: PathBuf,
     data: File,
     crc: crc32fast::Hasher,
-    /// The end of what came, which may be the tail.
+    /// The last bytes received, withheld from the file because they may be the trailer.
     held: Vec<u8>,
     _lock: folder::Lock,
 }
 
 impl BackupFolder {
-    /// Begins in a folder, which is created if need be, and refused if there is anything in it but a copy that was never finished.
+    /// Creates `dir` if necessary and locks it. It must be empty, or contain an unfinished backup, which is overwritten.
     pub fn create(dir: &Path) -> Result<Self, OpenError> {
         let io_error = |error| OpenError::io(dir, error);
         let not_empty = || OpenError::NotEmpty { dir: dir.to_owned() };
@@ -261,13 +261,13 @@ impl BackupFolder {
             return Err(not_empty());
         }
         let lock = folder::lock(dir)?;
-        // Whoever had the lock until now may have finished a copy.
+        // The previous holder of the lock may have finished a backup.
         if dir.join(folder::FORMAT_FILE).exists() && !is_unfinished(dir) {
             return Err(not_empty());
         }
         folder::write_format(dir, UNFINISHED).map_err(io_error)?;
         let data = dir.join(folder::DATA);
-        // Only its owner may read what is in it, whoever may read the folder that was named.
+        // Only the owner may read the data, regardless of the permissions of `dir`.
         let made = DirBuilder::new().recursive(true).mode(0o700).create(&data);
         made.map_err(io_error)?;
         let mut own = File::options();
@@ -281,7 +281,7 @@ impl BackupFolder {
         })
     }
 
-    /// Writes what came next of the stream, cut anywhere.
+    /// Appends the next part of the stream, which may be split at any byte.
     pub fn write(&mut self, chunk: &[u8]) -> io::Result<()> {
         self.held.extend_from_slice(chunk);
         let whole = self.held.len().saturating_sub(TRAILER);
@@ -291,7 +291,7 @@ impl BackupFolder {
         Ok(())
     }
 
-    /// Checks that everything came as it was sent, and makes it a store, durably. Says the level that it holds.
+    /// Verifies the stream's checksum and durably turns the directory into a store. Returns the store's format.
     pub fn finish(self) -> io::Result<Level> {
         let damaged = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
         let Ok([a, b, crc @ ..]) = <[u8; TRAILER]>::try_from(&self.held[..]) else {
@@ -311,7 +311,7 @@ impl BackupFolder {
         self.seal(level).map(|()| level)
     }
 
-    /// Makes the written file a store, durably.
+    /// Fsyncs the data, and then writes the `FORMAT` file that makes the directory a store.
     fn seal(&self, level: Level) -> io::Result<()> {
         self.data.sync_all()?;
         folder::sync_dir(&self.dir.join(folder::DATA))?;
@@ -320,7 +320,7 @@ impl BackupFolder {
     }
 }
 
-/// Whether a folder has a copy that was begun and never finished, as after Ctrl-C.
+/// Whether a directory contains an interrupted backup, as after Ctrl-C.
 fn is_unfinished(dir: &Path) -> bool {
     fs::read_to_string(dir.join(folder::FORMAT_FILE)).is_ok_and(|text| text.trim_end() == UNFINISHED)
 }

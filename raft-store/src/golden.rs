@@ -25,16 +25,16 @@ use crate::store::keys::{self, Meta};
 use crate::store::record;
 use crate::store::{Batch, Op, Table, submit_and_wait};
 
-/// What version 1 writes to disk: a name and its bytes on each line.
+/// The records that cluster version 1 writes to disk, one name and its hex bytes per line.
 const DISK_1: &str = include_str!("../tests/golden/disk-1.txt");
 
-/// What is another at the second level.
+/// The records that are new or different at cluster version 2.
 const DISK_2: &str = include_str!("../tests/golden/disk-2.txt");
 
 /// Large enough that no number fits into one byte.
 const SHARD: ShardId = ShardId(1_000);
 
-/// Says what to do about bytes that are others than those in use.
+/// Asserts that the encodings match a golden file. The failure message explains how to change a format.
 fn compare(found: &[(String, Bytes)], golden: &str) {
     let lines: Vec<String> = found
         .iter()
@@ -84,7 +84,7 @@ fn applied() -> Applied {
     }
 }
 
-/// The small records of a replica, its log, and a record of its state.
+/// A replica's metadata records, log entries of each kind, and one state record.
 fn records() -> Batch {
     let mut batch = Batch::new();
     let all = &mut batch;
@@ -134,7 +134,7 @@ impl Observer for Nobody {
     fn installed(&self, _: ShardId, _: u64) {}
 }
 
-/// The stream of a snapshot of what [`records`] has written, after more commands.
+/// The snapshot stream of the state in [`records`], after `commands` are applied to it.
 async fn snapshot(commands: &[Command]) -> Bytes {
     use openraft::storage::{RaftSnapshotBuilder as _, RaftStateMachine as _};
 

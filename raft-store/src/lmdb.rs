@@ -38,12 +38,11 @@ use crate::wal;
 use checkpoint::{Disk, DiskWriter};
 use wal_position::WalPosition;
 
-/// Size of the memory map. Address space, not disk: the file grows with what it holds. Large enough
-/// to never be resized, which could not be done safely with readers about.
+/// The size of the memory map. It reserves only address space; the file grows with its contents. It is large enough never to need a
+/// resize, which would be unsafe with concurrent readers.
 pub const MAP_BYTES: usize = 1 << 40;
 
-/// Read transactions at the same time. LMDB's default of 126 is below the threads a runtime may
-/// use for blocking reads.
+/// The maximum number of concurrent read transactions. LMDB's default of 126 is below the size of a runtime's blocking thread pool.
 pub const READERS_MAX: u32 = 1024;
 
 /// The first format with a WAL. Releases that know only format 1 would ignore its files.
@@ -81,8 +80,8 @@ impl Tables {
 
 /// The store of one node on LMDB.
 pub struct HeedStore {
-    // Dropped in this order: the writer writes what is queued, then the environment closes. The
-    // folder is free for others when both this and the writer's medium are gone.
+    // Drop order matters: the writer drains its queue before the environment closes. The directory is unlocked when both `disk` and
+    // the writer's handle on it are gone.
     writer: Writer,
     disk: Arc<Disk>,
     metrics: Arc<StoreMetrics>,
@@ -97,13 +96,13 @@ impl fmt::Debug for HeedStore {
 }
 
 impl HeedStore {
-    /// Opens the store in a folder, creating both. `map_bytes` is [`MAP_BYTES`] except in tests. Nothing of what is there is looked at:
-    /// damage is noticed when it is read, or not at all.
+    /// Opens or creates the store in `dir` without an integrity check, so corruption is detected only when it is read, if at all.
+    /// `map_bytes` is [`MAP_BYTES`] except in tests.
     pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, OpenError> {
         Self::open_with(dir, map_bytes, |_| Ok(()))
     }
 
-    /// [`Self::open`] after all that is there was read, and found to be whole. The values have to be [records](crate::store::record).
+    /// Like [`Self::open`], but runs the full integrity check first. All stored values must be framed as [records](crate::store::record).
     pub fn open_checked(dir: &Path, map_bytes: usize) -> Result<Self, OpenError> {
         Self::open_with(dir, map_bytes, closed::refuse_damaged)
     }
@@ -160,9 +159,8 @@ fn replay_wal(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), 
     Ok(())
 }
 
-/// Makes an empty environment aside and gives it its name when it is durable. LMDB writes the pages
-/// that make a file one of its own without a sync: after a power cut between them and the first commit
-/// the file may hold zeros there, and is refused for good.
+/// Creates an empty environment under a temporary name, and renames it once it is durable. LMDB writes its initial meta pages without
+/// an fsync, so a power cut before the first commit could leave them zeroed, and the file could never be opened again.
 fn create(dir: &Path, data: &Path, map_bytes: usize) -> Result<(), OpenError> {
     let io_error = |error| OpenError::io(dir, error);
     let fresh = dir.join("data.new");
@@ -172,10 +170,10 @@ fn create(dir: &Path, data: &Path, map_bytes: usize) -> Result<(), OpenError> {
     }
     let heed_error = |error| not_opened(&fresh, &error);
     let env = open_env(&fresh, map_bytes).map_err(heed_error)?;
-    // The first commit syncs everything before it, also the pages written above.
+    // The first commit fsyncs the whole file, including the initial meta pages.
     open_tables(&env).map_err(heed_error)?;
     env.prepare_for_closing().wait();
-    // LMDB syncs its file, not the folder entries that lead to it.
+    // LMDB fsyncs its file, but not the directory entries on its path.
     folder::sync_dir(&fresh).map_err(io_error)?;
     fs::rename(&fresh, data).map_err(io_error)?;
     folder::sync_dir(dir).map_err(io_error)
@@ -198,10 +196,9 @@ fn open_env_with(data: &Path, map_bytes: usize, flags: EnvFlags) -> heed::Result
     unsafe {
         options.flags(flags);
     }
-    // SAFETY: a memory map is undefined behaviour when another process changes the file under it in
-    // ways LMDB does not know. No other process writes: the caller holds a lock on the
-    // directory for as long as the environment lives, and heed refuses to open it twice in a process. No
-    // network file system is supported (docs say so).
+    // SAFETY: a memory map causes undefined behaviour if another process changes the file behind LMDB's back. No other process writes:
+    // the caller holds the directory's lock for as long as the environment lives, and heed refuses to open an environment twice in one
+    // process. Network file systems are documented as unsupported.
     unsafe { options.open(data) }
 }
 
@@ -218,7 +215,7 @@ fn open_tables(env: &Env<WithoutTls>) -> heed::Result<Tables> {
     Ok(Tables { log, meta, state })
 }
 
-/// A store failure from LMDB's.
+/// Classifies an LMDB error.
 fn failure(error: &heed::Error) -> StoreFailure {
     let kind = match error {
         heed::Error::Mdb(MdbError::MapFull) => FailureKind::Full,
@@ -228,7 +225,7 @@ fn failure(error: &heed::Error) -> StoreFailure {
             | MdbError::Invalid
             | MdbError::CursorFull
             | MdbError::Incompatible
-            // After an error that LMDB itself passes over.
+            // The transaction hit an earlier error that LMDB did not report.
             | MdbError::BadTxn
             | MdbError::Problem,
         ) => FailureKind::Damaged,
@@ -237,7 +234,7 @@ fn failure(error: &heed::Error) -> StoreFailure {
     StoreFailure::new(kind, error.to_string())
 }
 
-/// Why an environment cannot be opened.
+/// Converts an error from opening an environment, and reports a full disk as such.
 fn not_opened(data: &Path, error: &heed::Error) -> OpenError {
     match full::cause(error, data) {
         Some(why) => OpenError::io(data, why),
@@ -251,7 +248,7 @@ impl Store for HeedStore {
         if let Err(failure) = &read
             && failure.kind == FailureKind::Damaged
         {
-            // Nothing else in the file can be relied on, and a commit might write over pages that are in use.
+            // The rest of the file cannot be trusted either, and a commit might overwrite live pages.
             self.disk.fail(failure.clone());
         }
         read

@@ -42,48 +42,48 @@ pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Durable entries kept in memory per shard: several group commits, enough for `apply` and for followers that are up to date.
 const TAIL_ENTRIES_MAX: usize = 1_000;
 
-/// Bytes of one replication read at most (one entry is always returned). Keeps an append below the
-/// transport's comfortable frame and bounds what a lagging follower makes the leader hold.
+/// The maximum size of one replication read, although one entry is always returned. It keeps an append small for the transport, and
+/// bounds the leader's memory for a lagging follower.
 pub const READ_BYTES_MAX: usize = 1024 * 1024;
 
-/// What an entry costs in memory besides its payload.
+/// The memory that a cached entry takes in addition to its payload.
 const ENTRY_OVERHEAD: usize = 96;
 
 struct TailEntry {
-    /// Which append it came with; durable when that append is.
+    /// The sequence number of the append that added the entry. The entry is durable when that append is.
     append: u64,
     entry: Entry,
 }
 
 #[derive(Default)]
 struct Inner {
-    /// Who the replica is, if that was written down.
+    /// The replica's member id, if one is stored.
     member: Option<Member>,
     vote: Option<Vote>,
     committed: Option<LogId>,
-    /// Whether `committed` is with the writer.
+    /// Whether the current value of `committed` has been added to a batch.
     wrote_committed: bool,
     purged: Option<LogId>,
     /// The first index of the log, after `purged`; meaningless while the log is empty.
     first: u64,
     last: Option<LogId>,
-    /// The end of the log, contiguous up to `last`. Everything before it is durable.
+    /// The newest entries, contiguous up to `last`. All older ones are durable.
     tail: VecDeque<TailEntry>,
     tail_bytes: usize,
     appends: u64,
     durable_append: u64,
-    /// Purges that are not durable yet, and come later than other changes.
+    /// The number of purges that were submitted as late changes and are not durable yet.
     late_purges: usize,
     segments: Segments,
 }
 
 impl Inner {
-    /// After the purged part.
+    /// The first index after the purged prefix.
     fn kept_from(&self) -> u64 {
         self.purged.map_or(0, |purged| purged.index + 1)
     }
 
-    /// After the last index a reader may get.
+    /// The index after the last entry.
     fn end(&self) -> u64 {
         self.last.map_or(0, |last| last.index + 1)
     }
@@ -132,7 +132,7 @@ pub struct LogStore {
     shared: Arc<Shared>,
 }
 
-/// Reads a shard's log; as many as needed.
+/// A cloneable read handle on a shard's log.
 #[derive(Clone)]
 pub struct LogReader {
     shared: Arc<Shared>,
@@ -155,7 +155,7 @@ impl Debug for LogReader {
 }
 
 impl LogStore {
-    /// Loads what the store holds of a shard's log.
+    /// Loads the metadata and the bounds of a shard's log from the store.
     pub(crate) fn load(
         shard: ShardId,
         store: Arc<dyn Store>,
@@ -192,18 +192,18 @@ impl LogStore {
         })
     }
 
-    /// Who the replica is, if that was written down.
+    /// The replica's member id, if one is stored.
     pub(crate) fn member(&self) -> Option<Member> {
         self.shared.inner.lock().member
     }
 
-    /// Whether nothing was ever promised here: no vote given, no entry stored.
+    /// Whether the replica has stored neither a vote nor an entry.
     pub(crate) fn is_new(&self) -> bool {
         let inner = self.shared.inner.lock();
         inner.vote.is_none() && inner.last.is_none()
     }
 
-    /// Whether the log holds anything, or held what is in the state now.
+    /// Whether the log has entries, or had some that were purged.
     pub fn holds_entries(&self) -> bool {
         self.shared.inner.lock().last.is_some()
     }
@@ -213,11 +213,11 @@ impl LogStore {
         LogSize(Arc::clone(&self.shared.inner))
     }
 
-    /// Writes down who the replica is, durably when this returns.
+    /// Stores the replica's member id, and waits until it is durable.
     pub async fn become_member(&self, member: Member) -> io::Result<()> {
         let mut batch = self.meta_batch(Meta::Member, &member);
         if member.life > 0 {
-            // Older releases know a replica by its node alone.
+            // Older releases identify a replica by its node id alone.
             batch.needs(Level::SECOND);
         }
         submit_and_wait(&*self.shared.store, batch).await?;
@@ -225,8 +225,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// Submits without waiting: a later write of this shard that is awaited or acknowledged comes
-    /// after it, and if it fails the store has failed.
+    /// Submits a batch without waiting. Any later write that is awaited or acknowledged is ordered after it, and a failure fails the store.
     fn submit(&self, batch: Batch) {
         self.shared.store.submit(batch, Box::new(|_| {}));
     }
@@ -241,7 +240,7 @@ impl LogStore {
 }
 
 impl Shared {
-    /// Adds how far the log is known to be committed, if that has not been written yet.
+    /// Adds the commit position to a batch, unless it is already written.
     fn add_committed(&self, inner: &mut Inner, batch: &mut Batch) {
         if let (false, Some(committed)) = (inner.wrote_committed, inner.committed) {
             put_meta(batch, self.shard, Meta::Committed, &committed);
@@ -265,14 +264,14 @@ fn stored_bytes(entry: &Entry) -> usize {
     keys::LOG_KEY + RECORD_HEAD + entry::HEAD + entry::weight(entry)
 }
 
-/// Adds a small record to a batch.
+/// Adds a metadata record to a batch.
 pub(crate) fn put_meta(batch: &mut Batch, shard: ShardId, which: Meta, value: &impl Encodable) {
     let key = keys::meta(shard, which);
     let record = record::seal(&key, &encoding::encode(value));
     batch.put(Table::Meta, key, record);
 }
 
-/// A small record's payload.
+/// Reads the payload of a metadata record. A corrupt record stops the replica.
 pub(crate) fn load_meta(
     store: &dyn Store,
     health: &Health,
@@ -288,7 +287,7 @@ pub(crate) fn load_meta(
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, health.damaged(store, &error)))
 }
 
-/// Decodes a small record's payload.
+/// Decodes the payload of a metadata record.
 pub(crate) fn decode_meta<T: Encodable>(payload: bytes::Bytes) -> io::Result<T> {
     encoding::decode(&payload).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
 }
@@ -307,7 +306,7 @@ fn open_entry(store: &dyn Store, health: &Health, key: &[u8], record: &bytes::By
 }
 
 impl LogReader {
-    /// Entries `start..end` as far as the log holds them, at most `bytes` of payload but at least one.
+    /// The entries of `start..end` that are in the log, limited to about `bytes`. The first one is returned regardless of its size.
     fn entries(&self, start: u64, end: u64, bytes: usize) -> io::Result<Vec<Entry>> {
         let shared = &*self.shared;
         shared.health.check_io()?;
@@ -362,7 +361,7 @@ impl LogReader {
         Ok(entries)
     }
 
-    /// Entries that were missing in the store: fine if they were purged while this read ran.
+    /// Handles entries that are missing in the store. That is corruption, unless they were purged during this read.
     fn explain_missing(&self, start: u64, found: Option<&Entry>) -> io::Result<()> {
         let first = self.shared.inner.lock().first;
         if first > start && found.is_none_or(|entry| entry.log_id.index <= first) {
@@ -379,7 +378,7 @@ impl LogReader {
     }
 }
 
-/// Cuts a list of entries to a number of bytes, leaving at least one.
+/// Truncates a list after the entry that reaches `bytes`, so at least one remains.
 fn cut(entries: &mut Vec<Entry>, bytes: usize) {
     let mut sum = 0_usize;
     let keep = entries
@@ -460,7 +459,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // Written with whatever the log writes next: it only makes a restart apply up to a fresh point.
+        // Piggybacked on a later write of the log: the position only determines how far a restart reapplies.
         let mut inner = self.shared.inner.lock();
         inner.committed = committed;
         inner.wrote_committed = false;
@@ -479,7 +478,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.health.check_io()?;
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.shared.store.room().await;
-        // One piece of memory for all: none of them outlives the others for long.
+        // All keys and records share one allocation, since they are dropped at about the same time.
         let mut written = BytesMut::with_capacity(entries.iter().map(stored_bytes).sum());
         let mut batch = Batch::with_capacity(entries.len() + 1);
         let append = {
@@ -505,7 +504,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             append
         };
-        // Without the store: whoever is told may close it at once, and open it again.
+        // The callback must not hold the store: the notified task may close and reopen it immediately.
         let inner = Arc::clone(&self.shared.inner);
         let durable = move |result: Result<(), crate::store::StoreFailure>| {
             if result.is_ok() {
@@ -530,7 +529,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             let mut inner = self.shared.inner.lock();
             if keep_end >= inner.end() {
-                // Past the end: nothing to remove, and the last log id is not what was asked.
+                // There is nothing to remove, and `last` must not advance to the requested id.
                 return Ok(());
             }
             while inner
@@ -563,7 +562,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             inner.purged = Some(log_id);
             inner.segments.purge(log_id.index);
             inner.first = inner.first.max(log_id.index + 1);
-            // After the end: a snapshot was installed that is ahead of the log.
+            // A purge beyond the end of the log follows the install of a snapshot that is ahead of it.
             inner.last = inner.last.max(Some(log_id));
             while inner
                 .tail
@@ -587,12 +586,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             batch
         };
         if is_there {
-            // Until it is durable, the log is only longer than it need be.
+            // The purge can be deferred: until it is durable, the log is only longer than necessary.
             let inner = Arc::clone(&self.shared.inner);
             let on_durable = move |_| inner.lock().late_purges -= 1;
             store.submit_late(LateChanges::new(0, changes), Box::new(on_durable));
         } else {
-            // The log goes on after a gap, which must never be there without this. One from before would take its place.
+            // The log continues after a gap, so this purge must reach the disk before later appends. An earlier late purge would
+            // overwrite its position, so wait for those first.
             if late_purges > 0 {
                 settle(&**store).await?;
             }

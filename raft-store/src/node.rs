@@ -32,14 +32,12 @@ use crate::store::metrics::StoreMetrics;
 use crate::store::spool::Spool;
 use crate::store::{Batch, FailureKind, Store, StoreFailure, settle, submit_and_wait};
 
-/// Copies of a store that are made at a time: each reads all of it, and keeps freed pages from being used again.
+/// The maximum number of concurrent backups. Each reads the whole store, and prevents LMDB from reusing freed pages.
 const COPIES_MAX: usize = 1;
 
-/// How a node's store is opened.
 #[derive(Debug, Clone)]
 pub struct StoreOptions {
-    /// Size of the memory map: how large the store can grow. [`MAP_BYTES`] unless a test wants the
-    /// disk to be full.
+    /// The size of the memory map, which limits the size of the store. [`MAP_BYTES`], except in tests of a full disk.
     pub map_bytes: usize,
 }
 
@@ -49,40 +47,40 @@ impl Default for StoreOptions {
     }
 }
 
-/// The store of a node. The folder stays locked until this and all handles of its shards are gone.
+/// The store of a node. Its directory stays locked until this and all handles of its shards are dropped.
 #[derive(Debug, Clone)]
 pub struct NodeStore {
     store: Arc<dyn Store>,
     spool: Spool,
     bounds: Bounds,
     copies: Arc<Semaphore>,
-    /// Of all shards that were opened.
+    /// The state of every shard that was opened, so that its buffered writes can be flushed.
     states: Arc<Mutex<HashMap<ShardId, Weak<ShardState>>>>,
     damage: Damage,
     lineages: Arc<Lineages>,
-    /// Where the store is, if it is in a folder.
+    /// The store's directory, if it was opened from one.
     folder: Option<Arc<Path>>,
 }
 
 /// The three handles of one shard's replica.
 #[derive(Debug)]
 pub struct Shard {
-    /// For openraft.
+    /// The Raft log, for openraft.
     pub log: LogStore,
-    /// For openraft.
+    /// The state machine, for openraft.
     pub state_machine: StateMachine,
-    /// For everybody else.
+    /// Read access to the applied state, for queries.
     pub reader: StateReader,
 }
 
 impl Shard {
-    /// Who the replica of a node is in its Raft group; `None` if it has never been in it, or has forgotten it with everything else.
+    /// The replica's member id in its Raft group; `None` if the replica is empty, because it never joined or its disk was wiped.
     pub fn member(&self, node: NodeId) -> Option<Member> {
         let known = self.log.member().filter(|member| member.node == node);
         if known.is_some() || self.log.is_new() && self.reader.applied_index() == 0 {
             return known;
         }
-        // A store of the first release, or a copy that was another node's.
+        // No id is stored for this node: the store is from the first release, or is a copy of another node's.
         let of_node = self
             .reader
             .members()
@@ -93,7 +91,7 @@ impl Shard {
 }
 
 impl NodeStore {
-    /// Opens the store in a folder, creating it if need be. Blocks for file work.
+    /// Opens or creates the store in a directory. Blocks on file IO.
     pub fn open(dir: &Path, options: &StoreOptions) -> Result<Self, OpenError> {
         let store = Arc::new(HeedStore::open(dir, options.map_bytes)?);
         let opened = Self::over(store, &dir.join("spool")).map_err(|error| OpenError::io(dir, error))?;
@@ -103,13 +101,13 @@ impl NodeStore {
         })
     }
 
-    /// A node's store over any [`Store`]; `spool` is a folder for temporary files, emptied here.
+    /// Wraps any [`Store`]. `spool` is a directory for temporary files, and is emptied.
     pub fn over(store: Arc<dyn Store>, spool: &Path) -> io::Result<Self> {
         Ok(Self::with_spool(store, Spool::folder(spool)?))
     }
 
-    /// A node's store over any [`Store`], without files and threads: snapshots that travel wait in
-    /// memory, and reads run where they are asked for. For stores whose disk is simulated.
+    /// Wraps any [`Store`] without using files or threads, for simulated disks: snapshots are spooled in memory, and blocking work runs
+    /// inline.
     pub fn in_memory(store: Arc<dyn Store>) -> Self {
         Self::with_spool(store, Spool::Memory)
     }
@@ -127,15 +125,15 @@ impl NodeStore {
         }
     }
 
-    /// The same with other bounds of states. All nodes must have the same ones, so only tests have others.
+    /// Overrides the bounds of the state machines. For tests only, because all nodes must use the same bounds.
     #[doc(hidden)]
     #[must_use]
     pub fn within(self, bounds: Bounds) -> Self {
         Self { bounds, ..self }
     }
 
-    /// Opens one shard, and cleans up after an interrupted install. Each shard is opened once at a
-    /// time: two state machines on the same records would overwrite each other.
+    /// Opens one shard, and cleans up after an interrupted snapshot install. A shard must not be open twice at the same time: two state
+    /// machines would overwrite each other's records.
     pub async fn shard(
         &self,
         shard: ShardId,
@@ -173,7 +171,7 @@ impl NodeStore {
         if let Some(state) = before.upgrade() {
             state.start_flush();
         }
-        // A store that has failed writes nothing more.
+        // An error can be ignored: a failed store writes nothing more.
         let _ = settle(&*self.store).await;
     }
 
@@ -182,25 +180,23 @@ impl NodeStore {
         &self.lineages
     }
 
-    /// The store itself, for this crate.
     pub(crate) fn store(&self) -> &dyn Store {
         &*self.store
     }
 
-    /// What the store may hold: nothing of a higher level is in it, and builds that do not know this one refuse its folder.
+    /// The store's format: the highest cluster version whose data it may contain. Releases that do not know it refuse the directory.
     pub fn level(&self) -> Level {
         self.store.level()
     }
 
-    /// Lets the store hold what belongs to a level, durably when this returns. It never falls, and rises by itself before
-    /// anything of a higher level is written.
+    /// Durably raises the store's format to `level` if it is lower. A write that needs a higher format also raises it.
     pub async fn hold(&self, level: Level) -> io::Result<()> {
         let mut batch = Batch::new();
         batch.needs(level);
         Ok(submit_and_wait(&*self.store, batch).await?)
     }
 
-    /// Begins a consistent copy of everything that is applied or durable by now, which holds nobody up. One is made at a time.
+    /// Starts a consistent online backup of everything that is applied or durable now. Fails if another backup is running.
     pub fn copy(&self) -> io::Result<StoreCopy> {
         let permit = Arc::clone(&self.copies).try_acquire_owned();
         let permit = permit.map_err(|_| {
@@ -214,8 +210,8 @@ impl NodeStore {
         StoreCopy::begin(Arc::clone(&self.store), permit)
     }
 
-    /// Waits until a shard finds something that is not what was written, and says what. From then on [`ClosedStore`] takes the folder for
-    /// damaged.
+    /// Waits until corruption is detected in the store, and describes it. Also writes the `DAMAGED` marker, so that the check of
+    /// [`ClosedStore`] reports the directory as damaged from then on.
     pub async fn damaged(&self) -> String {
         let (mut damage, mut failure) = (self.damage.subscribe(), self.store.failure());
         let is_damage = |failure: &Option<StoreFailure>| {
@@ -225,7 +221,7 @@ impl NodeStore {
         let reason = tokio::select! {
             Ok(told) = damage.wait_for(Option::is_some) => told.clone(),
             Ok(failed) = failure.wait_for(is_damage) => failed.as_ref().map(ToString::to_string),
-            // The store is gone.
+            // The store was dropped.
             else => std::future::pending().await,
         };
         let reason = reason.unwrap_or_default();
@@ -242,12 +238,11 @@ impl NodeStore {
         self.store.failure().borrow().clone()
     }
 
-    /// Tells when the store fails.
+    /// Subscribes to the store's failure.
     pub fn watch_failure(&self) -> watch::Receiver<Option<StoreFailure>> {
         self.store.failure()
     }
 
-    /// The store's counters.
     pub fn metrics(&self) -> &StoreMetrics {
         self.store.metrics()
     }

@@ -35,44 +35,42 @@ use crate::store::{Batch, FailureKind, Op, Store, StoreFailure, Table, closed};
 pub use crate::store::image::Image;
 use store::SimStore;
 
-/// The range a disk's own usual latency of a sync is drawn from: an NVMe with a write cache that
-/// is safe, to a cloud volume.
+/// The range of a disk's typical fsync latency: from an NVMe drive with a protected write cache to a cloud volume.
 const SYNC_MICROS: (u64, u64) = (100, 1_500);
 
-/// One sync in so many takes [`STALL_MICROS`] instead: the tail that real disks have.
+/// Tail latency: one fsync in this many takes [`STALL_MICROS`] instead.
 const STALL_ONE_IN: u64 = 64;
-/// How long a stalled sync takes.
+/// The range of a stalled fsync's latency.
 const STALL_MICROS: (u64, u64) = (5_000, 40_000);
 
-/// A simulated disk. A cheap handle: clones are the same disk. It outlives the runtimes of the
-/// host that it belongs to.
+/// A cheap handle on a simulated disk; clones share the disk. It outlives the runtimes of its host.
 #[derive(Clone)]
 pub struct SimDisk {
     shared: Arc<Shared>,
 }
 
-/// What a crash did with the commit that was being synced.
+/// The effect of a crash on the commit in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Crashed {
-    /// Batches whose fate was open.
+    /// The number of batches in that commit.
     pub unsynced: usize,
-    /// How many of them, from the first, are durable now.
+    /// The length of the prefix of those batches that survived.
     pub kept: usize,
 }
 
 struct Shared {
     inner: Mutex<Inner>,
-    /// Writers that have not ended.
+    /// The number of running writer tasks.
     writers: watch::Sender<usize>,
-    /// Tells a sync that waits for a slow disk that the disk's pace has changed.
+    /// Wakes an fsync in progress when the extra latency changes or the disk crashes.
     pace: Notify,
 }
 
 struct Inner {
     durable: Arc<Image>,
-    /// The commit that is being synced, or that failed to: in a crash its fate is open.
+    /// The commit whose fsync is in progress or has failed. A crash may keep any prefix of it.
     unsynced: Vec<Batch>,
-    /// The store that may write; the ones before it are cut off.
+    /// Identifies the store that may use the disk. Each crash increments it, which fences off earlier stores.
     opening: u64,
     random: Random,
     sync_micros: u64,
@@ -95,12 +93,12 @@ impl fmt::Debug for SimDisk {
 }
 
 impl SimDisk {
-    /// An empty disk. Latencies and what survives crashes are functions of the seed.
+    /// An empty disk. The seed determines its latencies and the outcomes of crashes.
     pub fn new(seed: u64) -> Self {
         Self::with_image(seed, Image::default())
     }
 
-    /// A disk that holds something already.
+    /// A disk with initial contents.
     pub fn with_image(seed: u64, image: Image) -> Self {
         let mut random = Random::new(seed);
         let sync_micros = random.between(SYNC_MICROS);
@@ -125,10 +123,9 @@ impl SimDisk {
         }
     }
 
-    /// Opens the store, as a process that has just started does: it finds what is durable. A store
-    /// that was open before is cut off as by [`Self::crash`]. Must be called on the tokio runtime
-    /// that is to run the writer; the writer ends when the last handle is dropped and everything
-    /// queued is written, or with the runtime.
+    /// Opens the store with the disk's durable contents, as a new process does. A store that is still open is disconnected as by
+    /// [`Self::crash`]. Must be called on the tokio runtime that is to run the writer. The writer ends with that runtime, or when the last
+    /// handle is dropped and its queue is drained.
     pub fn store(&self) -> Arc<dyn Store> {
         self.crash();
         let opening = self.shared.inner.lock().opening;
@@ -139,22 +136,20 @@ impl SimDisk {
         ))
     }
 
-    /// Resolves when no opened store writes any more: what was queued when the last handle was
-    /// dropped is durable, as after the orderly end of a process.
+    /// Waits until all writers have ended. After a clean shutdown, everything that was queued is then durable.
     pub async fn closed(&self) {
         let mut writers = self.shared.writers.subscribe();
         // The sender lives in `self`.
         let _ = writers.wait_for(|writers| *writers == 0).await;
     }
 
-    /// The power is gone. The opened store neither reads nor writes from now on, and no callback of
-    /// it hears of anything durable; the seed decides what has survived of the commit being synced.
+    /// Simulates a power cut. The open store can no longer read or write, and none of its pending batches is reported durable. The seed
+    /// decides how much of the commit in flight survives.
     pub fn crash(&self) -> Crashed {
         let kept = {
             let mut inner = self.shared.inner.lock();
             let unsynced = inner.unsynced.len() as u64;
-            // Whole batches from the beginning; nothing and everything, which is all that LMDB does,
-            // are as likely together as what lies between.
+            // A prefix of whole batches survives. Half of the crashes are forced to keep nothing or everything, as LMDB does.
             match inner.random.below(4) {
                 0 => 0,
                 1 => unsynced,
@@ -164,17 +159,16 @@ impl SimDisk {
         self.crash_keeping(usize::try_from(kept).unwrap_or(usize::MAX))
     }
 
-    /// [`Self::crash`] with a given number of batches that survive of the commit being synced.
+    /// Like [`Self::crash`], but the first `batches` batches of the commit in flight survive.
     pub fn crash_keeping(&self, batches: usize) -> Crashed {
         let crashed = self.shared.inner.lock().crash(batches);
-        // A sync under way ends at once, without effect.
+        // An fsync in progress ends immediately, without effect.
         self.shared.pace.notify_waiters();
         crashed
     }
 
-    /// A crash that no sound store survives so: whole batches of the commit being synced are kept,
-    /// and of the first record of the next one only the beginning of its value. Names that record;
-    /// `None` if no record was being written.
+    /// A crash with a torn write, which a correct store never exposes. The last batch in flight that writes a value keeps only a prefix of
+    /// its first such value, and the batches before it survive. Returns the torn record's table and key; `None` if there is none.
     pub fn crash_torn(&self) -> Option<(Table, Bytes)> {
         let mut inner = self.shared.inner.lock();
         let mut whole = 0;
@@ -201,8 +195,7 @@ impl SimDisk {
         Some((table, key))
     }
 
-    /// Flips one bit of a durable record, as a disk that rots does, and names the record; `None` if
-    /// the table is empty.
+    /// Simulates bit rot: flips one bit of a random durable record, and returns its key; `None` if the table is empty.
     pub fn flip_bit(&self, table: Table) -> Option<Bytes> {
         let mut inner = self.shared.inner.lock();
         let records = inner.durable.len(table) as u64;
@@ -222,18 +215,17 @@ impl SimDisk {
         Some(key)
     }
 
-    /// While the disk is full every commit fails with [`FailureKind::Full`] and leaves nothing.
+    /// While the disk is full, every commit with changes fails with [`FailureKind::Full`] and writes nothing.
     pub fn set_full(&self, full: bool) {
         self.shared.inner.lock().full = full;
     }
 
-    /// While syncs fail every commit fails with [`FailureKind::Io`], and what it has left on the
-    /// disk shows when the store is opened anew.
+    /// While set, every fsync fails with [`FailureKind::Io`]. Part or all of the failed commit may appear when the store is reopened.
     pub fn set_failing(&self, failing: bool) {
         self.shared.inner.lock().failing = failing;
     }
 
-    /// Every sync takes so much longer, also the one that is under way; zero ends it.
+    /// Adds this latency to every fsync, including one in progress. Zero restores the normal speed.
     pub fn set_slow(&self, slow: Duration) {
         self.shared.inner.lock().slow = slow;
         self.shared.pace.notify_waiters();
@@ -244,29 +236,28 @@ impl SimDisk {
         self.shared.inner.lock().log_bytes_per_second = Some(bytes_per_second);
     }
 
-    /// Syncs that were completed since the disk exists.
+    /// The number of completed fsyncs since the disk was created.
     pub fn commits(&self) -> u64 {
         self.shared.inner.lock().commits
     }
 
-    /// What would be found after a crash that loses all that is not durable.
+    /// The durable contents, without the commit in flight.
     pub fn durable(&self) -> Arc<Image> {
         Arc::clone(&self.shared.inner.lock().durable)
     }
 
-    /// Keeps a copy of every commit from now on, for [`Self::journal`]. Grows without a bound: for
-    /// tests that look at every crash point of a short run.
+    /// Records every commit from now on, for [`Self::journal`]. The record is unbounded: it is for tests that visit every crash point of
+    /// a short run.
     pub fn keep_journal(&self) {
         self.shared.inner.lock().journal.get_or_insert_default();
     }
 
-    /// The commits since [`Self::keep_journal`], each as its batches. The first `n` of them make
-    /// the image that a crash after the `n`th sync leaves.
+    /// The batches of each commit since [`Self::keep_journal`]. The first `n` commits give the image after a crash at the `n`th fsync.
     pub fn journal(&self) -> Vec<Vec<Batch>> {
         self.shared.inner.lock().journal.clone().unwrap_or_default()
     }
 
-    /// Lets the disk hold what belongs to a level, with a sync of its own.
+    /// Raises the disk's format to `level` if it is lower, with an fsync of its own.
     async fn hold(&self, opening: u64, level: Level) -> Result<(), StoreFailure> {
         let mut raised = Batch::new();
         raised.needs(level);
@@ -310,12 +301,12 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Waits until a sync is through: until `due`, and longer as long as the disk is slow.
+    /// Waits for an fsync: until `due` plus the current extra latency, or until a crash.
     async fn wait(&self, opening: u64, due: Instant) {
         loop {
             let changed = self.shared.pace.notified();
             tokio::pin!(changed);
-            // Registered before the pace is read, so that a change in between is not missed.
+            // Registered before the latency is read, so that a change in between is not missed.
             changed.as_mut().enable();
             let due = {
                 let inner = self.shared.inner.lock();
@@ -330,7 +321,7 @@ impl SimDisk {
         }
     }
 
-    /// What an opened store reads.
+    /// The image that an open store reads. Fails if the disk has crashed since that store was opened.
     fn live(&self, opening: u64) -> Result<Arc<Image>, StoreFailure> {
         let inner = self.shared.inner.lock();
         inner.check_open(opening)?;
@@ -355,7 +346,7 @@ impl Inner {
         Crashed { unsynced, kept }
     }
 
-    /// The first batches of the open commit become durable, the others are gone.
+    /// Makes the first `kept` batches of the commit in flight durable, and drops the others.
     fn keep_unsynced(&mut self, kept: usize) {
         let mut batches = std::mem::take(&mut self.unsynced);
         batches.truncate(kept);

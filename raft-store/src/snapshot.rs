@@ -31,10 +31,10 @@ use crate::store::record;
 use crate::store::spool::{Cursor, SpoolFile};
 use crate::store::{Limit, Reads, StoreFailure, Table};
 
-/// Bytes of one chunk on the network.
+/// The maximum size of a chunk on the network.
 pub const CHUNK_BYTES: usize = 256 * 1024;
 
-/// The longest value accepted from another node: far above any record, far below what would hurt.
+/// The longest value accepted from another node: far above any real record, but a harmless allocation.
 const VALUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 const META_BYTES_MAX: usize = 1024 * 1024;
 
@@ -48,13 +48,13 @@ const PAGE: Limit = Limit {
 /// A snapshot, as openraft passes it.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
-/// What openraft carries for a snapshot.
+/// The payload of a snapshot, which is opaque to openraft.
 #[derive(Debug)]
 pub struct SnapshotData(Source);
 
 #[derive(Debug)]
 enum Source {
-    /// The durable state of a shard, whenever it is asked for.
+    /// The durable state of a shard, read only when the snapshot is spooled.
     Live(Arc<ShardState>),
     /// A verified stream. Boxed, because it would double the size of the 4,096 commands that openraft preallocates per shard.
     Spooled(Box<SpooledSnapshot>),
@@ -73,7 +73,7 @@ impl SnapshotData {
         })
     }
 
-    /// The snapshot as a stream.
+    /// Returns the snapshot as a stream, spooling the shard's durable state if necessary.
     pub async fn spool(self) -> io::Result<SpooledSnapshot> {
         match self.0 {
             Source::Spooled(spooled) => Ok(*spooled),
@@ -95,17 +95,17 @@ pub struct SpooledSnapshot {
 }
 
 impl SpooledSnapshot {
-    /// What a store must be able to hold that takes the state.
+    /// The store format that the snapshot's records need.
     pub(crate) fn level(&self) -> Level {
         self.level
     }
 
-    /// What the snapshot is of.
+    /// The last log id and the membership of the spooled state.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.meta
     }
 
-    /// Bytes of the stream.
+    /// The length of the stream.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -119,13 +119,13 @@ impl SpooledSnapshot {
         }
     }
 
-    /// The records after the checked head.
+    /// A reader of the stream's records, positioned after the header.
     pub(crate) fn records(&self) -> io::Result<RecordReader> {
         let (reader, _) = RecordReader::open(&self.file)?;
         Ok(reader)
     }
 
-    /// Runs work that reads the stream.
+    /// Runs blocking work that reads the stream.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -170,7 +170,7 @@ impl SnapshotSteps {
     }
 }
 
-/// Takes a snapshot's stream from another node.
+/// Spools a snapshot stream that arrives from another node.
 #[derive(Debug)]
 pub struct SnapshotReceiver {
     shard: ShardId,
@@ -194,7 +194,7 @@ impl SnapshotReceiver {
         SnapshotSteps(Arc::clone(&self.steps))
     }
 
-    /// Takes the next chunk.
+    /// Appends the next chunk.
     pub async fn write(&mut self, chunk: Bytes) -> io::Result<()> {
         let (file, at, len) = (self.file.clone(), self.at, chunk.len() as u64);
         self.file.run(move || file.write_all_at(&chunk, at)).await?;
@@ -202,7 +202,7 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    /// Checks the whole stream. What comes out is whole, of this shard, and as it was sent.
+    /// Verifies that the stream is complete, belongs to this shard and has the right checksum.
     pub async fn finish(self) -> io::Result<Snapshot> {
         let (shard, file, bytes) = (self.shard, self.file.clone(), self.at);
         let steps = Arc::clone(&self.steps);
@@ -230,7 +230,7 @@ impl SnapshotReceiver {
     }
 }
 
-/// What a stream says of itself before its records.
+/// The header of a stream.
 #[derive(Debug)]
 struct Head {
     level: Level,
@@ -238,7 +238,7 @@ struct Head {
     meta: SnapshotMeta,
 }
 
-/// Reads the records of a stream, checking it on the way.
+/// Reads the records of a stream, and verifies its checksum at the end.
 #[derive(Debug)]
 pub(crate) struct RecordReader {
     from: BufReader<Cursor>,
@@ -272,7 +272,7 @@ impl RecordReader {
         Ok((reader, Head { level, shard, meta }))
     }
 
-    /// The next record; `None` after the last, after the checksum was right.
+    /// The next record; `None` at the end of the stream, once the checksum and the record count are verified.
     pub fn next(&mut self) -> io::Result<Option<(Bytes, Bytes)>> {
         if self.ended {
             return Ok(None);
@@ -343,7 +343,7 @@ fn spool(state: &ShardState) -> io::Result<SpooledSnapshot> {
     };
     let mut written: io::Result<(Level, SnapshotMeta)> = Err(invalid("nothing was read".to_owned()));
     state.store.read(&mut |reads| {
-        // Errors of the spool file leave through `written`, they are no failure of the store.
+        // Errors of the spool file are returned through `written`, because they must not fail the store.
         written = write_state(state, reads, &mut to)?;
         Ok(())
     })?;
@@ -373,7 +373,7 @@ fn write_state(state: &ShardState, reads: &dyn Reads, to: &mut Checked) -> Spool
         last_log_id: applied.log_id,
         last_membership: applied.membership,
     };
-    // Asked for after the view of what is durable was taken, and never falling: no lower than that of the records.
+    // The cluster version is read after the view was opened and never decreases, so it is at least that of the records.
     let level = match state
         .level()
         .and_then(|level| to.head(level, state.shard, &meta).map(|()| level))
@@ -392,7 +392,7 @@ fn write_state(state: &ShardState, reads: &dyn Reads, to: &mut Checked) -> Spool
         };
         from = keys::successor(last);
         for (key, record) in &page {
-            // The tables of idempotency records and of fences, by their tags.
+            // Injected bugs that omit the idempotency records or the fences, identified by their key tags.
             let left_out = match keys::state_inner(key).first() {
                 Some(0x43) => planted!("snapshot_without_dedupe"),
                 Some(0x44..=0x46) => planted!("snapshot_without_fences"),
@@ -459,7 +459,7 @@ impl Checked {
     }
 }
 
-/// A length as the stream holds it; LMDB's values are below 4 GiB.
+/// A length field of the stream. LMDB's values are below 4 GiB.
 fn length(bytes: &[u8]) -> u32 {
     u32::try_from(bytes.len()).unwrap_or(u32::MAX)
 }

@@ -37,9 +37,8 @@ use crate::store::record::{self, RECORD_HEAD};
 use crate::store::spool::Spool;
 use crate::store::{Batch, LateChanges, Limit, Store, StoreFailure, Table, submit_and_wait};
 
-/// Bytes applied and not durable before `apply` waits for the disk. Enough for seconds of a full-speed
-/// shard, so that it bounds memory (per shard), and a leader whose own disk hangs goes on as long as a
-/// quorum of others syncs.
+/// The bytes of flushes in flight at which `apply` blocks (backpressure). It bounds the memory per shard, and covers seconds at
+/// full speed, so that a leader whose own disk stalls keeps serving while a quorum of other nodes fsyncs.
 pub const UNFLUSHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// How long applied records are buffered before a flush. Most messages rewrite the same few records of their channel and shard, and a
@@ -55,27 +54,27 @@ const BATCHES_MAX: usize = 8;
 
 /// Records deleted per batch when a generation is cleared: a few milliseconds of the writer.
 const CLEAR_RECORDS: usize = 4_096;
-/// Bytes looked at per batch when a generation is cleared.
+/// The bytes scanned per batch when a generation is cleared.
 const CLEAR_BYTES: usize = 1024 * 1024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Live {
     pub applied: Applied,
     pub overlay: Overlay,
-    /// Bytes of what was applied since the last batch.
+    /// The bytes applied since the last flush started.
     buffered_bytes: usize,
-    /// Whether anything was applied since, so that a flush is due.
+    /// Whether any entry was applied since the last flush started.
     is_dirty: bool,
 }
 
 impl Live {
-    /// Changes a record, or deletes it.
+    /// Sets a record in the overlay; `None` deletes it.
     pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.buffered_bytes += STATE_PREFIX + key.len() + value.map_or(0, |value| RECORD_HEAD + value.len());
         self.overlay.change(key, value);
     }
 
-    /// Marks the state dirty. Called under the same lock hold as the changes.
+    /// Marks the state dirty. Must be called in the same critical section as the changes.
     pub fn hold(&mut self) -> Buffered {
         Buffered {
             is_first: !std::mem::replace(&mut self.is_dirty, true),
@@ -83,7 +82,7 @@ impl Live {
         }
     }
 
-    /// Takes what was applied since the last batch, if there is anything, with the number of the batch.
+    /// Freezes the changes since the last flush, and returns them with their batch number; `None` if the state is clean.
     fn start_flush(&mut self, shard: ShardId) -> Option<(u64, FlushBatch)> {
         if !std::mem::take(&mut self.is_dirty) {
             return None;
@@ -104,7 +103,7 @@ struct FlushBatch {
     shard: ShardId,
     applied: Applied,
     records: Arc<Records>,
-    /// Of the records as they are stored, and of those that they took the place of.
+    /// The stored size of the records, including values that were overwritten within the batch.
     bytes: usize,
 }
 
@@ -144,7 +143,7 @@ pub(crate) struct Flushed {
     pub failure: Option<StoreFailure>,
 }
 
-/// What the handles of one shard's state share.
+/// The state of one shard, shared by its state machine, readers and snapshots.
 #[derive(Debug)]
 pub(crate) struct ShardState {
     pub shard: ShardId,
@@ -157,7 +156,7 @@ pub(crate) struct ShardState {
     pub digests: Digests,
     /// Advances while a snapshot is spooled, verified or installed.
     pub snapshot_steps: Arc<AtomicU64>,
-    /// The last batch that is durable, whose records may leave the overlay.
+    /// The number of the last durable batch. Batches up to it may leave the overlay.
     durable: Arc<AtomicU64>,
     /// Serialises flushes, so that batches reach the writer in order.
     flush_order: Mutex<()>,
@@ -200,7 +199,7 @@ impl ShardState {
         })
     }
 
-    /// Deletes what interrupted installs have left of other generations.
+    /// Deletes the records of all other generations, which interrupted installs leave behind.
     pub async fn clear_leftovers(&self) -> io::Result<()> {
         let (shard, generation) = (self.shard, self.live.read().applied.generation);
         let before = Leftovers::new(keys::generation(shard, 0), keys::generation(shard, generation));
@@ -220,19 +219,19 @@ impl ShardState {
         Ok(())
     }
 
-    /// Runs `work` over a view that stands still.
+    /// Runs `work` with a consistent view, under the overlay's read lock.
     pub fn with_view<R>(&self, work: impl FnOnce(&LiveView<'_>) -> R) -> R {
         let live = self.live.read();
         work(&LiveView::new(self, &live))
     }
 
-    /// The level of the state; it never falls.
+    /// The cluster version of the state; it never decreases.
     pub fn level(&self) -> io::Result<Level> {
         self.with_view(|view| throng_state::query::level(view))
             .map_err(|error| io::Error::other(error.to_string()))
     }
 
-    /// Takes what is durable out of the overlay. To drop it takes a while, for which the lock should not be held.
+    /// Removes the durable batches from the overlay. Freeing them is slow, so the caller should drop them after releasing the lock.
     pub fn trim(&self, live: &mut Live) -> Vec<Arc<Records>> {
         live.overlay.trim(self.durable.load(Ordering::Acquire))
     }
@@ -243,11 +242,11 @@ impl ShardState {
             self.store.room().await;
             self.start_flush();
             if self.flushed.borrow().waiting_bytes > FLUSH_BYTES {
-                // The disk is to have what came before.
+                // Earlier flushes are still waiting, so request a checkpoint now.
                 self.store.hasten();
             }
         } else if buffered.is_first {
-            // What is held must not keep a store open that nobody else uses: whoever opens it next would find it in use.
+            // The timer holds a weak reference: it must not keep an otherwise unused store open and locked.
             tokio::spawn(flush_later(Arc::downgrade(self)));
         }
         let waits = |flushed: &Flushed| flushed.waiting_bytes >= UNFLUSHED_BYTES_MAX;
@@ -265,7 +264,7 @@ impl ShardState {
         };
         let (bytes, applied) = (buffered.bytes, buffered.applied.clone());
         self.flushed.send_modify(|flushed| flushed.waiting_bytes += bytes);
-        // It must not hold the state, which holds the store: whoever hears of the end may close the store at once, and open it again.
+        // The callback must not hold the state, which holds the store: the notified task may close and reopen the store immediately.
         let (live, durable, flushed) = (
             Arc::clone(&self.live),
             Arc::clone(&self.durable),
@@ -288,14 +287,14 @@ impl ShardState {
         self.store.submit_late(changes, Box::new(on_durable));
     }
 
-    /// Has everything up to an entry written, and waits for that.
+    /// Flushes immediately, and waits until the state up to `upto` is durable.
     pub async fn flush(self: &Arc<Self>, upto: Option<LogId>) -> io::Result<Flushed> {
         self.start_flush();
         self.store.hasten();
         self.wait_flushed(|flushed| flushed.applied.log_id >= upto).await
     }
 
-    /// Waits until the disk is as far as `reached` wants.
+    /// Waits until the flush progress satisfies `reached`, or a flush fails.
     async fn wait_flushed(&self, mut reached: impl FnMut(&Flushed) -> bool) -> io::Result<Flushed> {
         let mut flushed = self.flushed.subscribe();
         let now = flushed
@@ -311,7 +310,7 @@ impl ShardState {
 }
 
 impl Drop for ShardState {
-    /// What is held back is written when the store is closed in order.
+    /// Flushes the write buffer on a clean shutdown.
     fn drop(&mut self) {
         let buffered = self.live.write().start_flush(self.shard);
         if let Some((_, buffered)) = buffered {
@@ -321,11 +320,11 @@ impl Drop for ShardState {
     }
 }
 
-/// Takes batches up to a number out of the overlay of a shard that does not do it itself. Runs on the node's writer, which must not wait
-/// for a reader of one shard.
+/// Removes the batches up to `number` from the overlay of an idle shard; a busy one does that in `apply`. It only tries the lock,
+/// because it runs on the node's writer, which must not wait for one shard's reader.
 fn forget_durable(live: &RwLock<Live>, number: u64) {
     let live = live.try_write().filter(|live| !live.is_dirty);
-    // Dropped after the lock.
+    // The batches are freed after the lock is released.
     let _durable = live.map(|mut live| live.overlay.trim(number));
 }
 

@@ -31,10 +31,10 @@ use tokio::sync::watch;
 use self::export::Selection;
 use self::metrics::StoreMetrics;
 
-/// The longest key; LMDB takes 511 bytes.
+/// The longest key: LMDB's limit.
 pub const KEY_BYTES_MAX: usize = 511;
 
-/// A table of the store. Keys of different tables never meet.
+/// A table of the store. Each has its own key space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Table {
     /// Raft log entries.
@@ -60,33 +60,26 @@ impl fmt::Display for Table {
 pub enum Op {
     /// Sets a value.
     Put {
-        /// The table.
         table: Table,
-        /// The key, 1 to [`KEY_BYTES_MAX`] bytes.
+        /// 1 to [`KEY_BYTES_MAX`] bytes.
         key: Bytes,
-        /// The value.
         value: Bytes,
     },
     /// Removes a key; it may be absent.
     Delete {
-        /// The table.
         table: Table,
-        /// The key.
         key: Bytes,
     },
     /// Removes all keys with `from <= key < to`.
     DeleteRange {
-        /// The table.
         table: Table,
-        /// The first key removed.
         from: Bytes,
-        /// The first key kept.
         to: Bytes,
     },
 }
 
 impl Op {
-    /// Refuses what LMDB refuses, by which a commit fails.
+    /// Rejects the keys that LMDB rejects. Such a key fails the whole commit.
     pub(crate) fn check(&self) -> Result<(), StoreFailure> {
         match self {
             Self::Put { key, .. } if key.len() > KEY_BYTES_MAX => Err(bad_key(key)),
@@ -106,7 +99,7 @@ impl Op {
     }
 }
 
-/// Refuses a key that LMDB does not look for.
+/// Rejects an empty key, which LMDB cannot look up.
 pub(crate) fn check_key(key: &[u8]) -> Result<(), StoreFailure> {
     if key.is_empty() { Err(bad_key(key)) } else { Ok(()) }
 }
@@ -116,7 +109,7 @@ fn bad_key(key: &[u8]) -> StoreFailure {
     StoreFailure::new(FailureKind::Io, text)
 }
 
-/// Changes that become durable together or not at all, in their order.
+/// An ordered list of changes that become durable atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     ops: Vec<Op>,
@@ -142,7 +135,7 @@ impl Batch {
         Self::default()
     }
 
-    /// An empty batch with room for so many changes.
+    /// An empty batch with capacity for this number of changes.
     pub fn with_capacity(changes: usize) -> Self {
         Self {
             ops: Vec::with_capacity(changes),
@@ -150,37 +143,34 @@ impl Batch {
         }
     }
 
-    /// Lets the batch wait for company: nobody waits for it to be durable, so it rides with the next
-    /// batch that somebody does wait for, and is written alone after
-    /// [`LINGER`](crate::store::group_commit::LINGER). Its place in the order stays.
+    /// Marks the batch as not urgent: it shares the commit of the next urgent batch, or is committed after
+    /// [`LINGER`](crate::store::group_commit::LINGER) if none arrives. It keeps its place in the submission order.
     #[must_use]
     pub fn lingering(mut self) -> Self {
         self.lingers = true;
         self
     }
 
-    /// Whether the batch may wait for company.
+    /// Whether the batch is [lingering](Self::lingering).
     pub fn lingers(&self) -> bool {
         self.lingers
     }
 
-    /// Says that something of a level is in the batch. The store lets its folder hold that level before it writes the
-    /// batch, also if there is no change in it.
+    /// Declares that the batch contains data of this cluster version. The store raises its format accordingly before it writes the batch,
+    /// even an empty one.
     pub fn needs(&mut self, level: Level) {
         self.level = self.level.max(level);
     }
 
-    /// The highest level of which something is in it.
+    /// The store format that the batch needs.
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// Sets a value.
     pub fn put(&mut self, table: Table, key: Bytes, value: Bytes) {
         self.push(Op::Put { table, key, value });
     }
 
-    /// Removes a key.
     pub fn delete(&mut self, table: Table, key: Bytes) {
         self.push(Op::Delete { table, key });
     }
@@ -205,13 +195,13 @@ impl Batch {
         self.bytes
     }
 
-    /// Whether there is no change in it.
+    /// Whether the batch has no changes.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
     }
 }
 
-/// What kind of trouble the store has.
+/// The cause of a [`StoreFailure`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
     /// The disk, a quota or the store's map is full.
@@ -224,18 +214,16 @@ pub enum FailureKind {
     Closed,
 }
 
-/// The store could not read or write. After a failed write it stays failed until it is opened anew.
+/// The store could not read or write. After a failed write it stays failed until it is reopened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the store has failed: {text}")]
 pub struct StoreFailure {
-    /// What kind of trouble.
     pub kind: FailureKind,
-    /// What the system said.
+    /// A description, usually with the error of the OS or of LMDB.
     pub text: Arc<str>,
 }
 
 impl StoreFailure {
-    /// A failure.
     pub fn new(kind: FailureKind, text: impl Into<Arc<str>>) -> Self {
         Self {
             kind,
@@ -254,18 +242,16 @@ impl From<StoreFailure> for io::Error {
     }
 }
 
-/// How much a scan returns at most. The record that reaches `bytes` is still returned, so that a
-/// scan of a range that holds something is never empty.
+/// The limits of a scan. The record that reaches `bytes` is still returned, so that a scan of a non-empty range always makes progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limit {
-    /// Records.
     pub records: usize,
     /// Bytes of keys and values.
     pub bytes: usize,
 }
 
 impl Limit {
-    /// At most so many records, of any size.
+    /// A limit on the number of records only.
     pub fn records(records: usize) -> Self {
         Self {
             records,
@@ -293,9 +279,9 @@ pub trait Reads {
 /// made the store fail. It runs on the writer's thread, so it must be short and must not block.
 pub type OnDurable = Box<dyn FnOnce(Result<(), StoreFailure>) + Send>;
 
-/// A batch that is made when its turn has come.
+/// A batch that is built lazily, when it is about to be written.
 pub struct LateChanges {
-    /// About how many bytes it will have.
+    /// The estimated size of the batch.
     pub(crate) bytes: usize,
     make: Box<dyn FnOnce() -> Batch + Send>,
 }
@@ -309,7 +295,7 @@ impl fmt::Debug for LateChanges {
 }
 
 impl LateChanges {
-    /// `make` runs on a thread of the store, so it must not hold a handle of it: whoever drops the last one waits for that thread.
+    /// `make` runs on a thread of the store, so it must not hold a handle of the store: dropping the last one joins that thread.
     pub fn new(bytes: usize, make: impl FnOnce() -> Batch + Send + 'static) -> Self {
         Self {
             bytes,
@@ -317,50 +303,45 @@ impl LateChanges {
         }
     }
 
-    /// The batch.
+    /// Builds the batch.
     pub fn make(self) -> Batch {
         (self.make)()
     }
 }
 
-/// A future of the store.
 pub type StoreFuture<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// An ordered key-value store of one node.
 ///
-/// * Batches become durable in the order of [`submit`](Self::submit), each as a whole, and their
-///   callbacks run in that order.
-/// * A batch that [lingers](Batch::lingering) becomes durable with the next one that does not, or by
-///   itself soon.
-/// * [Late](Self::submit_late) batches come after all that was submitted before them, and maybe after later ones.
-/// * A batch is visible to reads not before it is durable, and at the latest when its callback runs.
-/// * Nothing of a level above [`level`](Self::level) is ever on the disk: the store raises it durably before it writes a batch
-///   that [needs](Batch::needs) more. So a build that does not know the level can refuse the store as a whole.
+/// * Batches become durable atomically and in the order of [`submit`](Self::submit), and their callbacks run in that order.
+/// * A batch that [lingers](Batch::lingering) becomes durable with the next one that does not, or after a short delay.
+/// * A [late](Self::submit_late) batch is written after all earlier batches, and possibly after later ones too.
+/// * A batch becomes visible to reads after it is durable, and before its callback runs.
+/// * The disk never has data of a cluster version above [`level`](Self::level): the store durably raises its format before it writes a
+///   batch that [needs](Batch::needs) a higher one. So a release that does not know the format can refuse the whole store.
 /// * After one failed commit nothing is ever reported durable again.
 pub trait Store: fmt::Debug + Send + Sync + 'static {
-    /// Runs `work` over one consistent view of everything durable. The view must not be held for
-    /// long: pages freed meanwhile cannot be used again.
+    /// Runs `work` with one consistent view of all durable data. It should be short, because pages freed meanwhile cannot be reused.
     fn read(&self, work: &mut dyn FnMut(&dyn Reads) -> Result<(), StoreFailure>) -> Result<(), StoreFailure>;
 
-    /// Queues a batch. Never blocks; whoever produces in a loop awaits [`room`](Self::room) first.
+    /// Queues a batch without blocking. A producer that submits in a loop must await [`room`](Self::room) first.
     fn submit(&self, batch: Batch, on_durable: OnDurable);
 
-    /// Queues changes that could be made again from what is durable: to lose them costs that work. So they need not be written
-    /// twice, and may become durable up to some seconds later than what is submitted after them. They do so in their own order,
-    /// each after everything that was submitted before it, and cannot be read until then.
+    /// Queues changes that can be recomputed from durable data, so they may bypass the WAL and become durable seconds after later batches.
+    /// Late changes keep their order, follow all earlier batches, and cannot be read until they are durable.
     ///
-    /// Whoever submits other changes of the same keys waits with [`settle`] first. Late changes must not need a higher level than the store has.
+    /// Call [`settle`] before submitting other changes to the same keys. Late changes must not need a higher format than the store has.
     fn submit_late(&self, changes: LateChanges, on_durable: OnDurable) {
         self.submit(changes.make().lingering(), on_durable);
     }
 
-    /// Has what was submitted [late](Self::submit_late) written now.
+    /// Requests that the pending [late](Self::submit_late) changes be written now.
     fn hasten(&self) {
-        // Does not linger, and takes along what does.
+        // An urgent batch also commits the lingering ones before it.
         self.submit(Batch::new(), Box::new(|_| {}));
     }
 
-    /// The highest level of which something may be in the store; it never falls.
+    /// The store's format: the highest cluster version whose data it may contain. It never decreases.
     fn level(&self) -> Level;
 
     /// [`export`](Self::export) of all records into a file.
@@ -380,10 +361,9 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Resolves when the queue is below its bound, or the store has failed.
     fn room(&self) -> StoreFuture<'_>;
 
-    /// Tells when and why the store has failed.
+    /// Subscribes to the store's failure.
     fn failure(&self) -> watch::Receiver<Option<StoreFailure>>;
 
-    /// The store's counters.
     fn metrics(&self) -> &StoreMetrics;
 
     /// [`Reads::get`] in a view of its own.
@@ -417,7 +397,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Waits until everything that was submitted before is durable, also what is [late](Store::submit_late).
+/// Waits until everything submitted so far is durable, including [late](Store::submit_late) changes.
 pub async fn settle(store: &dyn Store) -> Result<(), StoreFailure> {
     let (done, durable) = tokio::sync::oneshot::channel();
     when_settled(
@@ -430,7 +410,7 @@ pub async fn settle(store: &dyn Store) -> Result<(), StoreFailure> {
     durable.await.unwrap_or_else(|_| Err(closed()))
 }
 
-/// The same for whoever does not wait in a task.
+/// Like [`settle`], but with a callback, for callers outside async code.
 pub(crate) fn when_settled(store: &dyn Store, told: OnDurable) {
     store.submit_late(LateChanges::new(0, Batch::new), told);
     store.hasten();

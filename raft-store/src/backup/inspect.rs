@@ -18,7 +18,7 @@ use crate::store::keys::{self, Meta};
 use crate::store::record::{self, RecordError};
 use crate::store::{Limit, Reads, Records, Store, StoreFailure, Table};
 
-/// Records read at once.
+/// The size of one scan.
 const PAGE: Limit = Limit {
     records: usize::MAX,
     bytes: 4 * 1024 * 1024,
@@ -27,10 +27,8 @@ const PAGE: Limit = Limit {
 /// A store cannot be inspected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InspectError {
-    /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreFailure),
-    /// A record is damaged.
     #[error(transparent)]
     Record(#[from] RecordError),
 }
@@ -40,7 +38,6 @@ pub enum InspectError {
 pub struct At {
     /// The term of the leader that proposed the entry.
     pub term: u64,
-    /// Its index.
     pub index: u64,
 }
 
@@ -50,40 +47,35 @@ impl fmt::Display for At {
     }
 }
 
-/// What a replica has voted.
+/// A replica's persisted vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Voted {
-    /// The term.
     pub term: u64,
-    /// For whom.
+    /// The member id of the candidate.
     pub node: u64,
     /// Whether that node is known to have won the term.
     pub committed: bool,
 }
 
-/// What an entry of the log is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
-    /// The mark a new leader begins its term with.
+    /// The no-op entry with which a new leader starts its term.
     Blank,
     /// A command of the state machine.
     Command,
-    /// Who the voters are.
+    /// A membership configuration.
     Membership,
 }
 
-/// One entry of the log.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Where it stands.
     pub at: At,
-    /// What it is.
     pub kind: EntryKind,
-    /// Its payload; for a command what `throng_state::Command::decode` reads.
+    /// For a command, the input of `throng_state::Command::decode`.
     pub payload: Bytes,
 }
 
-// Bodies of messages do not belong into failures and logs.
+// Message bodies must not appear in errors or logs.
 impl fmt::Debug for LogEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { at, kind, payload } = self;
@@ -96,20 +88,18 @@ impl fmt::Debug for LogEntry {
     }
 }
 
-/// All that a store holds of one shard.
+/// A dump of one shard's data in a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
-    /// The shard.
     pub shard: ShardId,
-    /// The vote.
     pub vote: Option<Voted>,
-    /// How far the replica knew the log to be committed. It may lag behind the truth by any length.
+    /// The persisted commit position. It may lag arbitrarily far behind the real one.
     pub committed: Option<At>,
     /// The last entry that was removed from the beginning of the log.
     pub purged: Option<At>,
     /// The last entry whose effect is in `state`.
     pub applied: Option<At>,
-    /// How many snapshots from other nodes were installed.
+    /// The current generation of the state, which each snapshot install increments.
     pub generation: u32,
     /// The log, ascending.
     pub log: Vec<LogEntry>,
@@ -117,7 +107,7 @@ pub struct Replica {
     pub state: Records,
 }
 
-/// The shards that a store holds anything of that was ever voted, logged or applied.
+/// The shards that have a metadata record in the store, such as a vote or an applied position.
 pub fn shards(reads: &dyn Reads) -> Result<Vec<ShardId>, InspectError> {
     let mut shards = Vec::new();
     let mut from = Bytes::from_static(&[0]);
@@ -136,7 +126,7 @@ pub fn shards(reads: &dyn Reads) -> Result<Vec<ShardId>, InspectError> {
     }
 }
 
-/// The last entry that a replica has logged or applied; `None` if it is empty. The entry at index 0 only names the founders.
+/// The last entry that a replica has logged or applied; `None` if it has none after the initial membership entry at index 0.
 pub(crate) fn log_end(reads: &dyn Reads, shard: ShardId) -> Result<Option<At>, InspectError> {
     let applied = read_meta::<Applied>(reads, shard, Meta::Applied)?.unwrap_or_default();
     let mut end = applied.log_id.map(at);
@@ -149,14 +139,14 @@ pub(crate) fn log_end(reads: &dyn Reads, shard: ShardId) -> Result<Option<At>, I
     Ok(end.filter(|end| end.index > 0))
 }
 
-/// Everything of one shard. An unknown shard is an empty one.
+/// Dumps one shard. An unknown shard gives an empty replica.
 pub fn shard(reads: &dyn Reads, shard: ShardId) -> Result<Replica, InspectError> {
     let mut state = Records::new();
     let replica = outline(reads, shard, |entry| entry, |key, value| state.push((key, value)))?;
     Ok(Replica { state, ..replica })
 }
 
-/// Reads everything of a shard, and holds no records of the state: each is given to `take`. Of the log it holds what `keep` leaves.
+/// Like [`shard`], but passes each state record to `take` instead of collecting it, and maps each log entry through `keep`.
 pub(crate) fn outline(
     reads: &dyn Reads,
     shard: ShardId,
@@ -177,11 +167,11 @@ pub(crate) fn outline(
     })
 }
 
-/// Everything of every shard of a store, in one consistent view.
+/// Dumps all shards of a store from one consistent view.
 pub fn replicas(store: &dyn Store) -> Result<Vec<Replica>, InspectError> {
     let mut found = Ok(Vec::new());
     store.read(&mut |reads| {
-        // Damaged records leave through `found`, they are no failure of the store.
+        // Corrupt records are returned through `found`, because they must not fail the store.
         found = shards(reads).and_then(|all| all.into_iter().map(|one| shard(reads, one)).collect());
         Ok(())
     })?;
@@ -189,28 +179,27 @@ pub fn replicas(store: &dyn Store) -> Result<Vec<Replica>, InspectError> {
 }
 
 impl Replica {
-    /// The last entry that this replica has stored or, by a snapshot, stands for.
+    /// The last entry in the log, or the last purged one if that is later.
     pub fn last(&self) -> Option<At> {
         let logged = self.log.last().map(|entry| entry.at);
         logged.max(self.purged)
     }
 
-    /// Where a record of the state machine lies in the table of states, and how it is framed there: for whoever
-    /// fills the store of a node that does not run.
+    /// The key and the framed value under which a state machine record is stored. For callers that fill the store of a stopped node.
     pub fn framed(&self, key: &[u8], value: &[u8]) -> (Bytes, Bytes) {
         let full = keys::state(self.shard, self.generation, key);
         let record = record::seal(&full, value);
         (full, record)
     }
 
-    /// An entry of the log.
+    /// The log entry at `index`.
     pub fn entry(&self, index: u64) -> Option<&LogEntry> {
         let first = self.log.first()?.at.index;
         let place = usize::try_from(index.checked_sub(first)?).ok()?;
         self.log.get(place)
     }
 
-    /// What must hold of a replica at any moment, also right after a crash; says what does not.
+    /// Checks the invariants that hold at all times, even right after a crash. The error describes the first violation.
     pub fn check(&self) -> Result<(), String> {
         let shard = self.shard;
         let mut before = self.purged;
@@ -235,7 +224,7 @@ impl Replica {
                 "shard {shard}: purged {purged:?}, applied only {applied:?}"
             ));
         }
-        // An installed snapshot may be ahead of the log; what was applied from the log may not.
+        // An installed snapshot may be ahead of the log, but state that was applied from the log may not.
         if self.generation == 0 && self.applied > self.last() {
             let (applied, last) = (self.applied, self.last());
             return Err(format!(
@@ -267,7 +256,7 @@ fn voted(vote: &Vote) -> Voted {
     }
 }
 
-/// A small record.
+/// Reads and decodes a metadata record.
 pub(super) fn read_meta<T: Encodable>(
     reads: &dyn Reads,
     shard: ShardId,
@@ -331,7 +320,7 @@ fn state(
     })
 }
 
-/// The checked payloads of a range, in order.
+/// Visits the records of a range in order, after verifying their checksums.
 fn each(
     reads: &dyn Reads,
     table: Table,

@@ -20,24 +20,22 @@ use crate::lmdb::read_only::ReadOnlyStore;
 use crate::store::folder::{FORMAT_FILE, OpenError};
 use crate::store::{Reads, Store as _, StoreFailure};
 
-/// What a whole store holds.
+/// A summary of a verified store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Holding {
-    /// The level that a release must know to open it.
+    /// The store's format: the cluster version that a release must support to open it.
     pub level: u16,
     /// Shards of all planes.
     pub shards: usize,
-    /// Users that apps have named.
+    /// Registered users of all apps.
     pub users: u64,
-    /// Groups.
     pub groups: u64,
-    /// Channels.
     pub channels: u64,
     /// Messages, and changes to them.
     pub entries: u64,
     /// Records of all kinds.
     pub records: u64,
-    /// The last entry of each shard's log: everything up to there is in it.
+    /// The index of the last log entry of each shard.
     #[serde(default)]
     pub ends: BTreeMap<u32, u64>,
 }
@@ -60,28 +58,26 @@ pub struct Contents {
     pub without_quorum: Vec<ShardId>,
 }
 
-/// A store is not whole, or cannot be looked at.
+/// A store is corrupt, or cannot be verified.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
-    /// There is no store.
     #[error("{0} contains no store")]
     NoStore(PathBuf),
-    /// It cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// Something cannot be read.
+    /// A record is corrupt or unreadable.
     #[error(transparent)]
     Damaged(#[from] InspectError),
-    /// The map of the cluster cannot be read.
+    /// The cluster map or the placement cannot be decoded.
     #[error(transparent)]
     Map(#[from] ApplyError),
-    /// Every record is whole, and they do not fit together.
+    /// All records are intact, but a shard violates an invariant or is missing.
     #[error("{0}")]
     Incomplete(String),
 }
 
 impl VerifyError {
-    /// Whether the store is damaged. Else it may be whole, and cannot be looked at now or by this build.
+    /// Whether the store is corrupt. Other errors, such as a lock or a newer format, only prevented the verification.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::NoStore(_) => false,
@@ -97,12 +93,12 @@ impl VerifyError {
     }
 }
 
-/// Whether a folder is that of a store, whole or not.
+/// Whether a directory has a `FORMAT` file. The store in it may still be corrupt or unfinished.
 pub fn is_store(dir: &Path) -> bool {
     dir.join(FORMAT_FILE).is_file()
 }
 
-/// Reads everything in the folder of a store that nobody has open.
+/// Verifies all pages and records of a store that no node has open.
 pub fn verify(dir: &Path) -> Result<Holding, VerifyError> {
     verify_contents(dir).map(|contents| contents.holding)
 }

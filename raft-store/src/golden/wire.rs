@@ -11,9 +11,9 @@ use super::{SHARD, compare, unhex};
 use crate::raft::types::{CommandBytes, Entry, Vote, log_id};
 use crate::raft::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 
-/// What every version says: a name and its bytes on each line.
+/// The messages of all wire versions, one name and its hex bytes per line.
 const WIRE_1: &str = include_str!("../../tests/golden/wire-1.txt");
-/// What came with version 9.
+/// The messages that wire version 9 added.
 const WIRE_9: &str = include_str!("../../tests/golden/wire-9.txt");
 
 fn vote() -> Vote {

@@ -197,7 +197,7 @@ impl Disk {
         self.progress.lock().failure.clone()
     }
 
-    /// Writes nothing more to LMDB.
+    /// Fails the store permanently: nothing more is written to LMDB. The first failure is kept.
     pub fn fail(&self, failure: StoreFailure) {
         let first = self.progress.lock().failure.get_or_insert(failure).clone();
         self.changed.notify_all();
@@ -216,7 +216,7 @@ impl Disk {
         })
     }
 
-    /// Waits until LMDB has everything that is durable now. After a failure it may lack late changes, which can be made again.
+    /// Waits until LMDB has everything that is durable now. After a failure it may lack late changes, which can be recomputed.
     pub fn settle(&self) -> Result<(), StoreFailure> {
         let last = self.wal.lock().as_ref().map_or(0, |wal| wal.last.lsn);
         let mut progress = self.progress.lock();
@@ -298,7 +298,7 @@ impl Disk {
     /// Commits a group straight to LMDB, after a checkpoint of everything before it.
     fn write_through(&self, ops: &[&Op]) -> Result<(), StoreFailure> {
         self.settle()?;
-        // Late changes may have failed, which does not matter to a copy.
+        // `settle` ignores a failure of late changes, which is harmless only for a backup.
         if let Some(failure) = self.failure() {
             return Err(failure);
         }

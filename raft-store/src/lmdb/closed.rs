@@ -9,7 +9,7 @@ use crate::lmdb::wal_position::WalPosition;
 use crate::store::folder::{self, OpenError};
 use crate::wal;
 
-/// A store that nobody can open as long as this lives.
+/// The lock on a store that is not open. It cannot be opened until this is dropped.
 #[derive(Debug)]
 pub struct ClosedStore {
     dir: PathBuf,
@@ -17,7 +17,7 @@ pub struct ClosedStore {
 }
 
 impl ClosedStore {
-    /// Keeps others out of a folder; `None` if there is no store in it, or one whose making was interrupted.
+    /// Locks the directory; `None` if it contains no store, or one whose creation was interrupted.
     pub fn lock(dir: &Path) -> Result<Option<Self>, OpenError> {
         if !dir.join(folder::DATA).exists() {
             return Ok(None);
@@ -29,24 +29,24 @@ impl ClosedStore {
         }))
     }
 
-    /// Bytes of its data.
+    /// The size of LMDB's data file, or 0 if it is unknown.
     pub fn bytes(&self) -> u64 {
         let file = self.dir.join(folder::DATA).join(pages::FILE);
         file.metadata().map_or(0, |file| file.len())
     }
 
-    /// Reads all that is there, and says what is damaged.
+    /// Runs the full integrity check, and returns the corruption that it finds.
     pub fn check(&self) -> Result<Option<Damage>, OpenError> {
         check(&self.dir, false)
     }
 }
 
-/// What is wrong with a store.
+/// The kind of corruption in a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Damage {
-    /// Records, each of which is refused when it is read.
+    /// Single records are corrupt. Reading one of them fails.
     Records(String),
-    /// What leads to records: a store that is opened all the same may hide some of them.
+    /// The page structure, the WAL or the `FORMAT` file is corrupt. If the store is opened anyway, records may be silently missing.
     Pages(String),
 }
 
@@ -65,7 +65,7 @@ pub fn missing_wal(dir: &Path) -> Option<String> {
     wal::missing(dir)
 }
 
-/// Looks through a store, whose lock the caller has. `without_wal` accepts a damaged WAL.
+/// Checks a store whose lock the caller holds. `without_wal` accepts a damaged WAL.
 fn check(dir: &Path, without_wal: bool) -> Result<Option<Damage>, OpenError> {
     let data = dir.join(folder::DATA);
     let pages = |reason: String| Ok(Some(Damage::Pages(reason)));
@@ -86,7 +86,7 @@ fn check(dir: &Path, without_wal: bool) -> Result<Option<Damage>, OpenError> {
             let damaged = checked.damaged.map(|corruption| corruption.to_string());
             Ok(damaged.or(folder::noted_damage(dir)?).map(Damage::Records))
         }
-        // The system refuses, and the disk may have everything.
+        // An error such as a missing permission does not mean that the data is corrupt.
         Err(Corruption::Unread { error, .. }) if !folder::is_damage(&error) => {
             Err(OpenError::io(&data, error))
         }
@@ -94,7 +94,7 @@ fn check(dir: &Path, without_wal: bool) -> Result<Option<Damage>, OpenError> {
     }
 }
 
-/// Refuses a store that is not whole. Whoever calls this has its lock.
+/// Returns an error if the store is corrupt. The caller must hold its lock.
 pub(crate) fn refuse_damaged(dir: &Path) -> Result<(), OpenError> {
     refuse(dir, check(dir, false)?)
 }

@@ -18,17 +18,16 @@ use crate::store::{FailureKind, StoreFailure};
 /// The size of the probe. ext4 refuses a whole large folio of up to 2 MiB that does not fit, so a short write can leave that much free.
 const PROBE_BYTES: usize = 8 * 1024 * 1024;
 
-/// How long the disk may take to say why it does not write: a full one says it at once.
+/// How long to wait for the probe. On a full disk it fails immediately.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The failure of a store whose disk has no room, in the system's words.
+/// The failure of a store whose disk is full, with the OS error in its text.
 pub(super) fn failure(why: &io::Error) -> StoreFailure {
     let text = format!("the disk is full: {why}; free space on it and start this node again");
     StoreFailure::new(FailureKind::Full, text)
 }
 
-/// What the system says of a disk or a quota without room, if that is behind an error of the environment in
-/// this folder.
+/// The OS error for a full disk or an exceeded quota, if one of them caused this error of the environment in `folder`.
 pub(super) fn cause(error: &heed::Error, folder: &Path) -> Option<io::Error> {
     let heed::Error::Io(error) = error else {
         return None;
@@ -43,16 +42,16 @@ pub(super) fn cause(error: &heed::Error, folder: &Path) -> Option<io::Error> {
     matches!(kind, io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded).then_some(why)
 }
 
-/// Why nothing can be written into a folder; `None` if something can, or if the disk does not answer.
+/// The error of a probe write to a directory; `None` if the write succeeds or times out.
 fn probe(folder: &Path) -> Option<io::Error> {
     let (answer, answered) = mpsc::sync_channel(1);
     let folder = folder.to_owned();
-    // One for each failure of a disk, which a store has once.
+    // The number of these threads is bounded, because a store stops writing after its first failure.
     thread::spawn(move || drop(answer.send(write_some(&folder))));
     answered.recv_timeout(PROBE_TIMEOUT).ok()?.err()
 }
 
-/// Writes a file that is gone when this returns. Without a sync: a broken disk may take minutes for one.
+/// Writes [`PROBE_BYTES`] to an unlinked file. There is no fsync, which may take minutes on a failing disk.
 fn write_some(folder: &Path) -> io::Result<()> {
     // A file system that is known to be full needs no write, which might not finish in time.
     let space = rustix::fs::statvfs(folder)?;
@@ -89,7 +88,7 @@ mod tests {
             0,
             "nothing is left behind"
         );
-        // A folder that cannot be written to says nothing about room.
+        // A probe that fails for another reason is no evidence of a full disk.
         assert_eq!(found(Errno::IO, &dir.path().join("none")), None);
     }
 }

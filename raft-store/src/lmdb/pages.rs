@@ -21,22 +21,22 @@ use crate::store::record::{self, RecordError};
 
 use layout::{Kind, META_BYTES, Meta, Node, Page, Tree, Value};
 
-/// The file in the folder of an environment.
+/// The name of LMDB's data file.
 pub(crate) const FILE: &str = "data.mdb";
 
-/// Pages that say where everything is; LMDB writes them in turns.
+/// The number of meta pages. They hold the roots of the trees, and commits alternate between them.
 const METAS: u64 = 2;
 
 /// Corruption found in the file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Corruption {
-    /// The disk does not give a page out, or the file ends before it.
+    /// Reading the page failed, or the file ends before it.
     #[error("page {page} cannot be read: {error}")]
     Unread { page: u64, error: io::Error },
-    /// A page is not what was written.
+    /// The page is structurally invalid.
     #[error("page {page}: {what}")]
     Page { page: u64, what: String },
-    /// All pages are in order, and the record in one of them is not what was written.
+    /// The page is valid, but a record in it fails its checksum.
     #[error("page {page}: {error}")]
     Record { page: u64, error: RecordError },
 }
@@ -55,11 +55,11 @@ impl Corruption {
 pub(crate) struct Checked {
     /// The checkpoint position; `None` if the store has no WAL.
     pub wal: Option<WalPosition>,
-    /// A record that is not what was written.
+    /// The first corrupt record, if any.
     pub damaged: Option<Corruption>,
 }
 
-/// Looks through the file in the folder of an environment that nobody has open.
+/// Checks the data file of the environment in `data`, which must not be open.
 pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
     let file = File::open(data.join(FILE)).map_err(|error| Corruption::Unread { page: 0, error })?;
     let (newest, previous) = metas(&file)?;
@@ -119,7 +119,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
             Ok(())
         })?;
     }
-    // What was written last is used or free. With another last page, the file would grow for nothing.
+    // The last page is either in a tree or on the free list. If its number is corrupt, the file would grow needlessly.
     if !walk.is_taken(newest.last) {
         return Err(Corruption::new(newest.last, "the last page is unreachable"));
     }
@@ -129,7 +129,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
 
 /// The meta page of the last commit, and that of the one before it.
 fn metas(file: &File) -> Result<(Meta, Meta), Corruption> {
-    // The size of pages is written in the first.
+    // The first meta page gives the page size, and so the offset of the second.
     let first = read(file, 0, 0, META_BYTES)?;
     let size = Meta::page_bytes(&first).ok_or_else(|| Corruption::new(0, "invalid page size"))?;
     let meta = |number: u64| {
@@ -144,7 +144,7 @@ fn metas(file: &File) -> Result<(Meta, Meta), Corruption> {
         }
     };
     let (even, odd) = (meta(0)?, meta(1)?);
-    // Each commit has the next number, and writes the page of its parity.
+    // Transaction ids are consecutive, and each commit writes the meta page that matches the parity of its id.
     if even.txn.abs_diff(odd.txn) > 1 || even.txn % 2 == 1 || odd.txn % 2 == 0 && odd.txn > 0 {
         let what = format!(
             "inconsistent transaction ids {} and {} in the meta pages",
@@ -166,11 +166,11 @@ fn read(file: &File, page: u64, from: u64, bytes: usize) -> Result<Vec<u8>, Corr
     }
 }
 
-/// How the keys of a tree ascend.
+/// The key order of a tree.
 #[derive(Debug, Clone, Copy)]
 enum Order {
     Bytes,
-    /// Numbers of commits, as this machine writes them.
+    /// Transaction ids in native byte order, as in the free list.
     Number,
 }
 
@@ -185,17 +185,17 @@ impl Order {
 
 type Visit<'v> = dyn FnMut(&mut Walk<'_>, u64, &Node<'_>) -> Result<(), Corruption> + 'v;
 
-/// Keys that a page may have: from the first on, and before the second.
+/// The key range of a page: an inclusive lower and an exclusive upper bound.
 type Bounds<'b> = (Option<&'b [u8]>, Option<&'b [u8]>);
 
-/// A walk through all pages that something leads to.
+/// A traversal of all reachable pages.
 struct Walk<'a> {
     file: &'a File,
-    /// Bytes of a page.
+    /// The page size.
     size: usize,
-    /// The last page.
+    /// The number of the last page.
     last: u64,
-    /// A bit for each page: whether it was come to.
+    /// A bitmap of the pages that were referenced so far.
     taken: Vec<u64>,
     /// The number of overflow pages visited.
     overflow_pages: u64,
@@ -204,7 +204,7 @@ struct Walk<'a> {
 impl<'a> Walk<'a> {
     fn new(file: &'a File, meta: &Meta) -> Result<Self, Corruption> {
         let (size, last) = (meta.page_bytes, meta.last);
-        // No store can grow further, and the bits are to fit into memory.
+        // No store exceeds the map size, and the limit bounds the size of the bitmap.
         if last >= (MAP_BYTES / size) as u64 {
             return Err(Corruption::new(
                 0,
@@ -225,7 +225,7 @@ impl<'a> Walk<'a> {
         word.is_some_and(|bits| bits >> (page % 64) & 1 == 1)
     }
 
-    /// Notes that something leads to these pages, to which nothing else may lead.
+    /// Marks pages as referenced. Fails if one is out of range or was marked before.
     fn take(&mut self, first: u64, count: u64) -> Result<(), Corruption> {
         if first.saturating_add(count) > self.last + 1 {
             let what = format!("it is after the last page, {}", self.last);
@@ -241,7 +241,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Notes the free pages of a node: the commit that freed them is the key.
+    /// Marks the pages of a free list record, whose key is the id of the transaction that freed them.
     fn take_free(&mut self, page: u64, node: &Node<'_>, newest: u64) -> Result<(), Corruption> {
         if layout::number(node.key).is_none_or(|txn| txn > newest) {
             return Err(Corruption::new(
@@ -272,7 +272,7 @@ impl<'a> Walk<'a> {
     fn overflow(&mut self, first: u64, bytes: usize) -> Result<Vec<u8>, Corruption> {
         let corruption = |what: &str| Corruption::new(first, what);
         if first > self.last {
-            // The system refuses to read at some places that no file reaches, which would not look like damage.
+            // A read at a huge offset fails with an OS error that would not be classified as corruption.
             return Err(corruption(&format!("it is after the last page, {}", self.last)));
         }
         let at = first * self.size as u64;
@@ -314,7 +314,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Visits a page and all below it. Returns how many pages lead to others, and how many have records.
+    /// Visits a page and its subtree. Returns the numbers of branch and leaf pages.
     fn page(
         &mut self,
         number: u64,
@@ -358,7 +358,7 @@ impl<'a> Walk<'a> {
         }
         self.prefetch(children.iter().map(|(child, _)| *child));
         for (index, (child, _)) in children.iter().enumerate() {
-            // The first key of such a page is never looked at.
+            // LMDB ignores the first key of a branch page.
             let next = children.get(index + 1).map(|(_, key)| *key);
             if next.is_some_and(|next| !fits(next, low)) {
                 return Err(corruption("its keys are out of order"));
@@ -370,12 +370,12 @@ impl<'a> Walk<'a> {
         Ok((branches, leaves))
     }
 
-    /// Asks the kernel to read these pages ahead.
+    /// Prefetches these pages into the page cache.
     fn prefetch(&self, pages: impl Iterator<Item = u64>) {
         #[cfg(target_os = "linux")]
         for page in pages.filter(|page| *page <= self.last) {
             let size = std::num::NonZeroU64::new(self.size as u64);
-            // Only a hint: whoever reads them waits for them all the same.
+            // Only a hint, so an error does not matter.
             let _ = rustix::fs::fadvise(
                 self.file,
                 page * self.size as u64,
@@ -406,7 +406,7 @@ impl<'a> Walk<'a> {
                     false => Ok(()),
                 };
             }
-            // The commit before the last one is needed no more, so what is wrong with it does no harm.
+            // The previous commit's pages are no longer needed, so corruption in them is harmless.
             let Ok((child, _)) = page.branch(index) else { break };
             (number, depth) = (child, depth - 1);
         }

@@ -37,7 +37,7 @@ impl fmt::Debug for ReadOnlyStore {
 }
 
 impl ReadOnlyStore {
-    /// Opens a store without an integrity check. Of a damaged WAL it has the records before the damage.
+    /// Opens a store without an integrity check. A damaged WAL is replayed up to the first missing record.
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
         Self::open_with(dir, |_| Ok(()))
     }

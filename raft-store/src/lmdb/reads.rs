@@ -23,7 +23,7 @@ pub(super) struct HeedReads<'a> {
 type Stored<'a> = heed::Result<(&'a [u8], &'a [u8])>;
 
 impl HeedReads<'_> {
-    /// The keys of a range; `None` if there are so many. Values are not looked at.
+    /// The keys of a range in LMDB and in the memtable, possibly with duplicates; `None` if there are `max` or more. Reads no values.
     pub fn keys(
         &self,
         table: Table,
@@ -72,8 +72,8 @@ impl HeedReads<'_> {
         }
     }
 
-    /// Puts changed records in the place of those that LMDB has. LMDB may have to wait for the disk, so it is read a page at a time, and
-    /// never while the writer waits for the changes.
+    /// Merges the memtable over LMDB's records. LMDB may block on the disk, so it is read in batches outside the memtable's lock, which
+    /// the writer needs.
     fn join<'t>(
         &self,
         table: Table,
@@ -90,7 +90,7 @@ impl HeedReads<'_> {
             if self.memtable.is_empty() {
                 return Ok(page.records);
             }
-            // What is changed after the last record of the page comes with the next one.
+            // Memtable changes beyond the last key of this batch are merged with the next batch.
             let last = page.records.last().map(|(key, _)| key.clone());
             let (first, end) = match last.filter(|_| !is_last) {
                 Some(last) if back => (last, to.clone()),
@@ -131,7 +131,7 @@ impl Reads for HeedReads<'_> {
     }
 }
 
-/// What a scan has found so far.
+/// The result of a scan, accumulated up to its limit.
 struct Found {
     records: Records,
     bytes: usize,
@@ -157,7 +157,7 @@ impl Found {
         self.records.push((key, value));
     }
 
-    /// Says whether there are no more.
+    /// Adds records until the limit is reached. Returns whether `stored` is exhausted.
     fn take<'t>(&mut self, stored: &mut impl Iterator<Item = Stored<'t>>) -> heed::Result<bool> {
         while !self.is_full() {
             let Some(record) = stored.next() else {
@@ -169,7 +169,7 @@ impl Found {
         Ok(false)
     }
 
-    /// Takes records and changed ones, which count where both have a key.
+    /// Merges stored records and memtable changes until the limit is reached. For equal keys the change wins.
     fn take_joined(&mut self, stored: Records, changed: &mut dyn Iterator<Item = Item<'_>>, back: bool) {
         let mut stored = stored.into_iter();
         let (mut record, mut change) = (stored.next(), changed.next());

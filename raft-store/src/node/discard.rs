@@ -14,7 +14,7 @@ use crate::state::ShardState;
 use crate::store::keys::{self, Meta, STATE_PREFIX};
 use crate::store::{Batch, Limit, Table, submit_and_wait};
 
-/// The small records of a Raft log.
+/// The metadata records of a Raft log.
 const LOG_RECORDS: [Meta; 4] = [Meta::Vote, Meta::Committed, Meta::Purged, Meta::Member];
 
 impl NodeStore {

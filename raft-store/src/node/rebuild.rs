@@ -74,7 +74,7 @@ fn now_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Records looked at together.
+/// The size of one scan of the log or the state.
 const PAGE: Limit = Limit {
     records: usize::MAX,
     bytes: 1024 * 1024,
@@ -100,8 +100,8 @@ fn invalid(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
-/// What a store holds, as far as it matters for this; nothing is changed. Of entries that are not applied yet, only the
-/// times of messages are among it.
+/// Scans a store, without changing it, for the data that a recovery needs. Unapplied log entries contribute only the times of their
+/// messages.
 pub fn remains(store: &NodeStore) -> io::Result<Remains> {
     let mut remains = Remains::default();
     let meta = applied_of(store, META_SHARD)?;
@@ -130,7 +130,7 @@ pub fn log_ends(store: &NodeStore) -> io::Result<BTreeMap<ShardId, LogEnd>> {
     Ok(ends)
 }
 
-/// Has the store be that of a cluster with this one node, which nobody else may have open. Returns the map.
+/// Turns the store into that of a single-node cluster, and returns the new map. Nothing else may use the store meanwhile.
 pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap> {
     rebuild_with(store, node, RecoverOptions::default()).await
 }
@@ -170,7 +170,7 @@ pub async fn rebuild_with(
         submit_and_wait(store.store(), rest).await?;
     }
     let mut batch = change_all(store, &meta, &mut rebuild, usize::MAX).await?;
-    // Older releases know a replica by its node alone.
+    // Older releases identify a replica by its node id alone.
     batch.needs(Level::SECOND);
     Lineages::clear(&mut batch);
     // Shards that were being added, and that no channel uses.
@@ -211,7 +211,7 @@ fn applied_of(store: &NodeStore, shard: ShardId) -> io::Result<Applied> {
     payload.map_or_else(|| Ok(Applied::default()), decode_meta)
 }
 
-/// Applies all that a shard's log holds, and waits until that is on the disk.
+/// Applies all entries in a shard's log, and waits until the state is durable.
 async fn apply_log(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<End> {
     let shard = store
         .shard(id, plane, Arc::new(NoObserver))
@@ -251,7 +251,7 @@ async fn apply_log(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<E
     })
 }
 
-/// Hands out all records of a shard's state, a page at a time.
+/// Iterates over all records of a shard's state, in batches.
 fn pages(
     store: &NodeStore,
     shard: ShardId,
@@ -282,7 +282,7 @@ fn add_all(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut R
     Ok(())
 }
 
-/// Adds what a shard's log holds and its state does not.
+/// Adds the commands in a shard's log that are not applied yet.
 fn add_log(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut Remains) -> io::Result<()> {
     let next = applied.log_id.map_or(0, |at| at.index + 1);
     let (mut from, to) = (keys::log(shard, next), keys::log_end(shard));
@@ -333,7 +333,7 @@ async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild, bytes: 
     Ok(batch)
 }
 
-/// Empties a shard's log, as after a snapshot of its state, in a group of one.
+/// Empties a shard's log as if a snapshot of its state had been installed, and makes `member` the only voter.
 fn reset_log(batch: &mut Batch, end: &End, member: Member, incarnation: Incarnation) {
     let shard = end.shard;
     let index = end.applied.log_id.map_or(0, |at| at.index);

@@ -6,34 +6,33 @@ use std::time::Duration;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 use throng_planted::planted;
 
-/// How fast a shard notices a dead leader.
+/// The timing of a shard's Raft group: failure detection and log compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardTiming {
-    /// Time between beats of a node, of which each so many carry the heartbeats of its shards' groups.
+    /// The interval of node heartbeats (beats). Every [nth](Self::beats_per_heartbeat) beat carries the shards' Raft heartbeats.
     pub heartbeat: Duration,
     /// The shortest election timeout.
     pub election_min: Duration,
-    /// The longest election timeout. It is also the leader's lease: fail-over takes about this
-    /// plus a random part of the range.
+    /// The longest election timeout, and also the leader's lease. A failover takes about this long plus a random part of the range.
     pub election_max: Duration,
     /// Entries between snapshots.
     pub snapshot_every: u64,
-    /// Entries kept after a snapshot, for followers that are a little late.
+    /// Entries kept after a snapshot, for followers that lag slightly.
     pub log_keep: u64,
 }
 
-/// A group that is wedged while its node beats is noticed by the lack of its heartbeats.
+/// Bounds the interval of Raft heartbeats, whose absence reveals a stuck group on a node that still sends beats.
 const BEATS_PER_HEARTBEAT_MAX: u32 = 3;
 
 impl Default for ShardTiming {
     fn default() -> Self {
         Self {
-            // At least two beats fit into the shortest election timeout, so one lost packet has no
-            // group look for a leader; every beat is a wake-up of every node.
+            // At least two beats fit into the shortest election timeout, so one lost packet starts no election. A shorter interval would
+            // cost CPU time: every beat wakes every node.
             heartbeat: Duration::from_millis(150),
             election_min: Duration::from_millis(400),
             election_max: Duration::from_millis(800),
-            // A snapshot only notes that the state is durable; its cost is the purge after it.
+            // A snapshot only records that the state is durable; its cost is the purge after it.
             // 20,000 entries of 300 bytes are 6 MB of log per shard.
             snapshot_every: 20_000,
             // A follower that was away for a few seconds catches up from the log, not by snapshot.
@@ -42,12 +41,12 @@ impl Default for ShardTiming {
     }
 }
 
-/// What a round trip must leave of each time in which it is to fit: a fifth, for the disks and whatever keeps a packet.
+/// The safety margin for disk and queuing delays: a round trip must leave a fifth of the heartbeat timeout unused.
 const RESERVE: u32 = 5;
 
 impl ShardTiming {
-    /// What openraft measures ticks and timeouts of calls by. The heartbeats themselves are sent by the
-    /// node, for all its shards at once; whoever runs a group without a node has this as their interval.
+    /// openraft's `heartbeat_interval`, from which it derives ticks and RPC timeouts. The node sends the heartbeats itself, for all its
+    /// shards at once; only a group that runs without a node sends them at this interval.
     fn interval_ms(self) -> u64 {
         let interval = (2 * self.heartbeat)
             .min(self.election_min * 3 / 4)
@@ -55,14 +54,14 @@ impl ShardTiming {
         millis(interval)
     }
 
-    /// How long a leader waits for the answer to a heartbeat.
+    /// How long a leader waits for the response to a heartbeat.
     pub fn heartbeat_timeout(self) -> Duration {
         Duration::from_millis(self.interval_ms())
     }
 
-    /// The longest round trip between two voters for which these times work. A heartbeat has to be answered before it is
-    /// given up; the answer has to be there when three quarters of the lease are over, of which the time until the next
-    /// heartbeat is one part; and an election, which asks twice, has to end before the next candidate begins one.
+    /// The longest round trip between two voters that this timing tolerates. A heartbeat must be answered before its timeout. The
+    /// response must also arrive within three quarters of the lease, less the interval between heartbeats. And an election, which takes
+    /// two round trips (pre-vote and vote), must end before the next candidate starts one.
     pub fn round_trip_max(self) -> Duration {
         let answered = self.heartbeat_timeout() * (RESERVE - 1) / RESERVE;
         let leased = (self.election_max * 3 / 4).saturating_sub(self.heartbeat * self.beats_per_heartbeat());
@@ -70,8 +69,8 @@ impl ShardTiming {
         answered.min(leased).min(elected)
     }
 
-    /// Beats between two heartbeats of a group: as many as let two heartbeats fit into a lease, so that one
-    /// that is late neither costs a leader its lease nor has followers grant votes.
+    /// The number of beats per Raft heartbeat. Two heartbeats must fit into a lease, so that one late heartbeat neither costs the leader
+    /// its lease nor makes followers grant votes.
     pub fn beats_per_heartbeat(self) -> u32 {
         let fit = millis(self.election_max) / (2 * millis(self.heartbeat).max(1));
         u32::try_from(fit)
@@ -79,14 +78,13 @@ impl ShardTiming {
             .clamp(1, BEATS_PER_HEARTBEAT_MAX)
     }
 
-    /// How long a leader may be silent before its followers look at what is due: longer than between
-    /// two beats, and short enough that a node that asks once a beat has them look again no
-    /// later than a tick after the shortest election timeout.
+    /// How long a leader may be silent before its followers resume ticking. It should exceed the beat interval, and is short enough that a
+    /// node that checks once per beat resumes the ticks in time for the shortest election timeout.
     pub fn patience(self) -> Duration {
         self.election_min.saturating_sub(self.heartbeat + self.tick())
     }
 
-    /// How often a shard looks at what is due: openraft's own part of its interval, 13 of 64.
+    /// The interval at which openraft checks a shard's timers: 13/64 of its heartbeat interval.
     pub fn tick(self) -> Duration {
         Duration::from_millis((self.interval_ms() * 13 / 64).max(1))
     }
@@ -103,20 +101,19 @@ pub fn raft_config(timing: ShardTiming) -> Result<Arc<Config>, ConfigError> {
         heartbeat_interval: timing.interval_ms(),
         election_timeout_min: millis(timing.election_min),
         election_timeout_max: millis(timing.election_max),
-        // A node that was cut off asks before it raises the term, and so disturbs no leader.
+        // A partitioned node polls its peers before it raises the term, and so disrupts no leader.
         enable_pre_vote: Some(true),
         // With the default, a leader restarted after a kill resumes its term without its unflushed
         // tail, reuses log ids for other entries, and acknowledged writes are lost.
         enable_leader_restore: Some(planted!("leader_restore")),
-        // A log that went backwards is a broken disk, never something to follow.
+        // A follower's log that went backwards means a broken disk, and must not be accepted.
         allow_log_reversion: Some(false),
-        // Entries of one append: 512 of 300 bytes stay well below a megabyte, and the log reader
-        // bounds the bytes.
+        // 512 entries of 300 bytes keep an append well below a megabyte; the log reader bounds the bytes.
         max_payload_entries: 512,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(timing.snapshot_every),
         max_in_snapshot_log_to_keep: timing.log_keep,
-        // Purges are range deletes; one per some hundred entries is cheaper than one per entry. Not
-        // more than come between two snapshots, or some would wait for a later one.
+        // One range delete per few hundred entries is cheaper than one per entry. The batch must not exceed the snapshot interval, or
+        // purges would wait for a later snapshot.
         purge_batch_size: timing.snapshot_every.clamp(1, 256),
         // `install_snapshot_timeout` is only a hint to the network, which detects stalls instead.
         ..Config::default()

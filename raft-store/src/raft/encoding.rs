@@ -79,7 +79,7 @@ impl From<At> for LogId {
     }
 }
 
-/// A vote. It always names a node, and says so.
+/// A vote. `node` is always `Some`, and is optional only to keep the encoding stable.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Ballot {
     term: u64,
@@ -112,14 +112,14 @@ impl TryFrom<Ballot> for Vote {
     }
 }
 
-/// Who votes, and all nodes; more than one set of voters while they change.
+/// A membership: the voters and all nodes. A joint configuration has more than one set of voters.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Members {
     voters: Vec<BTreeSet<u64>>,
     nodes: BTreeSet<u64>,
 }
 
-/// Members and the entry that set them.
+/// A membership and the log id of the entry that set it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SetMembers {
     by: Option<At>,

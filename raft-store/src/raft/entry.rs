@@ -13,22 +13,21 @@ const BLANK: u8 = 0;
 const NORMAL: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-/// Bytes before the payload.
+/// The size of the header: term, index and kind.
 pub(crate) const HEAD: usize = 8 + 8 + 1;
 
-/// An entry's bytes are not an entry.
+/// The bytes are not a valid log entry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a log entry cannot be decoded: {0}")]
 pub struct EntryError(pub(crate) String);
 
-/// Encodes an entry.
 pub fn encode(entry: &Entry) -> Bytes {
     let mut bytes = BytesMut::with_capacity(HEAD + weight(entry));
     put(&mut bytes, entry);
     bytes.freeze()
 }
 
-/// Encodes an entry after what is there.
+/// Appends the encoding of an entry to a buffer.
 pub(crate) fn put(bytes: &mut BytesMut, entry: &Entry) {
     bytes.put_u64(entry.log_id.leader_id.term);
     bytes.put_u64(entry.log_id.index);
@@ -66,7 +65,7 @@ pub fn decode(mut bytes: Bytes) -> Result<Entry, EntryError> {
     })
 }
 
-/// What a store must be able to hold that has the entry.
+/// The store format that the entry needs.
 pub(crate) fn level(entry: &Entry) -> Level {
     match &entry.payload {
         EntryPayload::Normal(command) => Command::level_of(&command.0),
@@ -74,7 +73,7 @@ pub(crate) fn level(entry: &Entry) -> Level {
     }
 }
 
-/// About how many bytes of memory an entry's payload takes.
+/// The approximate size of an entry's payload in memory.
 pub(crate) fn weight(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Blank => 0,

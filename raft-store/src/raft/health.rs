@@ -16,11 +16,11 @@ pub(crate) struct Health {
     damage: Damage,
 }
 
-/// What is wrong with a node's store, told by the shard that finds it first.
+/// The first corruption that any shard has found in a node's store.
 pub(crate) type Damage = watch::Sender<Option<String>>;
 
 impl Health {
-    /// Of a shard in a store.
+    /// `damage` is shared by all shards of the store.
     pub fn new(damage: Damage) -> Self {
         Self {
             reason: OnceLock::new(),
@@ -28,7 +28,7 @@ impl Health {
         }
     }
 
-    /// Refuses if the shard has stopped.
+    /// Returns the reason as an error if the replica has stopped.
     pub fn check(&self) -> Result<(), String> {
         match self.reason.get() {
             Some(reason) => Err(reason.clone()),
@@ -41,13 +41,13 @@ impl Health {
         self.check().map_err(io::Error::other)
     }
 
-    /// Stops the shard because of a damaged record.
+    /// Counts a corrupt record, reports it to the store and stops the replica.
     pub fn damaged(&self, store: &dyn Store, error: &RecordError) -> String {
         store.metrics().corrupt_records.fetch_add(1, Ordering::Relaxed);
         self.lacks(&error.to_string())
     }
 
-    /// Stops the shard because something is not in the store that was written.
+    /// Reports lost or corrupt data to the store, and stops the replica.
     pub fn lacks(&self, reason: &str) -> String {
         self.damage.send_if_modified(|told| {
             let is_first = told.is_none();
@@ -57,7 +57,7 @@ impl Health {
         self.stop(reason)
     }
 
-    /// Stops the shard; the first reason stays.
+    /// Stops the replica. Keeps and returns the first reason.
     pub fn stop(&self, reason: &str) -> String {
         let first = self.reason.get_or_init(|| {
             tracing::error!(reason, "stopping the replica");
@@ -66,7 +66,7 @@ impl Health {
         first.clone()
     }
 
-    /// Why the shard has stopped.
+    /// Why the replica has stopped, if it has.
     pub fn reason(&self) -> Option<&str> {
         self.reason.get().map(String::as_str)
     }

@@ -5,26 +5,25 @@
 
 use throng_protocol::ids::NodeId;
 
-/// Bits of an id that are the node's.
+/// The low bits of a member id, which hold the node id.
 const NODE_BITS: u32 = 48;
 
-/// The lives of one generation: how often a replica's disk can be emptied.
+/// The disk incarnations (`life` values) of one generation, which limit how often a replica's disk can be wiped.
 const LIVES_PER_GENERATION: u16 = 32;
 
-/// The largest number that a core node can have.
+/// The largest id of a core node.
 pub const NODE_MAX: NodeId = NodeId((1 << NODE_BITS) - 1);
 
 /// A member of a Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Member {
-    /// The node.
     pub node: NodeId,
-    /// How often the disk of the replica was emptied before, as far as its group knows.
+    /// The incarnation of the replica's disk. It grows when the disk is wiped or the replica is added again.
     pub life: u16,
 }
 
 impl Member {
-    /// One that a group began with.
+    /// A member of a group's initial configuration.
     pub fn first(node: NodeId) -> Self {
         Self { node, life: 0 }
     }
@@ -38,18 +37,18 @@ impl Member {
         Some(Self { node, life })
     }
 
-    /// The next one, after the disk was emptied; `None` if that was too often since the node was added.
+    /// The member that replaces this one after its disk was wiped; `None` if the incarnations of its generation are used up.
     pub fn next(self) -> Option<Self> {
         let life = self.life.checked_add(1)?;
         (!life.is_multiple_of(LIVES_PER_GENERATION)).then_some(Self { life, ..self })
     }
 
-    /// The id by which Raft knows it.
+    /// The id that openraft uses.
     pub fn id(self) -> u64 {
         self.node.0 | u64::from(self.life) << NODE_BITS
     }
 
-    /// The member with an id.
+    /// The inverse of [`Self::id`].
     pub fn of(id: u64) -> Self {
         Self {
             node: NodeId(id & NODE_MAX.0),

@@ -13,11 +13,11 @@ use openraft_rt_tokio::{TokioInstant, TokioRuntime};
 
 use crate::raft::config::ShardTiming;
 
-/// openraft asks its runtime by type, so there is no value that could hold the grid.
+/// Global because openraft calls its runtime through associated functions, without an instance that could hold the grid.
 static GRID: OnceLock<Grid> = OnceLock::new();
 
-/// Puts the ticks of all shards of this process on one grid, from now on and for good. Whoever runs
-/// hosts with clocks of their own in a process leaves it alone.
+/// Aligns the ticks of all shards in this process to one grid, permanently. A process that simulates hosts with separate clocks must
+/// not call it.
 pub fn align_ticks(timing: ShardTiming) {
     GRID.get_or_init(|| Grid {
         origin: TokioInstant::now(),
@@ -25,8 +25,7 @@ pub fn align_ticks(timing: ShardTiming) {
     });
 }
 
-/// Besides ticks openraft waits for a microsecond, in which answers of the disk gather: what is as near
-/// as this is not put off.
+/// Deadlines this close are not rounded: besides its ticks, openraft sleeps for a microsecond to batch IO completions.
 const SOON: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +35,7 @@ struct Grid {
 }
 
 impl Grid {
-    /// The first line of the grid at a moment or behind it.
+    /// Rounds an instant up to the grid.
     fn line(&self, at: TokioInstant) -> TokioInstant {
         let passed = (at - self.origin).as_micros();
         let period = self.period.as_micros().max(1);
@@ -45,7 +44,7 @@ impl Grid {
     }
 }
 
-/// tokio, and the grid.
+/// tokio's runtime, with `sleep_until` deadlines rounded up to the grid.
 #[derive(Debug)]
 pub struct Runtime(TokioRuntime);
 

@@ -5,12 +5,11 @@ use std::fmt;
 use bytes::Bytes;
 use openraft::alias;
 
-/// A command as the log holds it (`throng_state::Command::encode`).
+/// An encoded command (`throng_state::Command::encode`).
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct CommandBytes(pub Bytes);
 
-/// A reply as the state machine gave it (`throng_state::Reply::decode`). Empty for entries that
-/// hold no command.
+/// An encoded reply of the state machine (`throng_state::Reply::decode`). Empty for entries without a command.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct ReplyBytes(pub Bytes);
 
@@ -30,12 +29,11 @@ macro_rules! shown_by_length {
     )*};
 }
 
-// Bodies of messages do not belong into logs, and openraft prints entries.
+// openraft prints entries, and message bodies must not appear in logs.
 shown_by_length!(CommandBytes, ReplyBytes);
 
 openraft::declare_raft_types!(
-    /// What openraft is told about this cluster. Standard leader ids: at most one leader per term,
-    /// and a log id is (term, index).
+    /// openraft's type parameters. Leader ids are those of standard Raft: a term has at most one leader, and a log id is (term, index).
     pub TypeConfig:
         D = CommandBytes,
         R = ReplyBytes,
@@ -47,19 +45,17 @@ openraft::declare_raft_types!(
 
 /// A log id, (term, index).
 pub type LogId = alias::LogIdOf<TypeConfig>;
-/// A vote.
 pub type Vote = alias::VoteOf<TypeConfig>;
-/// A log entry.
 pub type Entry = alias::EntryOf<TypeConfig>;
 /// A membership and the entry that set it.
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
-/// What a snapshot is of.
+/// The last log id and the membership of a snapshot.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 
-/// Which state a shard has; the one record that decides.
+/// The metadata record that selects a shard's current state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Applied {
-    /// The generation that counts.
+    /// The current generation of state records. All others are garbage.
     pub generation: u32,
     /// The last applied entry.
     pub log_id: Option<LogId>,

@@ -15,62 +15,59 @@ use throng_protocol::ids::ShardId;
 use crate::raft::encoding::{DecodeError, decode, encode};
 use crate::raft::types::{TypeConfig, Vote};
 
-/// The version of the wire between nodes whose nodes have not heard of [`RaftAnswer::Draining`].
+/// The cluster wire version that lacks [`RaftAnswer::Draining`].
 const WITHOUT_DRAINING: u16 = 1;
 
 /// A message to a replica of a shard.
 #[derive(Debug, Clone)]
 pub struct RaftRequest {
-    /// The shard.
     pub shard: ShardId,
-    /// The life of the replica's disk that it is meant for: another one has promised nothing of what this one has.
+    /// The disk incarnation of the addressed replica. Another incarnation is not bound by this one's votes and acks.
     pub life: u16,
-    /// What it says.
     pub body: RaftBody,
 }
 
-/// What a message to a replica says.
+/// The kinds of Raft RPCs.
 #[derive(Debug, Clone)]
 pub enum RaftBody {
-    /// Entries, or none: a heartbeat.
+    /// `AppendEntries`; without entries, a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
-    /// A candidate asks for a vote.
+    /// `RequestVote`.
     Vote(VoteRequest<TypeConfig>),
-    /// A candidate-to-be asks whether it would get one.
+    /// Checks whether a vote would be granted, without raising the term.
     PreVote(VoteRequest<TypeConfig>),
-    /// A leader hands its office over.
+    /// A leadership transfer.
     Transfer(TransferLeaderRequest<TypeConfig>),
-    /// A snapshot begins; one that was on its way from the same node is given up.
+    /// Starts a snapshot transfer, and aborts an unfinished one from the same node.
     SnapshotBegin,
-    /// The bytes of it that come next.
+    /// The next part of the snapshot stream.
     SnapshotChunk {
-        /// How many came before them.
+        /// The position of `bytes` in the stream.
         offset: u64,
-        /// The bytes.
         bytes: Bytes,
     },
-    /// It is complete.
+    /// Completes the snapshot transfer.
     SnapshotEnd {
         /// The vote of the leader that sent it.
         vote: Vote,
     },
-    /// Asks how the replica stands, whichever life its disk is in.
+    /// Queries the replica's [`Stand`], regardless of its disk incarnation.
     Look,
-    /// The replica of an emptied disk asks a leader to become a member.
+    /// A request to the leader to admit an empty replica as a member.
     Join {
-        /// Its life, once it has been told.
+        /// The replica's disk incarnation, once the leader has assigned it.
         life: Option<u16>,
     },
 }
 
-/// How a replica stands to its Raft group.
+/// The bootstrap state of a replica, as reported to peers that are joining.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stand {
-    /// Its store is new: the group may not exist yet, or the disk was emptied.
+    /// The replica is empty: the group may not exist yet, or the disk was wiped.
     New,
-    /// All others were new as well when it asked: it waits for the group to be formed.
+    /// The replica is a founding member and waits for the group to be initialized, having found all its peers empty too.
     Founds,
-    /// The group exists, and it holds something of it.
+    /// The group exists, and the replica has some of its log.
     Holds,
 }
 
@@ -83,29 +80,29 @@ pub enum RaftAnswer {
     Vote(VoteResponse<TypeConfig>),
     /// To [`RaftBody::Transfer`].
     Transfer(TransferLeaderResponse<TypeConfig>),
-    /// The beginning or a chunk of a snapshot was taken.
+    /// To [`RaftBody::SnapshotBegin`] and [`RaftBody::SnapshotChunk`].
     SnapshotChunk,
     /// To [`RaftBody::SnapshotEnd`].
     SnapshotInstalled {
         /// The vote of the replica.
         vote: Vote,
     },
-    /// The replica cannot take it: it is not here, or has stopped, or the message makes no sense.
+    /// The request failed, for example because the replica is absent or stopped, or the request is invalid.
     Failed(String),
-    /// The node is stopping and takes no leadership over.
+    /// The node is shutting down and refuses a leadership transfer.
     Draining,
     /// To [`RaftBody::Look`].
     Stands(Stand),
     /// To [`RaftBody::Join`].
     Joins {
-        /// The life that the replica has, or is to take.
+        /// The disk incarnation that the replica has, or must adopt.
         life: u16,
-        /// Whether it has its vote, and the one before it has none any more.
+        /// Whether the replica is a voter, and its predecessor no longer is.
         votes: bool,
     },
 }
 
-/// Bytes are not a message of this module.
+/// The bytes are not a valid Raft message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a Raft message is malformed: {0}")]
 pub struct WireError(String);
@@ -117,19 +114,17 @@ impl From<DecodeError> for WireError {
 }
 
 impl RaftRequest {
-    /// The message as bytes.
     pub fn encode(&self) -> Bytes {
         encode(self)
     }
 
-    /// Reads a message.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         Ok(decode(bytes)?)
     }
 }
 
 impl RaftAnswer {
-    /// The answer as bytes for a connection of a version of the wire between nodes.
+    /// Encodes the answer for a connection with the given cluster wire version.
     pub fn encode(&self, version: u16) -> Bytes {
         match self {
             Self::Draining if version == WITHOUT_DRAINING => {
@@ -139,7 +134,6 @@ impl RaftAnswer {
         }
     }
 
-    /// Reads an answer.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         Ok(decode(bytes)?)
     }

@@ -11,8 +11,8 @@ use crate::snapshot::SnapshotReceiver;
 use crate::state::ShardState;
 use crate::state::digest::DigestOutcome;
 
-/// A cheap handle that reads what a replica has applied, durable or not. It says nothing about
-/// other replicas: whoever needs a linearizable answer asks Raft first.
+/// A cheap handle that reads a replica's applied state, durable or not. The state may be stale: for a linearizable read, the caller
+/// must first confirm leadership through Raft.
 #[derive(Debug, Clone)]
 pub struct StateReader {
     state: Arc<ShardState>,
@@ -23,12 +23,10 @@ impl StateReader {
         Self { state }
     }
 
-    /// The state itself, for this crate.
     pub(crate) fn state(&self) -> &Arc<ShardState> {
         &self.state
     }
 
-    /// The shard.
     pub fn shard(&self) -> ShardId {
         self.state.shard
     }
@@ -43,15 +41,14 @@ impl StateReader {
             .map_or(0, |log_id| log_id.index)
     }
 
-    /// The members of the Raft group by the last entry that changed them and was applied.
+    /// The members of the Raft group according to the last applied membership entry.
     pub(crate) fn members(&self) -> Vec<Member> {
         let live = self.state.live.read();
         let ids = live.applied.membership.nodes().map(|(id, _)| Member::of(*id));
         ids.collect()
     }
 
-    /// Several reads of one moment: `work` gets a view that stands still and the applied index it
-    /// is of. `apply` of this shard waits meanwhile: keep it short.
+    /// Runs `work` with a consistent view and its applied index. This blocks the shard's `apply`, so `work` must be short.
     pub fn read<R>(&self, work: impl FnOnce(&dyn View, u64) -> R) -> R {
         self.state.with_view(|view| work(view, view.index()))
     }

@@ -27,37 +27,31 @@ use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::store::record;
 use crate::store::{Batch, Reads, Table, settle, submit_and_wait};
 
-/// Entries applied before other tasks get their turn, and readers of the state: about a millisecond.
+/// The entries applied before yielding to other tasks and to readers of the state: about a millisecond of work.
 const APPLY_CHUNK: usize = 64;
 
-/// Bytes of records per batch while a snapshot is installed: small beside a transaction, so that
-/// other shards' batches ride along.
+/// The size of a batch during a snapshot install. It is small enough to share a group commit with the batches of other shards.
 const INSTALL_BATCH_BYTES: usize = 1024 * 1024;
 
-/// Something applied entries want done outside the state.
+/// A side effect of an applied entry, for the [`Observer`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
     /// A channel's log grew.
     Advanced {
-        /// The channel.
         channel: ChannelNumber,
         /// Its last entry.
         head: Seq,
     },
     /// A group has a new fence.
     Fenced {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
     },
-    /// Which channels of a group there are has changed, or who gets into them.
+    /// A group's set of channels, or the access to them, has changed.
     Listed {
-        /// The app.
         app: AppId,
-        /// The group.
         group: GroupId,
-        /// For whom, and how.
+        /// The change, and the users that it affects.
         change: ListChange,
     },
     /// An outbox record was added.
@@ -68,10 +62,10 @@ pub enum Notice {
     Journaled,
 }
 
-/// Is told what was applied. Called from Raft's tasks: it must be short and must not block.
+/// Is notified of applied entries. The calls come from Raft's tasks, so they must be short and must not block.
 pub trait Observer: Send + Sync + 'static {
-    /// Entries up to `index` were applied and can be read. `notices` are theirs, in order; entries
-    /// applied again after a restart are told again.
+    /// Entries up to `index` are applied and readable, and produced `notices` in this order. Entries that are reapplied after a restart
+    /// are reported again.
     fn applied(&self, shard: ShardId, index: u64, notices: Vec<Notice>);
 
     /// A snapshot replaced the whole state, which is now that of `index`.
@@ -114,7 +108,7 @@ impl StateMachine {
         }
     }
 
-    /// Applies entries in memory, up to the first that cannot be.
+    /// Applies entries in memory, and stops at the first error.
     fn apply_all(
         &mut self,
         entries: Vec<io::Result<EntryResponder<TypeConfig>>>,
@@ -125,7 +119,7 @@ impl StateMachine {
         let (mut answers, mut applied) = (Vec::with_capacity(entries.len()), Ok(()));
         let mut live = state.live.write();
         let durable = state.trim(&mut live);
-        // Begun after the lock was taken: what has left the overlay by then is in it.
+        // The read transaction starts after the lock is taken, so it sees every record that has left the overlay.
         let read = state.store.read(&mut |reads| {
             let reads = FailureTrackingReads::new(reads);
             applied = entries.by_ref().try_for_each(|next| {
@@ -134,7 +128,7 @@ impl StateMachine {
                 answers.extend(responder.map(|responder| (responder, reply)));
                 Ok(())
             });
-            // The store has to know if it is damaged.
+            // Return read failures to the store, which must fail if it is corrupt.
             reads.end()
         });
         if pass.entries > 0 {
@@ -171,7 +165,7 @@ impl StateMachine {
         };
         let mut reply = ReplyBytes::default();
         let mut written = 0;
-        // Before the first change: what an entry does is there as a whole or not at all.
+        // Check all keys before the first change, so that an entry is applied atomically.
         for effect in &effects {
             if let Effect::Put { key, .. } | Effect::Delete { key } = effect {
                 self.check_key(key)?;
@@ -212,7 +206,7 @@ impl StateMachine {
         Ok(reply)
     }
 
-    /// A key the store would refuse would fail the whole node; it stops this shard instead.
+    /// Stops this shard on an oversized key, which would otherwise fail the whole node's store.
     fn check_key(&self, key: &[u8]) -> io::Result<()> {
         if key.len() > STATE_KEY_BYTES_MAX {
             let reason = format!(
@@ -224,20 +218,20 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Tells the observer what was applied, and has it written.
+    /// Notifies the observer of the applied entries, and schedules their flush.
     async fn finish(&self, pass: ApplyPass) -> io::Result<()> {
         if pass.entries == 0 {
             return Ok(());
         }
         if let Some(failure) = self.state.store.failure().borrow().clone() {
-            // What cannot be stored any more is not applied any further, and the replica stops.
+            // A failed store cannot persist the state, so the replica stops applying.
             return Err(failure.into());
         }
         self.observer.applied(self.state.shard, pass.index, pass.notices);
         self.state.schedule_flush(pass.buffered).await
     }
 
-    /// Writes a snapshot's records under a generation that does not count yet.
+    /// Writes a snapshot's records under a generation that is not current yet.
     async fn stage(&self, spooled: &SpooledSnapshot, generation: u32) -> io::Result<()> {
         let mut records = spooled.records()?;
         loop {
@@ -254,7 +248,7 @@ impl StateMachine {
             records = left;
             self.state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
             batch.needs(spooled.level());
-            // Not awaited: the record that makes this generation count comes after it.
+            // Not awaited: the record that switches to this generation is ordered after it.
             self.state.store.submit(batch, Box::new(|_| {}));
         }
     }
@@ -304,7 +298,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let is_full = entries.len() == APPLY_CHUNK;
             let mut pass = ApplyPass::default();
             let applied = self.apply_all(entries, &mut pass);
-            // What was answered before an error is written all the same.
+            // Entries that were applied before an error have been answered, so they must still be flushed.
             self.finish(pass).await?;
             applied?;
             if is_full {
@@ -327,11 +321,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.state.health.check_io()?;
         let spooled = snapshot.spool().await?;
         if spooled.meta() != meta {
-            // Records newer than what openraft believes would be applied twice.
+            // If the records were newer than openraft assumes, some entries would be applied twice.
             let reason = format!("a snapshot of {} was announced as {meta}", spooled.meta());
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
-        // Nothing of the old state may come to the disk after the record that decides.
+        // No write of the old state may reach the disk after the record that switches the generation.
         self.state.start_flush();
         settle(&*self.state.store).await?;
         let old = self.state.live.read().applied.generation;
@@ -379,7 +373,7 @@ fn snapshot_of(state: &Arc<ShardState>, applied: Applied) -> Snapshot {
     }
 }
 
-/// Waits until what was applied is durable; that is the snapshot.
+/// Builds a snapshot by waiting until the applied state is durable. Nothing is copied.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     state: Arc<ShardState>,

@@ -15,13 +15,13 @@ use crate::store::group_commit::WriteQueue;
 use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, LateChanges, OnDurable, Reads, Store, StoreFailure, StoreFuture};
 
-/// How much later than others [late](Store::submit_late) changes are written: as on LMDB.
+/// The delay of [late](Store::submit_late) changes: the checkpoint interval of the real store.
 const LATE: Duration = Duration::from_secs(1);
 
-/// Late changes before their time.
+/// Late changes that are not due yet.
 type Late = Arc<Mutex<Vec<(LateChanges, OnDurable)>>>;
 
-/// The [`Store`] of one opening.
+/// The [`Store`] of a simulated process, which works until the disk's next crash.
 pub(super) struct SimStore {
     disk: SimDisk,
     opening: u64,
@@ -46,7 +46,7 @@ impl SimStore {
     }
 }
 
-/// Hands late changes to the writer.
+/// Submits the pending late changes to the write queue.
 fn flush_late(late: &Late, queue: &WriteQueue) {
     for (changes, on_durable) in std::mem::take(&mut *late.lock()) {
         queue.submit(changes.make().lingering(), on_durable);
@@ -114,7 +114,7 @@ impl Store for SimStore {
             late.push((changes, on_durable));
             late.len() == 1
         };
-        // Without a runtime the host has ended, and the store closes.
+        // Without a runtime the host has stopped, and dropping the store submits the changes.
         if is_first && let Ok(runtime) = Handle::try_current() {
             let (late, queue) = (Arc::clone(&self.late), Arc::clone(&self.queue));
             runtime.spawn(async move {

@@ -23,16 +23,15 @@ const MISSES: usize = 8_192;
 /// Misses after which a [`Doorkeeper`] changes its hash function. Most of its table has been overwritten by then.
 const MISSES_PER_SEED: u64 = 2 * MISSES as u64;
 
-/// The longest value that is kept.
+/// The longest value that is cached.
 const VALUE_BYTES_MAX: usize = 1_024;
 
-/// Bytes of a number at the end of a key.
+/// The size of the number at the end of a numbered key.
 pub(crate) const NUMBER: usize = size_of::<u64>();
 
-/// A value of its own: those that most messages ask for have no further memory.
+/// A cached value. The ones that most messages read fit inline, without a heap allocation.
 type Value = SmallVec<[u8; 64]>;
 
-/// A key and its value.
 type Record = (MapKey, Value);
 
 /// The result of looking up the last record with a prefix.
@@ -49,9 +48,9 @@ pub(crate) enum Lookup<R> {
 /// Cached records, including negative entries.
 #[derive(Debug, Default)]
 pub(crate) struct ReadCache {
-    /// By their keys.
+    /// Values by key; `None` is a negative entry.
     records: Generations<Option<Value>>,
-    /// The last of those whose keys differ in a number at the end alone, by what they have in common.
+    /// For each prefix, the last of the records whose key is that prefix plus a number.
     lasts: Generations<Option<Record>>,
     /// Keys that have missed `records`.
     missed_keys: Doorkeeper,
@@ -60,7 +59,7 @@ pub(crate) struct ReadCache {
 }
 
 impl ReadCache {
-    /// Shows the record under a key, if that is known; there may be none.
+    /// On a hit, passes the cached value to `to`, or `None` for a negative entry. Returns `None` on a miss.
     pub fn show<R>(&mut self, key: &[u8], to: impl FnOnce(Option<&[u8]>) -> R) -> Option<R> {
         self.records.show(key, |value| to(value.as_deref()))
     }
@@ -78,14 +77,14 @@ impl ReadCache {
         }
     }
 
-    /// Shows the last record of a prefix and a number, if that is known; there may be none.
+    /// On a hit, passes the last numbered record with this prefix to `to`, or `None` if no such record exists. Returns `None` on a miss.
     pub fn show_last<R>(&mut self, prefix: &[u8], to: impl FnOnce(Option<(&[u8], &[u8])>) -> R) -> Option<R> {
         let record = |last: &Option<Record>| to(last.as_ref().map(|(key, value)| (&key[..], &value[..])));
         self.lasts.show(prefix, record)
     }
 
-    /// The same for whoever could do without: most senders of a large group write once and not again soon, so the last record is worth a
-    /// search only when it is asked for again.
+    /// Like [`Self::show_last`], but distinguishes a first miss from a repeated one. Most senders in a large group do not write again
+    /// soon, so a scan for the last record pays off only on a repeated miss.
     pub fn show_last_if_asked_again<R>(
         &mut self,
         prefix: &[u8],
@@ -100,12 +99,12 @@ impl ReadCache {
         }
     }
 
-    /// Takes note of the last record of a prefix and a number.
+    /// Caches the last numbered record with this prefix, or its absence.
     pub fn note_last(&mut self, prefix: &[u8], last: Option<(&[u8], &[u8])>) {
         self.lasts.note(prefix, last.map(record));
     }
 
-    /// A record has changed, or is gone.
+    /// Updates the cache after a record was written or, with `None`, deleted.
     pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
         match value {
             Some(value) if value.len() > VALUE_BYTES_MAX => self.records.forget(key),
@@ -124,12 +123,12 @@ impl ReadCache {
             }
         });
         if is_gone {
-            // Which one was before it is not known.
+            // The last record was deleted, and its predecessor is unknown.
             self.lasts.forget(prefix);
         }
     }
 
-    /// All records have changed.
+    /// Invalidates all entries.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
@@ -160,7 +159,7 @@ impl Doorkeeper {
     }
 }
 
-/// Values by their keys. What is asked for again outlives a generation.
+/// A map with a young and an old generation. A hit in the old one promotes the entry, and the others are evicted with it.
 #[derive(Debug)]
 struct Generations<V> {
     young: HashMap<MapKey, V, RandomState>,
@@ -187,7 +186,7 @@ impl<V> Generations<V> {
         Some(shown)
     }
 
-    /// Changes what is known under a key, if anything is.
+    /// Updates the entry of a key, if it is cached.
     fn change(&mut self, key: &[u8], change: impl FnOnce(&mut V)) {
         let known = match self.young.get_mut(key) {
             Some(known) => Some(known),

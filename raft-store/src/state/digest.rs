@@ -35,7 +35,6 @@ const PAGE: Limit = Limit {
 pub enum DigestOutcome {
     /// The replica is still reading its state.
     Running,
-    /// The digest.
     Done(StateDigest),
     /// There will be no digest at this entry, for this reason.
     Failed(String),

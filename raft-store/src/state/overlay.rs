@@ -14,19 +14,19 @@ pub(crate) use records::Records;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Overlay {
     active: Records,
-    /// By their numbers, the newest at the end.
+    /// The frozen batches with their numbers, oldest first.
     flushing: VecDeque<(u64, Arc<Records>)>,
     /// The number of the last batch whose flush has started.
     last: u64,
 }
 
 impl Overlay {
-    /// Changes a record, or deletes it.
+    /// Sets a record in the active batch; `None` deletes it.
     pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.active.insert(key, value);
     }
 
-    /// What a key was set to, `Some(None)` if it was deleted; `None` if the store knows it.
+    /// The buffered value of a key: `Some(None)` if it was deleted, `None` if it has to be read from the store.
     pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         let older = self.flushing.iter().rev();
         let older = || {
@@ -57,13 +57,13 @@ impl Overlay {
         self.flushing.len()
     }
 
-    /// Gives out batches up to a number, which are durable.
+    /// Removes and returns the batches with numbers up to `durable`.
     pub fn trim(&mut self, durable: u64) -> Vec<Arc<Records>> {
         let count = self.flushing.partition_point(|(number, _)| *number <= durable);
         self.flushing.drain(..count).map(|(_, records)| records).collect()
     }
 
-    /// Forgets everything: a snapshot has taken its place.
+    /// Drops all changes, after a snapshot has replaced the state.
     pub fn clear(&mut self) {
         self.active = Records::default();
         self.flushing.clear();

@@ -18,7 +18,7 @@ use crate::store::{Limit, Reads, Records, StoreFailure, Table};
 pub(crate) struct LiveView<'a> {
     state: &'a ShardState,
     live: &'a Live,
-    /// A view of the store that was begun under the same hold of the lock; without one each read begins its own.
+    /// A read transaction that was opened while this lock was held. Without one, each read opens its own.
     reads: Option<&'a dyn Reads>,
 }
 
@@ -31,7 +31,7 @@ impl<'a> LiveView<'a> {
         }
     }
 
-    /// The same with all reads in one view of the store.
+    /// Makes all reads use one read transaction.
     pub fn within(self, reads: &'a dyn Reads) -> Self {
         Self {
             reads: Some(reads),
@@ -90,7 +90,7 @@ impl<'a> LiveView<'a> {
             .collect()
     }
 
-    /// Merges stored and unflushed records; `back` goes from the end.
+    /// Scans a range of the overlay merged over the store, in descending order if `back`.
     fn merge(
         &self,
         from: &[u8],
@@ -168,7 +168,7 @@ impl View for LiveView<'_> {
     }
 }
 
-/// Reads of a store that remember the first failure: a state machine is told its text alone.
+/// Wraps a store's reads and keeps the first failure, because the state machine passes on only an error's text.
 pub(crate) struct FailureTrackingReads<'a> {
     reads: &'a dyn Reads,
     failure: RefCell<Option<StoreFailure>>,
@@ -209,7 +209,7 @@ impl Reads for FailureTrackingReads<'_> {
     }
 }
 
-/// A view for `apply`, which alone changes the records, and so knows what it has read lately.
+/// The view for `apply`, with a read cache. The cache stays coherent because `apply` is the only writer.
 pub(crate) struct ApplyView<'a> {
     pub view: LiveView<'a>,
     pub cache: RefCell<&'a mut ReadCache>,
@@ -323,7 +323,7 @@ mod tests {
                 live.change(&numbered(*number), Some(&value));
             }
         }
-        // Nothing is known after a restart.
+        // The cache is empty after a restart.
         cache.clear();
         let view = ApplyView {
             view: LiveView::new(&state, &live),
@@ -335,7 +335,7 @@ mod tests {
                 "{number} after a restart"
             );
         }
-        // The greatest goes first: what is the last one then has to be looked for again.
+        // Delete the highest number first, so that the new last record has to be searched each time.
         numbers.sort_unstable();
         while let Some(number) = numbers.pop() {
             cache.change(&numbered(number), None);

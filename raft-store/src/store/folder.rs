@@ -17,9 +17,9 @@ use throng_protocol::model::Level;
 pub(crate) const FORMAT_FILE: &str = "FORMAT";
 const FORMAT_PREFIX: &str = "throng-store ";
 const LOCK_FILE: &str = "LOCK";
-/// Says what was found to be damaged while the store was open.
+/// The marker that describes corruption found while the store was open.
 const DAMAGED_FILE: &str = "DAMAGED";
-/// The folder of LMDB's environment.
+/// The subdirectory of LMDB's environment.
 pub(crate) const DATA: &str = "data";
 
 /// Why a store cannot be opened.
@@ -28,63 +28,50 @@ pub enum OpenError {
     /// Another process has it open.
     #[error("{dir} is in use by another process")]
     Locked {
-        /// The folder.
         dir: PathBuf,
     },
     /// A newer build wrote it.
     #[error("{dir} has format {found}; this build reads up to {known}")]
     NewerFormat {
-        /// The folder.
         dir: PathBuf,
-        /// The format found.
         found: u32,
         /// The newest format this build reads.
         known: u32,
     },
-    /// Its format file does not read as one.
+    /// Its `FORMAT` file is invalid, or marks an unfinished backup.
     #[error("{dir} is not a store: its FORMAT file reads {found:?}")]
     NotAStore {
-        /// The folder.
         dir: PathBuf,
-        /// What the file holds.
+        /// The start of the file's contents.
         found: String,
     },
-    /// A copy is to be written into it, and there is something in it.
+    /// The destination of a backup is not empty.
     #[error("{dir} is not empty: a backup needs a directory of its own")]
     NotEmpty {
-        /// The folder.
         dir: PathBuf,
     },
-    /// Something in it is not what was written.
+    /// The store is corrupt.
     #[error("{dir} is damaged: {reason}")]
     Damaged {
-        /// The folder.
         dir: PathBuf,
-        /// What is wrong.
         reason: String,
     },
-    /// The system refused.
+    /// An error of the operating system.
     #[error("{path}: {error}")]
     Io {
-        /// What was opened.
         path: PathBuf,
-        /// What the system said.
         error: io::Error,
     },
-    /// LMDB refused.
+    /// LMDB cannot open its environment.
     #[error("{path}: {reason}")]
     Lmdb {
-        /// The environment's folder.
         path: PathBuf,
-        /// What LMDB said.
         reason: String,
     },
     /// A shard's records cannot be read.
     #[error("shard {shard}: {reason}")]
     Shard {
-        /// The shard.
         shard: u32,
-        /// What is wrong.
         reason: String,
     },
 }
@@ -110,17 +97,17 @@ impl OpenError {
     }
 }
 
-/// The folder of an open store; nobody else gets in until it is dropped.
+/// The directory of an open store, locked exclusively until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Folder {
     dir: PathBuf,
-    /// What its format names.
+    /// The cluster version in the `FORMAT` file.
     level: Mutex<Level>,
     _lock: Lock,
 }
 
 impl Folder {
-    /// Locks a folder, creating it, and reads its format; a new one gets the first.
+    /// Creates the directory if necessary, locks it and reads its format. A new store gets format 1.
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
         let lock = lock(dir)?;
         let level = match read_format(dir)? {
@@ -143,18 +130,17 @@ impl Folder {
         })
     }
 
-    /// Where it is.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The highest level of which something may be in it.
+    /// The format: the highest cluster version whose data the directory may contain.
     pub fn level(&self) -> Level {
         *self.level.lock()
     }
 
-    /// Lets it hold what belongs to a level; it never falls. From then on builds that do not know the level refuse the
-    /// folder. Called by the store's writer alone.
+    /// Durably raises the format to `level` if it is lower, after which releases that do not know it refuse the directory. Only the
+    /// store's writer calls this.
     pub fn hold(&self, level: Level) -> io::Result<()> {
         if level > self.level() {
             write_format(&self.dir, &format_of(level))?;
@@ -164,14 +150,13 @@ impl Folder {
     }
 }
 
-/// Writes down that a store was found to be damaged while it was open: from then on it is taken for damaged, also where a look through it would
-/// find nothing.
+/// Writes the `DAMAGED` marker. The store then counts as corrupt, even if the integrity check finds nothing.
 pub fn note_damage(dir: &Path, reason: &str) -> io::Result<()> {
     fs::write(dir.join(DAMAGED_FILE), reason)?;
     sync_dir(dir)
 }
 
-/// What was found to be damaged while the store was open.
+/// The contents of the `DAMAGED` marker, if it exists.
 pub(crate) fn noted_damage(dir: &Path) -> Result<Option<String>, OpenError> {
     match fs::read(dir.join(DAMAGED_FILE)) {
         Ok(reason) => Ok(Some(String::from_utf8_lossy(&reason).into_owned())),
@@ -191,7 +176,7 @@ impl Drop for Lock {
     }
 }
 
-/// Locks a folder, creating it.
+/// Creates a directory if necessary, and locks it exclusively.
 pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
     let io_error = |error| OpenError::io(dir, error);
     create_dir_durably(dir).map_err(io_error)?;
@@ -223,7 +208,7 @@ pub(crate) fn lock_shared(dir: &Path) -> Result<Option<Lock>, OpenError> {
     }
 }
 
-/// The level that a folder's format names; `None` in a new folder.
+/// Reads the `FORMAT` file; `None` if it does not exist.
 pub(crate) fn read_format(dir: &Path) -> Result<Option<Level>, OpenError> {
     let text = match fs::read(dir.join(FORMAT_FILE)) {
         Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
@@ -250,12 +235,12 @@ pub(crate) fn read_format(dir: &Path) -> Result<Option<Level>, OpenError> {
     }
 }
 
-/// What the format file of a folder says that may hold what belongs to a level.
+/// The contents of the `FORMAT` file for a cluster version.
 pub(crate) fn format_of(level: Level) -> String {
     format!("{FORMAT_PREFIX}{level}")
 }
 
-/// Writes the format file so that a crash leaves the one before, if any, or the whole new one.
+/// Replaces the `FORMAT` file atomically and durably.
 pub(crate) fn write_format(dir: &Path, text: &str) -> io::Result<()> {
     let fresh = dir.join("FORMAT.new");
     let mut file = File::create(&fresh)?;
@@ -265,18 +250,18 @@ pub(crate) fn write_format(dir: &Path, text: &str) -> io::Result<()> {
     sync_dir(dir)
 }
 
-/// Creates a folder and those above it, and makes the entries durable that lead to it: without them a
-/// power cut takes the folder away with everything that was synced inside.
+/// Creates a directory and its parents, and fsyncs all its ancestors. Otherwise a power cut could lose the directory, with all the
+/// fsynced files in it.
 ///
-/// Folders that exist are synced as well, since whoever made them may have been killed before it did.
-/// Those of others, which may not be read, were not made here.
+/// Existing ancestors are fsynced too, because the process that created them may have been killed before its fsync. The walk stops at
+/// an ancestor that this user cannot read, and so has not created.
 fn create_dir_durably(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     let dir = std::path::absolute(dir)?;
     for above in dir.ancestors().skip(1) {
         match sync_dir(above) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Ok(()),
-            // Some file systems cannot sync a folder that nobody can change anyway.
+            // Some read-only file systems do not support an fsync of a directory.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => return Ok(()),
             other => other?,
         }
@@ -284,12 +269,12 @@ fn create_dir_durably(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the entries of a folder durable.
+/// Makes the entries of a directory durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Whether a file cannot be read because it is not what was written.
+/// Whether a read error indicates corruption: a missing file, a truncated file or `EIO`.
 pub(crate) fn is_damage(error: &io::Error) -> bool {
     let from_disk = rustix::io::Errno::IO.raw_os_error();
     matches!(

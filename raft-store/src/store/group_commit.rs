@@ -25,13 +25,12 @@ use crate::store::{Batch, OnDurable, Op, StoreFailure, closed};
 
 pub use thread::{Medium, Writer};
 
-/// Bytes in one transaction at most (one batch is never split). Bounds how long a small batch
-/// waits behind large ones: 4 MiB are written and synced in a few milliseconds.
+/// The maximum size of a group commit, although a batch is never split. It bounds the latency of a small batch behind large ones:
+/// 4 MiB are written and fsynced in a few milliseconds.
 pub const TXN_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Bytes queued at most before [`Store::room`](crate::Store::room) makes producers wait; exceeded
-/// by no more than one batch per producer. Sixteen transactions ahead keep the disk busy; more
-/// would only be memory and latency.
+/// The queue size at which [`Store::room`](crate::Store::room) blocks producers; each may exceed it by one batch. Sixteen queued commits
+/// keep the disk busy, and more would only add memory and latency.
 pub const QUEUE_BYTES_MAX: usize = 16 * TXN_BYTES_MAX;
 
 /// How long [lingering](Batch::lingering) batches wait for an urgent one. In a store without a WAL these carry the shards' applied
@@ -50,7 +49,7 @@ struct Jobs {
     closed: bool,
 }
 
-/// What the driver does next.
+/// The driver's next action.
 enum Next {
     Commit(CommitGroup),
     /// Waits for a batch that does not linger, until [`LINGER`] is over.
@@ -113,7 +112,7 @@ impl CommitGroup {
     }
 }
 
-/// The queue of a writer.
+/// The FIFO of batches between the producers and the driver.
 pub(crate) struct WriteQueue {
     jobs: Mutex<Jobs>,
     wake: Wake,
@@ -181,7 +180,7 @@ impl WriteQueue {
         self.failure.borrow().clone()
     }
 
-    /// The queue fails for good; the first reason stays.
+    /// Fails the queue permanently. The first failure is kept.
     pub fn fail(&self, failure: StoreFailure) {
         self.failure.send_if_modified(|known| {
             let first = known.is_none();
@@ -193,7 +192,7 @@ impl WriteQueue {
         });
     }
 
-    /// What is queued is still written; then the driver ends.
+    /// Closes the queue: the driver commits the remaining batches, and then exits.
     pub fn close(&self) {
         self.jobs.lock().closed = true;
         self.wake();
@@ -227,7 +226,7 @@ impl WriteQueue {
         let mut lingered = false;
         loop {
             let next = self.jobs.lock().next(lingered);
-            // A wake-up between the look and the wait is kept by the `Notify`.
+            // `Notify` stores a wake-up that arrives between the check and the wait.
             match next {
                 Next::Commit(group) => return Some(group),
                 Next::Linger => lingered = tokio::time::timeout(LINGER, work.notified()).await.is_err(),
@@ -243,7 +242,7 @@ impl WriteQueue {
     /// Completes a group: updates the metrics, runs the callbacks and wakes blocked producers.
     pub fn finish(&self, group: CommitGroup, result: Result<(), StoreFailure>, took: Duration) {
         match &result {
-            // Without a change nothing was written.
+            // An empty group wrote nothing, and does not count as a commit.
             Ok(()) if group.bytes == 0 => {}
             Ok(()) => self.metrics.committed(group.jobs.len(), group.bytes, took),
             Err(failure) => {

@@ -31,8 +31,8 @@ impl Default for Image {
 }
 
 impl Image {
-    /// Applies a batch, in its order. The level rises with a batch that has no changes, and with no other: on a real disk it
-    /// is a file of its own, written before what needs it.
+    /// Applies a batch. Only an empty batch raises the format: on a real disk the format is a separate file, written before the data that
+    /// needs it.
     pub fn apply(&mut self, batch: &Batch) {
         if batch.is_empty() {
             self.level = self.level.max(batch.level());
@@ -56,7 +56,7 @@ impl Image {
         }
     }
 
-    /// The highest level of which something may be here.
+    /// The format: the highest cluster version whose data the image may contain.
     pub fn level(&self) -> Level {
         self.level
     }
@@ -66,12 +66,12 @@ impl Image {
         self.map(table).iter()
     }
 
-    /// How many records a table has.
+    /// The number of records in a table.
     pub fn len(&self, table: Table) -> usize {
         self.map(table).len()
     }
 
-    /// Whether there is nothing at all.
+    /// Whether all tables are empty.
     pub fn is_empty(&self) -> bool {
         self.log.is_empty() && self.meta.is_empty() && self.state.is_empty()
     }
@@ -98,7 +98,7 @@ fn range<'a>(
     from: &[u8],
     to: &[u8],
 ) -> impl DoubleEndedIterator<Item = (&'a Bytes, &'a Bytes)> {
-    // An inverted range is an empty one, where the map would panic.
+    // `BTreeMap::range` panics on an inverted range, which must be empty instead.
     let to = to.max(from);
     map.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)))
 }

@@ -13,13 +13,13 @@ use crate::store::KEY_BYTES_MAX;
 
 pub(crate) const STATE_PREFIX: usize = 8;
 
-/// A key in a map. Those of messages have no memory of their own, so that a search does not wait for it at every step.
+/// The key type of in-memory maps. The keys of messages are stored inline, which saves a cache miss per comparison.
 pub(crate) type MapKey = throng_state::keys::Key;
 
 /// The longest key a state machine may use.
 pub const STATE_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - STATE_PREFIX;
 
-/// Which of the small records of a shard.
+/// The tag of a shard's metadata record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Meta {
@@ -43,21 +43,21 @@ pub(crate) fn meta(shard: ShardId, which: Meta) -> Bytes {
     key.freeze()
 }
 
-/// Bytes of a log key.
+/// The length of a log key.
 pub(crate) const LOG_KEY: usize = 12;
 
 pub(crate) fn log(shard: ShardId, index: u64) -> Bytes {
     put_log(&mut BytesMut::with_capacity(LOG_KEY), shard, index)
 }
 
-/// The same in memory that keys and records share.
+/// Like [`log`], but allocates the key from a shared buffer, which must be empty.
 pub(crate) fn put_log(into: &mut BytesMut, shard: ShardId, index: u64) -> Bytes {
     into.put_u32(shard.0);
     into.put_u64(index);
     into.split().freeze()
 }
 
-/// After the last possible log key of a shard.
+/// The exclusive upper bound of a shard's log keys.
 pub(crate) fn log_end(shard: ShardId) -> Bytes {
     let mut key = BytesMut::with_capacity(13);
     key.put_u32(shard.0);
@@ -76,7 +76,7 @@ pub(crate) fn state(shard: ShardId, generation: u32, key: &[u8]) -> Bytes {
     put_state(&mut full, shard, generation, key)
 }
 
-/// The same in memory that keys and records share.
+/// Like [`state`], but allocates the key from a shared buffer, which must be empty.
 pub(crate) fn put_state(into: &mut BytesMut, shard: ShardId, generation: u32, key: &[u8]) -> Bytes {
     into.put_u32(shard.0);
     into.put_u32(generation);
@@ -94,12 +94,12 @@ pub(crate) fn generation(shard: ShardId, generation: u32) -> Bytes {
     state(shard, generation, &[])
 }
 
-/// After the last key of a generation.
+/// The exclusive upper bound of a generation's keys.
 pub(crate) fn generation_end(shard: ShardId, generation: u32) -> Bytes {
     after_prefix(&state(shard, generation, &[]))
 }
 
-/// After the last state key of a shard.
+/// The exclusive upper bound of a shard's state keys.
 pub(crate) fn state_end(shard: ShardId) -> Bytes {
     after_prefix(&shard.0.to_be_bytes())
 }
@@ -113,7 +113,7 @@ fn after_prefix(prefix: &[u8]) -> Bytes {
             return Bytes::from(end);
         }
     }
-    // The prefix is all 0xff: no key of the allowed length is behind this one.
+    // The prefix is all 0xff, and no key of the allowed length is greater than this one.
     Bytes::from(vec![u8::MAX; KEY_BYTES_MAX])
 }
 

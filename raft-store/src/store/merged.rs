@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 /// A key and its value, `None` if it was removed.
 pub(crate) type Item<'a, V = Bytes> = (&'a [u8], Option<&'a V>);
 
-/// Ranges of several maps in one direction. A key that some of them have is as the first of these has it.
+/// Merges sorted ranges, in descending order if `back`. For a key in several ranges, the first range wins.
 pub(crate) struct Merged<R: Iterator> {
     sources: SmallVec<[Source<R>; 3]>,
     back: bool,
@@ -61,7 +61,7 @@ impl<'a, V: ?Sized + 'a, R: DoubleEndedIterator<Item = Item<'a, V>>> Iterator fo
     }
 }
 
-/// How keys follow each other in a direction.
+/// Compares two keys in scan order, which is descending if `back`.
 pub(crate) fn order(one: &[u8], other: &[u8], back: bool) -> Ordering {
     match back {
         true => other.cmp(one),

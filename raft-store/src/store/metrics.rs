@@ -6,9 +6,9 @@ use std::time::Duration;
 /// Counters of one node's store. All but [`queued_bytes`](Self::queued_bytes) only grow.
 #[derive(Debug, Default)]
 pub struct StoreMetrics {
-    /// Transactions committed, each with one full sync.
+    /// Group commits, each of which was fsynced.
     pub commits: AtomicU64,
-    /// Batches made durable by them; `batches / commits` is what group commit saves.
+    /// The batches in those commits; `batches / commits` is the batching factor of group commit.
     pub batches: AtomicU64,
     /// Bytes of keys and values in those batches.
     pub bytes: AtomicU64,

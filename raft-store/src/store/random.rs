@@ -1,16 +1,13 @@
 //! SplitMix64, a seeded generator for simulation whose output does not depend on a library version. Not for secrets.
 
-/// The stream.
 #[derive(Debug, Clone)]
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// The stream of a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// Any number.
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -19,12 +16,12 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `end`, or 0. The bias of a remainder of 64 bits does not matter here.
+    /// A number below `end`, or 0 if `end` is 0. The modulo bias is negligible here.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next() % end.max(1)
     }
 
-    /// A number from a range, its ends included.
+    /// A number in `from..=to`.
     pub fn between(&mut self, (from, to): (u64, u64)) -> u64 {
         from + self.below(to - from + 1)
     }

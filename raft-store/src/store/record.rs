@@ -11,23 +11,20 @@ use crate::store::Table;
 /// The version of the framing.
 pub const RECORD_VERSION: u8 = 1;
 
-/// Bytes before the payload.
+/// The size of the header: version and checksum.
 pub const RECORD_HEAD: usize = 5;
 
-/// A record on disk is not what was written.
+/// A stored record is corrupt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("record {key} of table {table} is damaged: {reason}")]
 pub struct RecordError {
-    /// The table.
     pub table: Table,
     /// The key, in hexadecimal.
     pub key: String,
-    /// What is wrong.
     pub reason: String,
 }
 
 impl RecordError {
-    /// An error of a record.
     pub fn new(table: Table, key: &[u8], reason: impl Into<String>) -> Self {
         Self {
             table,
@@ -43,12 +40,12 @@ pub fn seal(key: &[u8], payload: &[u8]) -> Bytes {
     put_sealed(&mut record, key, payload)
 }
 
-/// The same in memory that keys and records share. It is empty: whoever has put something there has split it off.
+/// Like [`seal`], but allocates the record from a shared buffer, which must be empty: earlier contents have been split off.
 pub(crate) fn put_sealed(into: &mut BytesMut, key: &[u8], payload: &[u8]) -> Bytes {
     put_sealed_by(into, key, |into| into.put_slice(payload))
 }
 
-/// The same with a payload that is written there.
+/// Like [`put_sealed`], but `write` appends the payload directly to the buffer.
 pub(crate) fn put_sealed_by(into: &mut BytesMut, key: &[u8], write: impl FnOnce(&mut BytesMut)) -> Bytes {
     debug_assert!(into.is_empty());
     into.put_u8(RECORD_VERSION);
@@ -65,7 +62,7 @@ pub fn open(table: Table, key: &[u8], record: &Bytes) -> Result<Bytes, RecordErr
     Ok(record.slice(RECORD_HEAD..))
 }
 
-/// Refuses a record that is not what was written.
+/// Verifies a record's length, version and checksum.
 pub fn check(table: Table, key: &[u8], record: &[u8]) -> Result<(), RecordError> {
     let [version, a, b, c, d, payload @ ..] = record else {
         return Err(RecordError::new(

@@ -14,16 +14,16 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::RwLock;
 use throng_protocol::ids::ShardId;
 
-/// The place of a node's spooled snapshots.
+/// Where a node spools its snapshots.
 #[derive(Debug, Clone)]
 pub(crate) enum Spool {
-    /// A folder of temporary files.
+    /// Unlinked temporary files in this directory.
     Folder(Arc<Path>),
-    /// Nothing but memory, and no thread.
+    /// In memory, with blocking work run inline.
     Memory,
 }
 
-/// One spooled snapshot; gone when its last handle is.
+/// One spooled snapshot, deleted when its last handle is dropped.
 #[derive(Debug, Clone)]
 pub(crate) enum SpoolFile {
     File(Arc<File>),
@@ -31,7 +31,7 @@ pub(crate) enum SpoolFile {
 }
 
 impl Spool {
-    /// A spool in a folder, which is emptied, and created if need be.
+    /// A spool in a directory, which is emptied or created.
     pub fn folder(path: &Path) -> io::Result<Self> {
         match std::fs::remove_dir_all(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -41,7 +41,7 @@ impl Spool {
         Ok(Self::Folder(path.into()))
     }
 
-    /// An empty file.
+    /// Creates an empty spool file.
     pub fn create(&self, shard: ShardId) -> io::Result<SpoolFile> {
         match self {
             Self::Folder(folder) => Ok(SpoolFile::File(Arc::new(temporary(shard, folder)?))),
@@ -49,7 +49,7 @@ impl Spool {
         }
     }
 
-    /// Runs work that blocks.
+    /// Runs blocking work: on tokio's blocking pool, or inline for a spool in memory.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -62,7 +62,7 @@ impl Spool {
 }
 
 impl SpoolFile {
-    /// Runs work on this file.
+    /// Like [`Spool::run`], for work on this file.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -73,7 +73,7 @@ impl SpoolFile {
         }
     }
 
-    /// A reader and writer at the beginning; each has a position of its own.
+    /// A new cursor at the start of the file, with a position of its own.
     pub fn cursor(&self) -> Cursor {
         Cursor {
             file: self.clone(),
@@ -81,7 +81,6 @@ impl SpoolFile {
         }
     }
 
-    /// Exactly `len` bytes.
     pub fn read_exact_at(&self, len: usize, at: u64) -> io::Result<Bytes> {
         let mut bytes = BytesMut::zeroed(len);
         let mut cursor = self.cursor();
@@ -90,7 +89,6 @@ impl SpoolFile {
         Ok(bytes.freeze())
     }
 
-    /// Writes all bytes.
     pub fn write_all_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
         match self {
             Self::File(file) => file.write_all_at(bytes, at),
@@ -146,7 +144,7 @@ impl Write for Cursor {
     }
 }
 
-/// A file that is gone when its last handle is.
+/// Creates a file and unlinks it, so that it is deleted when its last handle is closed.
 fn temporary(shard: ShardId, spool: &Path) -> io::Result<File> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);

@@ -21,26 +21,25 @@ const ALL: Limit = Limit {
     bytes: usize::MAX,
 };
 
-/// Where the suite is played.
+/// The test harness that an implementation provides.
 pub trait Stage {
-    /// An empty store.
+    /// Creates an empty store.
     fn fresh(&mut self) -> Arc<dyn Store>;
 
-    /// The store that was made last, opened anew after its last handle was dropped and it has come
-    /// to its orderly end.
+    /// Reopens the most recent store, after its last handle was dropped and it has shut down cleanly.
     fn reopen(&mut self) -> Arc<dyn Store>;
 
-    /// Runs a future, and the writer of the store where it is a task, on this thread.
+    /// Runs a future on this thread, along with the store's writer if that is a task.
     fn run<T>(&self, future: impl Future<Output = T>) -> T;
 }
 
-/// Runs everything, each part on a store of its own.
+/// Runs all tests, each on a store of its own.
 pub fn run_all(stage: &mut impl Stage) {
     a_level_is_there_before_what_needs_it_and_never_falls(stage);
     run_at_any_level(stage);
 }
 
-/// The same without what asks for a store of the first level.
+/// Runs the tests that do not require a new store to have format 1.
 pub fn run_at_any_level(stage: &mut impl Stage) {
     what_is_durable_can_be_read(stage);
     a_batch_is_applied_in_its_order(stage);
@@ -83,7 +82,7 @@ fn a_level_is_there_before_what_needs_it_and_never_falls(stage: &mut impl Stage)
     );
 }
 
-/// Submits and waits.
+/// Submits a batch, and asserts that it becomes durable.
 fn write(stage: &impl Stage, store: &Arc<dyn Store>, batch: Batch) {
     assert_eq!(stage.run(submit_and_wait(&**store, batch)), Ok(()));
 }
@@ -109,7 +108,7 @@ fn pairs(records: Result<Records, StoreFailure>) -> Vec<String> {
         .collect()
 }
 
-/// Everything in a table.
+/// All records of a table, as `key=value`.
 fn all(store: &Arc<dyn Store>, table: Table) -> Vec<String> {
     pairs(store.scan(table, &[0], &[u8::MAX; crate::store::KEY_BYTES_MAX], ALL))
 }
@@ -165,10 +164,10 @@ fn scans_are_ordered_bounded_and_half_open(stage: &mut impl Stage) {
     assert_eq!(back("a", "d", ALL), ["c=3", "b=2", "a=1"]);
     assert_eq!(scan("aa", "zz", Limit::records(2)), ["b=2", "c=3"]);
     assert_eq!(back("aa", "zz", Limit::records(2)), ["d=4", "c=3"]);
-    // The record that reaches the bytes is in.
+    // The record that reaches the byte limit is included.
     assert_eq!(scan("a", "z", of_bytes(3)), ["a=1", "b=2"]);
     assert_eq!(back("a", "z", of_bytes(3)), ["d=4", "c=3"]);
-    // A scan that finds something returns something.
+    // A scan of a non-empty range returns at least one record.
     assert_eq!(scan("a", "z", of_bytes(0)), ["a=1"]);
     assert_eq!(back("a", "z", of_bytes(0)), ["d=4"]);
     let nothing = Vec::<String>::new();
@@ -229,7 +228,7 @@ fn a_callback_may_submit_and_may_hold_the_last_handle(stage: &mut impl Stage) {
                 let _ = done.send(result);
             }),
         );
-        // Here the last handle may go; what is queued is written all the same.
+        // This may drop the last handle; the queued batch must still be written.
     });
     store.submit(batch_of(Table::State, &[("first", "1")]), again);
     drop(store);
@@ -292,7 +291,7 @@ fn reopening_shows_exactly_what_was_submitted(stage: &mut impl Stage) {
     let mut batch = batch_of(Table::State, &[("a", "1")]);
     batch.delete(Table::Log, bytes("a"));
     store.submit(batch, Box::new(|result| assert_eq!(result, Ok(()))));
-    // Not awaited: an orderly end writes what is queued.
+    // Not awaited: a clean shutdown drains the queue.
     store.submit(
         batch_of(Table::Meta, &[("b", "2")]),
         Box::new(|result| assert_eq!(result, Ok(()))),

@@ -45,7 +45,7 @@ impl WalFile {
         front.copy_from_slice(bytes);
         rest.fill(0);
         match self.file.write_all_at(padded, at as u64) {
-            // The file system has larger blocks, or has cut the write short inside of one.
+            // `EINVAL`: the file system needs a larger alignment, or a short write has ended inside a block.
             Err(error) if self.is_direct && error.kind() == io::ErrorKind::InvalidInput => {
                 tracing::info!(%error, "direct IO is not supported; the WAL uses the page cache");
                 set_direct(&self.file, false)?;
@@ -86,7 +86,7 @@ fn set_direct(_: &File, _: bool) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// What a new file holds after these writes, and whether they have left it as direct as it was.
+    /// The contents of a new file after these writes, and whether its IO mode stayed the same.
     fn after(writes: &[(&[u8], usize)]) -> (Vec<u8>, bool) {
         let named = tempfile::NamedTempFile::new().unwrap();
         let mut file = WalFile::new(named.reopen().unwrap()).unwrap();

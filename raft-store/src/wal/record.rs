@@ -177,7 +177,7 @@ mod tests {
             let mut flipped = whole.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
             if let Some(found) = read(&Bytes::from(flipped), &OWN, 0) {
-                // What fills the last part up is read by nobody.
+                // Only a flip in the padding, which is never read, leaves the record valid.
                 assert_eq!((found.lsn, found.ops), (7, ops()), "bit {bit}");
             }
         }

@@ -1,4 +1,4 @@
-//! What `apply` and `append` say while the disk is slow, and what the observer hears.
+//! `apply` and `append` on a stalled disk, and the observer's notifications.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -21,7 +21,7 @@ use throng_raft_store::{
 use throng_state::command::ManagementCommand;
 use throng_state::{Command, Outgoing, View};
 
-/// Long enough that something which does not wait has happened, on a busy machine too.
+/// Long enough for an operation that does not block to finish, even on a busy machine.
 const A_WHILE: Duration = Duration::from_millis(100);
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn apply_waits_for_a_disk_that_hangs_also_if_little_comes_at_a_time() {
         applied.unwrap();
         bytes += 32 * 15_000;
         assert!(bytes < 2 * UNFLUSHED_BYTES_MAX, "nothing bounds it");
-        // What was applied goes to the disk meanwhile.
+        // Let the flush timer fire.
         tokio::time::advance(Duration::from_secs(1)).await;
         tokio::task::yield_now().await;
     }
@@ -142,11 +142,11 @@ async fn what_waits_for_the_disk_does_not_keep_the_store_open() {
     assert!(tokio::time::timeout(A_WHILE, appended).await.is_err());
     let applied = apply(&mut shard.state_machine, vec![normal(1, 1, put_app("app", 100))]);
     applied.await.unwrap();
-    // What was applied is handed over.
+    // The flush timer submits the applied state.
     tokio::time::advance(Duration::from_secs(1)).await;
     tokio::task::yield_now().await;
     drop((shard, store));
-    // Whoever is told by the disk that it has everything may open the store again.
+    // The pending callbacks hold no handle, so a task that they notify can reopen the store.
     assert_eq!(Arc::strong_count(&held), 1);
 }
 
@@ -163,7 +163,7 @@ async fn a_store_hears_of_damage_that_apply_finds() {
     assert_eq!(told.kind, FailureKind::Damaged);
 }
 
-/// Reads what it is told of.
+/// An observer that reads the state from within its notification.
 #[derive(Default)]
 struct Reading {
     reader: OnceLock<StateReader>,

@@ -1,4 +1,4 @@
-//! Copies of a store that serves.
+//! Online backups of a running store.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -26,12 +26,12 @@ async fn opened(node: &NodeStore) -> Shard {
     shard.await.unwrap()
 }
 
-/// Large enough that some hundred of them are more than LMDB and the queue of a copy hold.
+/// Large enough that a few hundred of them exceed the buffers of a backup.
 fn command(number: u64) -> Bytes {
     put_app(&format!("app{}", number % 50), 10_000)
 }
 
-/// Logs and applies commands, so that a copy which is not of one moment has a state that its log does not explain.
+/// Appends and applies commands, so that an inconsistent backup would have a state that does not match its log.
 async fn write(shard: &mut Shard, numbers: std::ops::RangeInclusive<u64>) {
     for number in numbers {
         let entry = normal(1, number, command(number));
@@ -40,7 +40,7 @@ async fn write(shard: &mut Shard, numbers: std::ops::RangeInclusive<u64>) {
     }
 }
 
-/// The rest of a copy.
+/// The remaining chunks of a backup.
 async fn taken(copy: &mut StoreCopy) -> Vec<Bytes> {
     let mut chunks = Vec::new();
     while let Some(chunk) = copy.next().await.unwrap() {
@@ -61,7 +61,7 @@ async fn a_copy_that_is_made_while_a_node_writes_is_one_moment_of_it() {
     let refused = node.copy().unwrap_err();
     assert_eq!(refused.kind(), std::io::ErrorKind::WouldBlock);
     let mut chunks = vec![copy.next().await.unwrap().unwrap()];
-    // Nobody takes the next chunks, and the node goes on.
+    // A stalled backup does not block writes.
     write(&mut shard, 401..=500).await;
     chunks.extend(taken(&mut copy).await);
     assert!(chunks.len() > 2, "it does not lie in a queue as a whole");
@@ -176,7 +176,7 @@ async fn a_copy_that_nobody_takes_is_given_up_and_the_next_one_is_made() {
     let mut copy = node.copy().unwrap();
     copy.next().await.unwrap().unwrap();
     drop(copy);
-    // What makes the copy sees that nobody is there when it has the next chunk.
+    // The copying thread notices the dropped receiver only when it sends the next chunk.
     let next = loop {
         match node.copy() {
             Ok(copy) => break copy,

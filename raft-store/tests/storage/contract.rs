@@ -1,4 +1,4 @@
-//! The suite of the `Store` trait on LMDB and on the simulated disk.
+//! Runs the conformance suite of the `Store` trait on LMDB and on the simulated disk.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -23,8 +23,7 @@ impl Stage for Lmdb {
     }
 
     fn reopen(&mut self) -> Arc<dyn Store> {
-        // When the last handle went inside a callback, the writer's thread frees the folder a
-        // moment later; the lock is all that tells.
+        // If the last handle was dropped in a callback, the writer thread unlocks the directory a moment later. There is no event for that.
         loop {
             match HeedStore::open(self.folder.path(), MAP) {
                 Err(OpenError::Locked { .. }) => std::thread::yield_now(),
@@ -46,7 +45,7 @@ fn lmdb_passes_the_suite() {
     });
 }
 
-/// A store whose changes come to LMDB by the journal.
+/// A store of format 2, whose writes go through the WAL.
 struct Journaled(Lmdb);
 
 impl Stage for Journaled {

@@ -1,10 +1,9 @@
-//! Every crash point of a recorded run: two replicas on one simulated disk append, vote, truncate,
-//! commit, apply, purge and install snapshots; then the disk is taken as it was after each batch,
-//! opened, and compared with what was written up to there. A sync boundary is one of these points,
-//! and the points between are what the contract of `Store` allows beside them.
+//! Tests every crash point of a recorded run. Two replicas on one simulated disk append, vote, truncate, commit, apply, purge and install
+//! snapshots. The disk image after each batch is then opened and compared with a model of the writes so far. That covers every fsync
+//! boundary, and the points in between that the contract of `Store` also allows.
 //!
-//! Nothing acknowledged may be missing, nothing later may show, durable state is that of an entry
-//! whose log is durable, and the replica recovers to all it knew to be committed.
+//! No acknowledged write may be missing and no later one visible. The durable state must match its applied index, and the
+//! replica must recover to its stored commit position.
 
 mod run;
 
@@ -21,7 +20,7 @@ use throng_raft_store::{NodeStore, SimDisk, Table, inspect};
 
 use run::{Change, Recorded, Side};
 
-/// What is durable of a replica's log after some batches.
+/// The expected durable log of a replica after some batches.
 #[derive(Default)]
 struct Model {
     vote: Option<Vote>,
@@ -32,7 +31,7 @@ struct Model {
 }
 
 impl Model {
-    /// Follows a replica up to a batch.
+    /// Applies a replica's changes up to and including a batch.
     fn advance(&mut self, side: &Side, batch: u64) {
         while let Some((_, change)) = side.changes.get(self.changes).filter(|(at, _)| *at <= batch) {
             self.changes += 1;
@@ -66,8 +65,7 @@ fn after_every_batch_a_replica_finds_exactly_what_was_durable() {
     }
 }
 
-/// Whoever was told that a batch is durable was told so after the sync that made it durable, and
-/// in the order of the batches.
+/// Checks that the batches were acknowledged in order, each after the fsync that made it durable.
 fn check_acks(recorded: &Recorded) {
     let mut durable = vec![0];
     for commit in &recorded.journal {
@@ -100,7 +98,7 @@ async fn check_points(recorded: &Recorded) -> u64 {
     }
 }
 
-/// What is on the disk, read by itself.
+/// Checks the raw disk image, without opening a store.
 fn check_dump(image: &Image, side: &Side, model: &Model, point: u64) {
     let found = inspect::shard(image, side.id).unwrap();
     assert_eq!(found.check(), Ok(()), "after batch {point}");
@@ -119,7 +117,7 @@ fn check_dump(image: &Image, side: &Side, model: &Model, point: u64) {
     );
 }
 
-/// A new process opens both replicas, finds the model, and catches up with it.
+/// Reopens both replicas as a new process would, compares them with the model, and applies their committed entries.
 async fn reopen(image: &Image, sides: &[Side], models: &[Model], point: u64) {
     let disk = SimDisk::with_image(point, image.clone());
     let node = NodeStore::in_memory(disk.store());
@@ -158,7 +156,7 @@ async fn reopen(image: &Image, sides: &[Side], models: &[Model], point: u64) {
     check_generations(&disk.durable(), sides, point);
 }
 
-/// Nothing is left of an install that was cut off.
+/// Checks that no records of an interrupted snapshot install remain.
 fn check_generations(image: &Image, sides: &[Side], point: u64) {
     for side in sides {
         let generation = inspect::shard(image, side.id).unwrap().generation;

@@ -1,4 +1,4 @@
-//! A store of which one bit is not what was written: it is refused, or has all that was in it.
+//! Corruption of LMDB's file: the integrity check must refuse the store, or else all its records must be intact.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -12,12 +12,12 @@ use throng_raft_store::{Batch, HeedStore, OpenError, Store as _, Table, record};
 
 use crate::support::MAP;
 
-/// Flipped bits: the least for which each kind of page is hit often.
+/// The number of bit flips: just enough to hit each kind of page often.
 const FLIPS: usize = 300;
 
 const TABLES: [Table; 3] = [Table::Log, Table::Meta, Table::State];
 
-/// Writes records of all lengths, some over others, and removes some, so that the file has pages of every kind and free ones.
+/// Writes and deletes records of various lengths, so that the file has pages of every kind, including free ones.
 async fn fill(dir: &Path, random: &mut StdRng) {
     let store = HeedStore::open_checked(dir, MAP).unwrap();
     for round in 0..40_u64 {
@@ -42,7 +42,7 @@ async fn fill(dir: &Path, random: &mut StdRng) {
     }
 }
 
-/// Everything that a store answers, each record also asked for by its key.
+/// Scans all records, and checks that a point lookup finds each of them.
 fn answers(store: &HeedStore) -> Vec<(Table, Bytes, Bytes)> {
     let mut all = Vec::new();
     for table in TABLES {
@@ -68,7 +68,7 @@ async fn one_flipped_bit_is_noticed_or_changes_nothing() {
     assert!(expected.len() > 4_000, "{}", expected.len());
     let bytes = fs::read(whole.join("data/data.mdb")).unwrap();
     let of_kind = |page: &[u8], kinds: u16| u16::from_ne_bytes([page[10], page[11]]) & kinds != 0;
-    // Pages that lead to others are few, and one flipped bit there does most harm.
+    // Branch and meta pages are rare, and a flip in them does the most harm, so they get half of the flips.
     let pages = bytes.chunks(4_096).enumerate();
     let leading: Vec<usize> = pages
         .filter(|(_, page)| of_kind(page, 1 | 8))
@@ -99,7 +99,7 @@ async fn one_flipped_bit_is_noticed_or_changes_nothing() {
         };
         harmless += 1;
         assert!(answers(&store) == expected, "{place}");
-        // What is written next may use the pages that were free.
+        // A further write may reuse free pages, which would expose a corrupt free list.
         let mut batch = Batch::new();
         let key = Bytes::from_static(b"~");
         let record = record::seal(&key, &[7; 20_000]);

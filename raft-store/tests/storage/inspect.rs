@@ -1,4 +1,4 @@
-//! The dump of a store's shards: of a folder and of a simulated disk alike, and what it objects to.
+//! Dumps of a store's shards, from a directory and from a simulated disk, and their invariant check.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ async fn fill(shard: &mut Shard, store: &Arc<dyn Store>) {
     let builder = shard.state_machine.try_create_snapshot_builder(true).await;
     builder.unwrap().build_snapshot().await.unwrap();
     shard.log.purge(log_id(2, 2)).await.unwrap();
-    // Takes along what is known to be committed.
+    // This also writes the commit position.
     shard.log.save_vote(&Vote::new_committed(3, 2)).await.unwrap();
     settle(&**store).await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! Stores whose process was killed while LMDB had not everything yet.
+//! The WAL: recovery of stores that were killed before a checkpoint.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -28,7 +28,7 @@ fn seed() -> u64 {
     std::env::var("THRONG_SEED").map_or(27, |seed| seed.parse().unwrap())
 }
 
-/// A store that has a journal.
+/// Opens a store and enables its WAL.
 async fn open(dir: &Path) -> HeedStore {
     let store = HeedStore::open_checked(dir, MAP).unwrap();
     let mut raised = Batch::new();
@@ -37,7 +37,7 @@ async fn open(dir: &Path) -> HeedStore {
     store
 }
 
-/// Writes random batches, some of them too large for the journal, and notes what the store has to have.
+/// Writes random batches, some of them too large for the WAL, and mirrors them in `expected`.
 async fn write(store: &HeedStore, random: &mut StdRng, batches: usize, expected: &mut Records) {
     for _ in 0..batches {
         let mut batch = Batch::new();
@@ -86,7 +86,7 @@ fn records(store: &impl Store) -> Records {
     all
 }
 
-/// Ends a store as a kill does: what LMDB does not have yet, it does not get.
+/// Simulates a kill by failing the store, so that it closes without a final checkpoint.
 fn kill(store: HeedStore) {
     let failure = StoreFailure::new(FailureKind::Damaged, "killed by a test");
     store.read(&mut |_| Err(failure.clone())).unwrap_err();
@@ -184,7 +184,7 @@ async fn one_flipped_bit_in_the_journal_is_noticed_or_changes_nothing() {
         if bytes.is_empty() {
             continue;
         }
-        // Most of a file fills the last part of a round up, or is what the file may grow into.
+        // Most of a file is zeros: the padding of records, and preallocated space.
         let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
         let (at, bit) = (
             used[random.random_range(0..used.len())],
@@ -304,7 +304,7 @@ async fn a_copy_has_what_only_the_journal_had() {
     assert!(copied(&store, folder.path()) == expected);
 }
 
-/// What a copy has of the store in a folder.
+/// Backs up the store, which is in `folder/store`, and returns the records of the backup.
 fn copied(store: &HeedStore, folder: &Path) -> Records {
     let copy = folder.join("copy");
     fs::create_dir_all(copy.join("data")).unwrap();
@@ -315,7 +315,7 @@ fn copied(store: &HeedStore, folder: &Path) -> Records {
     records(&HeedStore::open_checked(&copy, MAP).unwrap())
 }
 
-/// An empty round with a number, for whoever believes that it begins with zeros.
+/// Repetitions of an empty WAL record with this LSN, which would be valid if the salt were all zeros.
 fn forged(number: u64) -> Vec<u8> {
     let mut covered = vec![0; 4];
     covered.extend_from_slice(&number.to_be_bytes());
@@ -336,7 +336,7 @@ async fn what_a_user_writes_is_never_taken_for_a_round() {
     batch.put(Table::Log, key.clone(), value.clone());
     submit_and_wait(&store, batch).await.unwrap();
     expected.insert((Table::Log, key), value);
-    // The other file, and the first one again.
+    // Each backup forces a checkpoint, so the WAL rotates to the other file and back.
     for _ in 0..2 {
         store.copy_to(File::create("/dev/null").unwrap()).unwrap();
         write(&store, &mut random, 2, &mut expected).await;
@@ -388,7 +388,7 @@ async fn what_lmdb_could_not_take_is_never_passed_over() {
                 acked.push(key);
             }
         }
-        // Too large for the journal: LMDB gets it at once, after what it cannot take.
+        // Too large for the WAL, so it goes straight to LMDB, after a checkpoint that cannot fit.
         let _ = submit_and_wait(&store, put("c", 1 << 20)).await;
         drop(store);
         let store = HeedStore::open(folder.path(), MAP).unwrap();
@@ -414,7 +414,7 @@ async fn a_copy_is_made_while_others_write_without_a_pause() {
             }
         }
     });
-    // Ends by itself: the writer does not.
+    // The backup must finish although the writer never pauses.
     let copied = tokio::task::spawn_blocking(move || store.copy_to(File::create("/dev/null").unwrap()));
     copied.await.unwrap().unwrap();
     writer.abort();

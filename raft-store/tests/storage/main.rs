@@ -1,4 +1,4 @@
-//! Tests of the storage on real folders and simulated disks: one program, so that it is linked once.
+//! Storage tests on real directories and simulated disks. They share one binary, so that it is linked only once.
 #![expect(
     clippy::unwrap_used,
     reason = "a test that cannot go on fails; helpers are not test functions"

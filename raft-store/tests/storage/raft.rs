@@ -1,4 +1,4 @@
-//! The storage under openraft itself: three replicas in one process, talking in the wire's bytes.
+//! The storage under openraft: up to three replicas in one process, whose RPCs pass through the wire encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -28,7 +28,7 @@ use throng_state::Reply;
 
 type Shard = Raft<TypeConfig, StateMachine>;
 
-/// A version of the wire between nodes on which every answer is known.
+/// A cluster wire version that supports every Raft answer.
 const WIRE: u16 = 9;
 
 /// How long one request may take.
@@ -39,7 +39,7 @@ const PATIENCE: Option<Duration> = Some(Duration::from_secs(20));
 #[derive(Clone, Default)]
 struct Network {
     replicas: Arc<Mutex<BTreeMap<u64, (Shard, StateReader)>>>,
-    /// Snapshots that arrived: what was announced to openraft, and what the stream was of.
+    /// The last index of each transferred snapshot: as openraft announced it, and as found in the stream.
     snapshots: Arc<Mutex<Vec<(u64, u64)>>>,
 }
 
@@ -52,7 +52,7 @@ fn unreachable(reason: &impl ToString) -> Unreachable<TypeConfig> {
     Unreachable::from_string(reason.to_string())
 }
 
-/// What arrives of what is sent to a replica.
+/// Encodes and decodes a request.
 fn travelled(body: RaftBody) -> RaftBody {
     let request = RaftRequest {
         shard: SHARD,
@@ -71,13 +71,13 @@ impl Link {
             .ok_or_else(|| unreachable(&"down"))
     }
 
-    /// [`Self::ask`] for as long as a network would wait: a node that dies answers nothing.
+    /// [`Self::ask`] with a timeout, because a crashed node never responds.
     async fn call(&self, body: RaftBody) -> Result<RaftAnswer, Unreachable<TypeConfig>> {
         let answer = tokio::time::timeout(CALL_TIMEOUT, self.ask(body)).await;
         answer.map_err(|error| unreachable(&error))?
     }
 
-    /// The request as bytes, answered by the other node, as bytes.
+    /// Calls the target node. Both the request and the response pass through their encodings.
     async fn ask(&self, body: RaftBody) -> Result<RaftAnswer, Unreachable<TypeConfig>> {
         let (raft, _) = self.target()?;
         let answer = match travelled(body) {
@@ -213,7 +213,7 @@ async fn start(node: &NodeStore, id: u64, network: &Network, timing: ShardTiming
     (raft, shard.reader)
 }
 
-/// Writes through whoever leads; returns the command and its index. The commands here may be applied twice: they set a record.
+/// Writes through the current leader; returns the command and its index. The command is idempotent, so a retry is harmless.
 async fn write(network: &Network, name: &str, size: usize) -> (Bytes, u64) {
     let command = put_app(name, size);
     let patience = tokio::time::Instant::now() + PATIENCE.unwrap();
@@ -230,7 +230,7 @@ async fn write(network: &Network, name: &str, size: usize) -> (Bytes, u64) {
                 let forward = error.forward_to_leader().unwrap();
                 match forward.leader_id {
                     Some(leader) => ask = leader,
-                    // A new leader without a lease, or an election: neither is an event to wait for.
+                    // A new leader has no lease yet, or an election is running. Neither offers an event to wait for.
                     None => tokio::time::sleep(Duration::from_millis(20)).await,
                 }
             }
@@ -335,20 +335,19 @@ impl Cluster {
         start(&node, id, &self.network, ShardTiming::default()).await.0
     }
 
-    /// The power of a node goes in the middle of whatever it does, and comes back.
+    /// Cuts a node's power at an arbitrary point, and restarts the node.
     async fn crash(&self, id: u64) {
         let (raft, _) = self.network.replicas.lock().remove(&id).unwrap();
         self.disks[&id].crash();
         let left = inspect::shard(&*self.disks[&id].durable(), SHARD).unwrap();
         assert_eq!(left.check(), Ok(()));
-        // The process is gone as soon as its disk is: what its tasks still do reaches nobody.
+        // The disk is already disconnected, so the remaining work of the old tasks has no effect.
         raft.shutdown().await.unwrap();
         self.start(id).await;
     }
 }
 
-/// Writes until some node has acknowledged it. Each command sets a record, so that one that was
-/// written by a leader who could not say so any more is written again without harm.
+/// Retries a write until some node acknowledges it. The commands are idempotent, so one whose ack was lost can be repeated.
 async fn write_through_crashes(network: &Network, command: Bytes) {
     let patience = tokio::time::Instant::now() + PATIENCE.unwrap();
     for id in (1..=3).cycle() {
@@ -360,7 +359,7 @@ async fn write_through_crashes(network: &Network, command: Bytes) {
         }
         assert!(tokio::time::Instant::now() < patience, "nobody leads");
         if id == 3 {
-            // An election or a start, which are no events to wait for from here.
+            // Wait for an election or a restart, for which there is no event here.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -378,7 +377,7 @@ async fn crash_and_write(seed: u64) {
     }
     let first = cluster.network.replicas.lock()[&1].0.clone();
     first.initialize(BTreeSet::from([1, 2, 3])).await.unwrap();
-    // A group that only one disk knows of is formed anew after a crash, which is its node's task.
+    // Write once before the first crash, so that a quorum has the membership. Only a real node initializes a lost group again.
     write_through_crashes(&cluster.network, put_app("first", 100)).await;
     let commands: Vec<Bytes> = (0..CRASHES * 25)
         .map(|number| put_app(&format!("app{}", number % 40), 100 + number))
@@ -406,7 +405,7 @@ async fn crash_and_write(seed: u64) {
             .unwrap();
         assert!(dump(reader) == expected, "node {id} differs, seed {seed}");
     }
-    // Only now: whoever is still behind needs the others.
+    // Shut down only after all checks, because a lagging replica needs the others.
     for (raft, _) in replicas.into_values() {
         raft.shutdown().await.unwrap();
     }

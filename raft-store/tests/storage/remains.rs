@@ -1,4 +1,4 @@
-//! What is said of a store before a cluster goes on with it alone.
+//! The read-only scan of a store that precedes a disaster recovery.
 
 use std::sync::Arc;
 

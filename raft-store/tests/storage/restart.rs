@@ -1,4 +1,4 @@
-//! What a replica finds when its process comes back, and what it refuses.
+//! The data of a replica after a restart, and its handling of corrupt records.
 
 use std::path::Path;
 
@@ -85,7 +85,7 @@ async fn what_was_truncated_and_purged_does_not_come_back() {
             .await
             .unwrap();
         shard.log.purge(log_id(1, 10)).await.unwrap();
-        // Past the end: nothing moves.
+        // A truncation beyond the end changes nothing.
         shard.log.truncate_after(Some(log_id(9, 99))).await.unwrap();
         let kept = read_all(&mut shard).await;
         let ids: Vec<_> = kept.iter().map(|entry| entry.log_id).collect();
@@ -173,7 +173,7 @@ async fn unflushed_and_stored_records_merge_into_one_view() {
     }
 }
 
-/// Flips one bit of every record of a table, one at a time, and asks what notices.
+/// Flips single bits in each record of a table, one at a time, and asserts that `notices` detects each flip.
 async fn flip_each(dir: &Path, table: Table, notices: impl AsyncFn(Result<Shard, OpenError>) -> bool) {
     let records = {
         let store = heed(dir);

@@ -1,4 +1,4 @@
-//! The simulated disk's own faults: what a crash keeps, how it fails, and that a seed says it all.
+//! The simulated disk itself: crash outcomes, injected faults, and determinism by seed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 fn batch(number: u64) -> Batch {
     let mut batch = Batch::new();
     let key = Bytes::copy_from_slice(&number.to_be_bytes());
-    // Two records of a batch live or die together.
+    // Two records, to check that a batch is atomic.
     batch.put(Table::State, key.clone(), Bytes::from(number.to_string()));
     batch.put(Table::Log, key, Bytes::from(number.to_string()));
     batch
@@ -65,7 +65,7 @@ async fn what_lingers_rides_with_what_is_waited_for_and_is_written_alone_soon() 
     );
 
     for quiet in [Duration::ZERO, 10 * LINGER] {
-        // Also after a silence, in which the writer waits without an end.
+        // Also after an idle period, in which the writer parks without a timeout.
         tokio::time::sleep(quiet).await;
         let asked = Instant::now();
         submit_and_wait(&*store, batch(3).lingering()).await.unwrap();
@@ -90,7 +90,7 @@ async fn what_lingers_rides_with_what_is_waited_for_and_is_written_alone_soon() 
     assert!(asked.elapsed() < LINGER / 2, "and waits for nobody");
 }
 
-/// A disk with batch 0 durable and batches 1 to 4 in the sync that is under way.
+/// A disk with batch 0 durable, and batches 1 to 4 in an fsync in progress.
 async fn syncing(seed: u64) -> (SimDisk, Arc<dyn Store>, Outcomes) {
     let disk = SimDisk::new(seed);
     let (store, told) = (disk.store(), Outcomes::default());
@@ -98,7 +98,7 @@ async fn syncing(seed: u64) -> (SimDisk, Arc<dyn Store>, Outcomes) {
     for number in 1..=4 {
         submit(&store, number, &told);
     }
-    // The writer takes its round and begins to sync.
+    // The writer takes the group and starts its fsync.
     tokio::task::yield_now().await;
     (disk, store, told)
 }
@@ -245,7 +245,7 @@ async fn no_crash_leaves_an_entry_of_a_level_that_the_disk_does_not_name() {
             .unwrap();
         assert_eq!(disk.durable().level(), Level::FIRST);
         let appending = append(&mut shard.log, vec![normal(1, 2, newer())]);
-        // The longest usual sync twice, so that the crash meets either of them, or neither.
+        // Up to twice the longest normal fsync, so that the crash hits the format's fsync, the entry's, or neither.
         let _ = tokio::time::timeout(Duration::from_micros(seed * 30), appending).await;
         disk.crash();
         let left = inspect::shard(&*disk.durable(), SHARD).unwrap();
@@ -260,7 +260,7 @@ async fn no_crash_leaves_an_entry_of_a_level_that_the_disk_does_not_name() {
     );
 }
 
-/// The times and sizes of all commits of a run that is the seed's own.
+/// The times and batch counts of sampled commits in a run with this seed.
 async fn commits_of(seed: u64) -> Vec<(Duration, usize)> {
     let disk = SimDisk::new(seed);
     disk.keep_journal();

@@ -1,4 +1,4 @@
-//! Snapshots: as they travel, and what an interrupted install leaves.
+//! Snapshot streams and installs, including interrupted ones.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -122,7 +122,7 @@ async fn a_snapshot_makes_another_node_the_same_and_survives_its_restart() {
     assert_eq!(reopened.reader.applied_index(), 251);
 }
 
-/// All state records of the shard, whatever their generation.
+/// The number of state records of the shard, in all generations.
 fn stored(store: &Arc<dyn Store>) -> usize {
     let all = Limit::records(usize::MAX);
     store
@@ -131,7 +131,7 @@ fn stored(store: &Arc<dyn Store>) -> usize {
         .len()
 }
 
-/// Installs on a node with `old()`, letting so many batches through; returns whether it went through.
+/// Installs a snapshot on a store that fails after `batches` batches; returns whether the install succeeded.
 async fn install_with(stream: &[Bytes], dir: &Path, store: &Arc<dyn Store>, batches: u64) -> bool {
     let faulty = FaultyStore::new(Arc::clone(store), batches);
     let over: Arc<dyn Store> = faulty.clone();
@@ -184,7 +184,7 @@ async fn an_install_cut_off_after_any_batch_leaves_the_old_state_or_the_new_one(
         if through {
             break;
         }
-        // And the interrupted node can be given the snapshot again.
+        // The install can be repeated after the interruption.
         drop(reopened);
         assert!(install_with(&stream, dir.path(), &store, u64::MAX).await);
         assert!(dump(&shard(&store, dir.path()).await.reader) == after);
@@ -241,7 +241,7 @@ async fn a_store_holds_the_level_of_a_snapshot_before_its_records() {
 
     let snapshot = receive(&shard.reader, &stream).await.unwrap();
 
-    // None of its records is written where the level cannot be raised.
+    // If the format cannot be raised, none of the snapshot's records is written.
     fs::create_dir(dir.path().join("FORMAT.new")).unwrap();
     let before = stored(&store);
     let meta = snapshot.meta.clone();
@@ -267,7 +267,7 @@ async fn a_snapshot_is_not_installed_under_another_position() {
     assert_eq!(dump(&shard.reader), model(&old()[..2]));
 }
 
-/// While somebody reads, what becomes durable stays in memory as well, until the next write.
+/// If a reader holds the lock when a flush completes, the flushed records stay in the overlay until the next `apply`.
 #[tokio::test]
 async fn what_a_reader_kept_in_memory_does_not_cover_an_installed_snapshot() {
     let stream = large_stream().await;
@@ -277,7 +277,7 @@ async fn what_a_reader_kept_in_memory_does_not_cover_an_installed_snapshot() {
     let store: Arc<dyn Store> = held.clone();
     let mut receiver = shard(&store, dir.path()).await;
     apply_all(&mut receiver, 1, &[put_app("replaced", 100)]).await;
-    // Beginning a snapshot hands the record to the writer.
+    // Starting a snapshot submits the record to the writer.
     assert!(build(&mut receiver).now_or_never().is_none(), "the disk is held");
     receiver.reader.read(|_, _| {
         held.release();
@@ -300,7 +300,7 @@ async fn what_a_reader_kept_in_memory_does_not_cover_an_installed_snapshot() {
 async fn a_snapshot_is_never_of_more_than_is_durable() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
-    // The state up to entry 1, and the empty batch after it that a snapshot waits for.
+    // Allow two batches: the state up to entry 1, and the empty batch with which the snapshot hastens it.
     let faulty = FaultyStore::new(Arc::clone(&store), 2);
     let over: Arc<dyn Store> = faulty;
     let mut shard = shard(&over, dir.path()).await;
@@ -309,7 +309,7 @@ async fn a_snapshot_is_never_of_more_than_is_durable() {
         .unwrap();
     let kept = build(&mut shard).await;
     assert_eq!(kept.meta.last_log_id, Some(log_id(1, 1)));
-    // The write-behind of this one fails; apply itself may or may not have heard of it yet.
+    // The flush of this entry fails, which `apply` may or may not report.
     let _ = apply(&mut shard.state_machine, vec![normal(1, 2, put_app("lost", 100))]).await;
     let builder = shard.state_machine.try_create_snapshot_builder(true).await;
     let refused = builder.unwrap().build_snapshot().await;

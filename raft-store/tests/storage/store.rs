@@ -1,4 +1,4 @@
-//! The store on LMDB: the folder, the group commit, and what happens when a commit fails.
+//! The store on LMDB: its directory, group commit, and failed commits.
 
 use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
@@ -41,7 +41,7 @@ fn what_was_durable_is_there_after_reopening() {
 #[test]
 fn a_store_whose_creation_was_interrupted_is_created_again() {
     let dir = TempDir::new().unwrap();
-    // What a power cut leaves of the first pages: their length, and zeros.
+    // A power cut may leave the initial pages with their length, but zeroed.
     let aside = dir.path().join("store/data.new");
     fs::create_dir_all(&aside).unwrap();
     fs::write(aside.join("data.mdb"), [0; 8192]).unwrap();
@@ -105,7 +105,7 @@ async fn a_folder_names_the_level_of_an_entry_before_it_holds_it() {
         (Level::FIRST, "throng-store 1\n")
     );
 
-    // Where the format cannot be raised, nothing that needs it is written.
+    // If the format cannot be raised, the entry that needs it is not written.
     fs::create_dir(dir.path().join("FORMAT.new")).unwrap();
     let refused = append(&mut shard.log, vec![normal(1, 2, newer())]).await;
     assert!(refused.unwrap_err().to_string().contains("format"));
@@ -134,7 +134,7 @@ async fn a_level_that_is_held_stays_when_the_store_is_opened_again() {
     assert_eq!(open().level(), Level::NEWEST);
 }
 
-/// A medium that commits when it is let, and says how.
+/// A medium whose commits block until the test supplies their result.
 struct Gate {
     begun: Sender<usize>,
     go: Receiver<Result<(), StoreFailure>>,

@@ -1,5 +1,4 @@
-//! What the tests share: shards on real stores, commands that leave records, and a store that can
-//! stop accepting batches, as a crash or a full disk would make it.
+//! Shared helpers: shards on real stores, commands that write records, and store wrappers that inject faults.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -33,10 +32,9 @@ use tokio::sync::watch;
 
 pub const SHARD: ShardId = ShardId(0);
 
-/// A map that is large enough for a test.
+/// A memory map size that is large enough for a test.
 pub const MAP: usize = 1 << 30;
 
-/// How a node's store is opened.
 pub fn options() -> StoreOptions {
     StoreOptions { map_bytes: MAP }
 }
@@ -57,7 +55,7 @@ pub fn put_app(name: &str, size: usize) -> Bytes {
     .encode(Level::FIRST)
 }
 
-/// The beginning of a command that only builds of the highest level write. It is for logs that nobody applies.
+/// The version byte of a command of the newest cluster version. It may be appended to a log, but must not be applied.
 pub fn newer() -> Bytes {
     let mut versions = (0..=u8::MAX).map(|version| Bytes::from(vec![version]));
     let newer = versions.find(|command| Command::level_of(command) == Level::NEWEST);
@@ -78,7 +76,7 @@ pub fn blank(term: u64, index: u64) -> Entry {
     }
 }
 
-/// Remembers what it is told.
+/// An observer that records its notifications.
 #[derive(Debug, Default)]
 pub struct Seen {
     pub applied: Mutex<Vec<(u64, Vec<Notice>)>>,
@@ -99,40 +97,40 @@ pub fn heed(dir: &Path) -> Arc<dyn Store> {
     Arc::new(HeedStore::open(dir, MAP).unwrap())
 }
 
-/// A runtime as a simulated host has it: one thread, and a clock that jumps to the next timer.
+/// A runtime like that of a simulated host: one thread, and a clock that jumps to the next timer.
 pub fn simulated() -> Runtime {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder.enable_time().start_paused(true).build().unwrap()
 }
 
-/// The meta shard on a store, without a folder.
+/// Opens the meta shard on a store, with its spool in memory.
 pub async fn shard_in_memory(store: &Arc<dyn Store>) -> Shard {
     let node = NodeStore::in_memory(Arc::clone(store));
     let opened = node.shard(SHARD, Plane::Meta, Arc::new(Seen::default()));
     opened.await.unwrap()
 }
 
-/// The meta shard on a store.
+/// Opens the meta shard on a store, with its spool below `dir`.
 pub async fn shard(store: &Arc<dyn Store>, dir: &Path) -> Shard {
     let node = NodeStore::over(Arc::clone(store), &dir.join("spool")).unwrap();
     let opened = node.shard(SHARD, Plane::Meta, Arc::new(Seen::default()));
     opened.await.unwrap()
 }
 
-/// Appends and waits until openraft would be told that it is durable.
+/// Appends entries, and waits until they are reported durable.
 pub async fn append(log: &mut LogStore, entries: Vec<Entry>) -> io::Result<()> {
     let (done, durable) = TypeConfig::oneshot();
     log.append(entries, IOFlushed::signal(done)).await?;
     durable.await.unwrap()
 }
 
-/// Applies without anybody waiting for replies.
+/// Applies entries without responders.
 pub async fn apply(machine: &mut StateMachine, entries: Vec<Entry>) -> io::Result<()> {
     let entries = entries.into_iter().map(|entry| Ok((entry, None)));
     machine.apply(stream::iter(entries)).await
 }
 
-/// Everything a replica has applied.
+/// All records of a replica's applied state.
 pub fn dump(reader: &StateReader) -> BTreeMap<Bytes, Bytes> {
     reader
         .scan(&[], &[0xff; 8], usize::MAX)
@@ -141,7 +139,7 @@ pub fn dump(reader: &StateReader) -> BTreeMap<Bytes, Bytes> {
         .collect()
 }
 
-/// What a shard holds after some commands, by the state machine's own model.
+/// The expected records after some commands, computed by the state machine on an in-memory map.
 pub fn model(commands: &[Bytes]) -> BTreeMap<Bytes, Bytes> {
     let mut view = MapView::new(Plane::Meta);
     for command in commands {
@@ -150,7 +148,7 @@ pub fn model(commands: &[Bytes]) -> BTreeMap<Bytes, Bytes> {
     records(&view)
 }
 
-/// What a shard of the model holds, as replicas give it out.
+/// The records of a model, in the form that [`dump`] returns.
 pub fn records(view: &MapView) -> BTreeMap<Bytes, Bytes> {
     let records = view.records.iter();
     records
@@ -163,7 +161,7 @@ pub async fn settled(store: &Arc<dyn Store>) {
     let _ = throng_raft_store::store::settle(&**store).await;
 }
 
-/// What a store that changes reads or batches has from the one in it.
+/// The `Store` methods that a wrapper delegates to its `inner` store.
 macro_rules! as_inner {
     () => {
         fn level(&self) -> throng_protocol::model::Level {
@@ -221,7 +219,7 @@ impl Store for FaultyStore {
         }
         let failure = StoreFailure::new(FailureKind::Io, "injected");
         self.failure.send_replace(Some(failure.clone()));
-        // After everything passed on before, as from one FIFO.
+        // Report the failure after all earlier batches, to keep the callbacks in order.
         self.inner
             .submit(Batch::new(), Box::new(move |_| on_durable(Err(failure))));
     }
@@ -243,12 +241,12 @@ impl Store for FaultyStore {
     }
 }
 
-/// Finds damage wherever it reads once it is torn, as LMDB does in a tree that lacks a page.
+/// After [`tear`](Self::tear), every read fails as corrupt, as LMDB's do in a tree that lacks a page.
 #[derive(Debug)]
 pub struct TornStore {
     inner: Arc<dyn Store>,
     is_torn: AtomicBool,
-    /// What readers made of it.
+    /// The failure that the last reader returned to the store.
     pub told: Mutex<Option<StoreFailure>>,
 }
 
@@ -305,7 +303,7 @@ impl Store for TornStore {
     as_inner!();
 }
 
-/// Holds batches back until they are let go, as a disk does whose syncs hang.
+/// Holds batches back until they are released, like a disk whose fsyncs hang.
 #[derive(Debug)]
 pub struct HeldStore {
     inner: Arc<dyn Store>,

@@ -1,17 +1,16 @@
 //! The file layout of LMDB 0.9 (data version 1), in native byte order: page headers, node offsets and nodes. Every read is
 //! bounds-checked, because the file may be corrupt.
 
-/// Bytes read of a meta page.
+/// The used part of a meta page.
 pub(super) const META_BYTES: usize = Page::HEAD + 136;
 
-/// Bytes of the largest page.
 const PAGE_BYTES_MAX: usize = 64 * 1024;
 
 const PAGE_BYTES_MIN: usize = 512;
 pub(crate) const MAGIC: u32 = 0xBEEF_C0DE;
 pub(crate) const VERSION: u32 = 1;
 
-/// What LMDB writes for the tree of free pages, whose keys are numbers.
+/// The flag of the free list's tree, whose keys are integers (`MDB_INTEGERKEY`).
 pub(crate) const NUMBER_KEYS: u16 = 0x08;
 
 pub(crate) const VALUE_IS_OVERFLOW: u16 = 0x01;
@@ -33,26 +32,25 @@ fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     bytes_at(bytes, at).map(u64::from_ne_bytes)
 }
 
-/// A number that is all there is of some bytes.
+/// Decodes exactly eight bytes as an integer.
 pub(super) fn number(bytes: &[u8]) -> Option<u64> {
     bytes.try_into().ok().map(u64::from_ne_bytes)
 }
 
-/// What a page is for.
+/// The type of a page, with the value of its flags field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 pub(crate) enum Kind {
-    /// It leads to other pages.
+    /// An inner node of a B+tree.
     Branch = 1,
-    /// It has records.
     Leaf = 2,
-    /// It begins a value that is too long for a leaf.
+    /// The first page of a value that is too long for a leaf.
     Overflow = 4,
-    /// It says where everything is.
+    /// Holds the roots of the trees as of one commit.
     Meta = 8,
 }
 
-/// Where a tree is, and what it has.
+/// The root and the statistics of a B+tree (`MDB_db`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Tree {
     pub depth: u16,
@@ -88,7 +86,7 @@ impl Tree {
     }
 }
 
-/// What a meta page says.
+/// The fields of a meta page.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Meta {
     pub page_bytes: usize,
@@ -101,7 +99,7 @@ pub(super) struct Meta {
 impl Meta {
     const TREES: usize = Page::HEAD + 24;
 
-    /// The size of pages, if it can be one.
+    /// The page size in a meta page, if it is valid.
     pub fn page_bytes(bytes: &[u8]) -> Option<usize> {
         let size = u32_at(bytes, Self::TREES)? as usize;
         (size.is_power_of_two() && (PAGE_BYTES_MIN..=PAGE_BYTES_MAX).contains(&size)).then_some(size)
@@ -130,11 +128,11 @@ impl Meta {
 /// The value of a node.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Value<'a> {
-    /// It is in the node.
+    /// Stored in the node itself.
     Inline(&'a [u8]),
-    /// It has pages of its own.
+    /// Stored in consecutive overflow pages.
     Overflow { first: u64, bytes: usize },
-    /// It is a table.
+    /// A named table, in the main tree.
     Tree(Tree),
 }
 
@@ -145,41 +143,41 @@ pub(super) struct Node<'a> {
     pub value: Value<'a>,
 }
 
-/// A page, or the beginning of one.
+/// A page, or only its first bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Page<'a> {
     bytes: &'a [u8],
 }
 
 impl<'a> Page<'a> {
-    /// Bytes before the contents.
+    /// The size of the page header.
     pub const HEAD: usize = 16;
 
-    /// Bytes of a node before its key.
+    /// The size of a node header, which precedes the key.
     pub const NODE_HEAD: usize = 8;
 
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { bytes }
     }
 
-    /// Refuses a page that is another one, or for something else.
+    /// Checks the page number and the page type in the header.
     pub fn check(self, number: u64, kind: Kind) -> Result<(), &'static str> {
         if u64_at(self.bytes, 0) != Some(number) {
             return Err("it has the number of another page");
         }
-        // Nothing but the kind: LMDB takes other flags for pages that it has changed and not written yet.
+        // No other flag may be set: LMDB would mistake the page for a dirty one.
         match u16_at(self.bytes, 10) == Some(kind as u16) {
             true => Ok(()),
             false => Err("wrong page type"),
         }
     }
 
-    /// How many pages a long value has.
+    /// The number of overflow pages that a value of this length needs.
     pub fn overflow_pages(bytes: usize, page_bytes: usize) -> u64 {
         ((Self::HEAD - 1 + bytes) / page_bytes + 1) as u64
     }
 
-    /// How many pages a long value has, as its first one says.
+    /// The number of overflow pages of a value, from the header of the first.
     pub fn pages(self) -> Option<u64> {
         u32_at(self.bytes, 12).map(u64::from)
     }
@@ -196,7 +194,7 @@ impl<'a> Page<'a> {
             .filter(|_| at >= Self::HEAD + 2 * self.nodes())
     }
 
-    /// A node that leads to a page: its number, and the first key that it may have.
+    /// Decodes a branch node: the child's page number and the lower bound of its keys.
     pub fn branch(self, index: usize) -> Result<(u64, &'a [u8]), &'static str> {
         let found = || {
             let node = self.node(index)?;
@@ -208,7 +206,7 @@ impl<'a> Page<'a> {
         found().ok_or("a node is malformed or out of bounds")
     }
 
-    /// A node that has a record.
+    /// Decodes a leaf node.
     pub(super) fn leaf(self, index: usize) -> Result<Node<'a>, &'static str> {
         let found = || {
             let node = self.node(index)?;

@@ -34,7 +34,7 @@ enum Body {
     SnapshotEnd {
         vote: Ballot,
     },
-    /// Holds another one of these as bytes: nothing can be nested without an end.
+    /// An envelope that adds the disk incarnation. The inner `Body` is nested as bytes, so that decoding cannot recurse without bound.
     OfLife {
         life: u16,
         body: Bytes,
@@ -54,7 +54,7 @@ struct Append {
     entries: Vec<Bytes>,
 }
 
-/// Encodes entries into one piece of memory.
+/// Encodes entries into one shared allocation.
 fn write_entries(entries: &[Entry]) -> Vec<Bytes> {
     let bytes = entries.iter().map(|entry| entry::HEAD + entry::weight(entry));
     let mut shared = BytesMut::with_capacity(bytes.sum());
@@ -65,7 +65,7 @@ fn write_entries(entries: &[Entry]) -> Vec<Bytes> {
     entries.iter().map(write).collect()
 }
 
-/// Copies entries into one piece of memory: they leave the log's tail together.
+/// Copies entries into one shared allocation, since they are evicted from the log's tail at about the same time.
 fn read_entries<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Bytes>, D::Error> {
     let entries = Vec::<&[u8]>::deserialize(from)?;
     let mut shared = Bytes::from(entries.concat());
@@ -121,7 +121,7 @@ pub(crate) struct Voted {
     last: Option<At>,
 }
 
-/// Why leadership is not taken over.
+/// Why a leadership transfer was refused.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum NotTaken {
     VoteChanged {
@@ -153,7 +153,7 @@ impl Encodable for RaftRequest {
             RaftBody::Join { life } => Body::Join { life: *life },
         };
         let body = match self.life {
-            // The only one that the first release knows.
+            // No envelope for incarnation 0, the only one that the first release knows.
             0 => body,
             life => Body::OfLife {
                 life,

@@ -14,14 +14,14 @@ use smallvec::SmallVec;
 
 use crate::store::merged::Item;
 
-/// Bytes that the keys of a run have in common: the table and the channel, for records of messages.
+/// The length of the prefix that the keys of a run share. For the records of messages, that is the table tag and the channel.
 const RUN_PREFIX: usize = 9;
 
 /// Bytes of a chunk, unless one record needs more: some tens of messages. The rest of a chunk stays empty if the next record does not
 /// fit, so a batch takes at most twice the memory of its records.
 const CHUNK_BYTES: usize = 32 * 1024;
 
-/// Records by their keys, also deleted ones.
+/// An ordered map of records, including tombstones.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Records {
     runs: BTreeMap<u128, SmallVec<[Slot; 1]>>,
@@ -39,7 +39,7 @@ impl Records {
         }
     }
 
-    /// What a key was set to, `Some(None)` if it was deleted.
+    /// The value of a key; `Some(None)` if it was deleted.
     pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         let run = self.runs.get(&run_of(key))?;
         let place = self.chunks.search(run, key).ok()?;
@@ -56,25 +56,25 @@ impl Records {
         slots.map(|slot| self.chunks.item(*slot))
     }
 
-    /// All records.
+    /// All records, in key order.
     pub fn iter(&self) -> impl Iterator<Item = Item<'_, [u8]>> {
         self.runs.values().flatten().map(|slot| self.chunks.item(*slot))
     }
 
-    /// How many there are.
+    /// The number of records, including tombstones.
     pub fn count(&self) -> usize {
         self.runs.values().map(SmallVec::len).sum()
     }
 }
 
-/// The run of a key. A greater key never has a smaller one.
+/// The id of a key's run. Run ids preserve the order of the keys.
 fn run_of(key: &[u8]) -> u128 {
     let (mut number, prefix) = ([0; 16], key.len().min(RUN_PREFIX));
     number[..prefix].copy_from_slice(&key[..prefix]);
     u128::from_be_bytes(number)
 }
 
-/// Where a key is, with its value after it.
+/// The location of a key in the arena. Its value follows it directly.
 #[derive(Debug, Clone, Copy)]
 struct Slot {
     chunk: u32,
@@ -84,7 +84,7 @@ struct Slot {
     has_value: bool,
 }
 
-/// Keys and values in the order in which they came, also those that were replaced.
+/// The arena: keys and values in insertion order, including overwritten ones.
 #[derive(Debug, Clone, Default)]
 struct Chunks(Vec<Vec<u8>>);
 
@@ -119,7 +119,7 @@ impl Chunks {
         (key, slot.has_value.then(|| &rest[..slot.value_bytes as usize]))
     }
 
-    /// The place of a key in a run, or where it would be.
+    /// The index of a key in a run, or its insertion point. The last slot is compared first, because most inserts append.
     fn search(&self, run: &[Slot], key: &[u8]) -> Result<usize, usize> {
         let compare = |slot: &Slot| self.item(*slot).0.cmp(key);
         match run.last().map(compare) {

@@ -11,8 +11,8 @@ use super::WriteQueue;
 use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, OnDurable, Op, StoreFailure};
 
-/// Niceness of the writer thread. With busy cores a commit waits 10 ms for its turn at niceness 0
-/// and less than 1 ms at -10; every acknowledgement waits for a commit.
+/// The niceness of the writer thread, because every ack waits for a commit. On busy cores the thread's scheduling delay is 10 ms at
+/// niceness 0, and less than 1 ms at -10.
 const WRITER_NICE: i32 = -10;
 
 /// A slower commit is logged; a healthy disk takes milliseconds.
@@ -30,7 +30,7 @@ pub trait Medium: Send + 'static {
     fn commit(&mut self, ops: &mut dyn Iterator<Item = &Op>) -> Result<(), StoreFailure>;
 }
 
-/// The queue and its thread; dropping it writes what is queued and ends the thread.
+/// The write queue and its thread. Dropping it drains the queue and joins the thread.
 pub struct Writer {
     queue: Arc<WriteQueue>,
     thread: Option<JoinHandle<()>>,
@@ -103,7 +103,7 @@ impl Drop for Writer {
 
 fn run(queue: &WriteQueue, mut medium: impl Medium) {
     if let Err(error) = rustix::process::setpriority_process(None, WRITER_NICE) {
-        // Needs a privilege; without it commits are slower on busy machines, and right.
+        // This needs a privilege. Without it, commits are only slower on a busy machine.
         tracing::debug!(%error, "cannot raise the priority of the store's writer thread");
     }
     let mut last_warning: Option<Instant> = None;

@@ -9,7 +9,7 @@ use super::{ALL, Stage, all, batch_of, bytes, write};
 use crate::store::group_commit::{QUEUE_BYTES_MAX, TXN_BYTES_MAX};
 use crate::store::{Batch, FailureKind, KEY_BYTES_MAX, Table, submit_and_wait};
 
-/// A value that is larger than a page by far, and more than one of them fit into a transaction.
+/// A value size far above a page. Two such values do not fit into one group commit.
 const LARGE: usize = 3 * TXN_BYTES_MAX / 4;
 
 pub fn large_values_and_long_keys_fit(stage: &mut impl Stage) {
@@ -19,7 +19,7 @@ pub fn large_values_and_long_keys_fit(stage: &mut impl Stage) {
     let mut batch = Batch::new();
     batch.put(Table::State, key.clone(), value.clone());
     batch.put(Table::State, bytes("empty"), Bytes::new());
-    // Shorter keys that begin alike come first.
+    // A key sorts before the keys of which it is a prefix.
     batch.put(Table::State, key.slice(1..), bytes("shorter"));
     write(stage, &store, batch);
     assert_eq!(store.get(Table::State, &key), Ok(Some(value.clone())));
@@ -129,7 +129,7 @@ pub fn a_key_out_of_bounds_cannot_be_read(stage: &mut impl Stage) {
     assert!(store.get(Table::State, b"").is_err(), "an empty key is none");
     assert!(store.scan(Table::State, b"", b"z", ALL).is_err());
     assert_eq!(*store.failure().borrow(), None, "the store goes on");
-    // A bound is no key: it may be of any length.
+    // Unlike a key, the bound of a range may be longer than the limit.
     assert_eq!(
         store
             .scan(Table::State, &long, b"z", ALL)

@@ -80,7 +80,7 @@ fn table(random: &mut Random) -> Table {
     TABLES[usize::try_from(random.below(3)).unwrap_or(0)]
 }
 
-/// Few and short keys, so that they meet: 1 to 3 bytes from the ends of the range and its middle.
+/// A key from a small set, so that keys collide: 1 to 3 bytes, each a boundary value.
 fn key(random: &mut Random) -> Bytes {
     let len = random.between((1, 3));
     (0..len)

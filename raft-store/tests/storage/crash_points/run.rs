@@ -1,5 +1,5 @@
-//! The recorded run: a seeded script of what Raft does with a replica's storage, on two replicas
-//! that share a disk, with a note of every change and the batch it went to the disk with.
+//! The recorded run: a seeded script of Raft's storage calls on two replicas that share a disk. Every change is recorded with the number
+//! of the batch that wrote it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use throng_state::testing::MapView;
 pub const SEEDS: u64 = 3;
 const STEPS: usize = 900;
 
-/// Fewer batches than this are too few crash points to prove anything.
+/// The minimum number of batches, and so of crash points, for a meaningful run.
 pub const BATCHES_MIN: u64 = 1_000;
 
 /// A change of a replica's log.
@@ -32,41 +32,41 @@ pub enum Change {
     Vote(Vote),
     Committed(LogId),
     Append(Vec<Entry>),
-    /// After an index.
+    /// Removes the entries after this index.
     Truncate(u64),
     Purge(LogId),
 }
 
-/// What happened to one replica.
+/// The history of one replica.
 pub struct Side {
     pub id: ShardId,
-    /// Changes and the batches they are in.
+    /// The changes, each with its batch number.
     pub changes: Vec<(u64, Change)>,
-    /// The state after each committed entry; before the first there is none.
+    /// The state after each committed entry, by log index. The one at index 0 is empty.
     pub states: Vec<BTreeMap<Bytes, Bytes>>,
 }
 
 pub struct Recorded {
     pub sides: Vec<Side>,
-    /// The commits as batches.
+    /// The batches of each commit.
     pub journal: Vec<Vec<Batch>>,
-    /// Batches that were called durable, and how many syncs had been completed by then.
+    /// The number of each acknowledged batch, and the number of fsyncs completed at that time.
     pub acks: Vec<(u64, u64)>,
 }
 
-/// The number of a batch, known when its turn has come.
+/// The number of a batch, which for a late batch is assigned only when it is built.
 type Number = Arc<OnceLock<u64>>;
 
-/// What was submitted last.
+/// The most recently submitted batches.
 #[derive(Debug, Default)]
 struct Last {
-    /// By anybody.
+    /// Including late batches.
     of_all: Number,
-    /// By a log, and not late.
+    /// Excluding late batches.
     of_logs: Number,
 }
 
-/// Numbers the batches and writes down when each is called durable.
+/// A store wrapper that numbers the batches and records their acknowledgements.
 #[derive(Debug)]
 struct Counting {
     inner: Arc<dyn Store>,
@@ -77,7 +77,7 @@ struct Counting {
 }
 
 impl Counting {
-    /// Writes down when a batch is called durable, if it has a number.
+    /// Wraps a callback so that it records the acknowledgement, if the batch has a number.
     fn noting(&self, number: Number, on_durable: OnDurable) -> OnDurable {
         let (acks, disk) = (Arc::clone(&self.acks), self.disk.clone());
         Box::new(move |result| {
@@ -90,7 +90,7 @@ impl Counting {
     }
 }
 
-/// Gives a batch the next number. An empty one is no point of its own.
+/// Assigns the next number to a batch, unless it is empty and so adds no crash point.
 fn count(submitted: &AtomicU64, number: &Number, batch: &Batch) {
     if !batch.is_empty() {
         let next = submitted.fetch_add(1, Ordering::Relaxed) + 1;
@@ -133,17 +133,17 @@ impl Store for Counting {
     as_inner!();
 }
 
-/// A replica at work.
+/// A replica that runs the script.
 struct Actor {
     shard: Shard,
     side: Side,
     last_batch: Arc<Mutex<Last>>,
-    /// Changes, and with which batches they went to the disk.
+    /// The changes, each with the batch that wrote it.
     changes: Vec<(Number, Change)>,
-    /// Known to be committed, which the log writes with whatever comes next.
+    /// A commit position that the log will write with its next append or vote.
     unwritten: Option<LogId>,
     term: u64,
-    /// The log after what was purged.
+    /// The entries that are not purged.
     log: Vec<Entry>,
     purged: u64,
     /// All committed entries, from the first.
@@ -153,7 +153,7 @@ struct Actor {
     appending: Vec<OneshotReceiverOf<TypeConfig, std::io::Result<()>>>,
 }
 
-/// Plays the script of a seed.
+/// Runs the script for a seed.
 pub async fn record(seed: u64) -> Recorded {
     let mut random = StdRng::seed_from_u64(seed);
     let disk = SimDisk::new(seed);
@@ -178,7 +178,7 @@ pub async fn record(seed: u64) -> Recorded {
         actors[place].step(&mut random).await;
     }
     for actor in &mut actors {
-        // So that nothing is left to be written at the end.
+        // A vote writes the pending commit position, so that nothing is left to write on drop.
         actor.vote().await;
     }
     drop(node);
@@ -200,7 +200,7 @@ pub async fn record(seed: u64) -> Recorded {
 }
 
 impl Side {
-    /// The same with its changes in the order in which they came to the disk: a late one is overtaken by others.
+    /// Adds the changes in the order in which they reached the disk, where others may overtake a late one.
     fn after(mut self, changes: Vec<(Number, Change)>) -> Self {
         let number = |batch: Number| *batch.get().expect("everything was written");
         let changes = changes.into_iter().map(|(batch, change)| (number(batch), change));
@@ -245,7 +245,7 @@ impl Actor {
             80..90 => self.purge(random).await,
             90..93 => self.install(random).await,
             _ => {
-                // Time passes until what was appended is durable.
+                // Wait until all appends are durable.
                 for appended in self.appending.drain(..) {
                     appended.await.unwrap().unwrap();
                 }
@@ -253,7 +253,7 @@ impl Actor {
         }
     }
 
-    /// The change that was submitted last.
+    /// Records a change that was just submitted.
     fn note(&mut self, change: Change) {
         let batch = {
             let last = self.last_batch.lock();
@@ -262,7 +262,7 @@ impl Actor {
                 _ => &last.of_logs,
             })
         };
-        // Removing entries writes nothing else.
+        // A truncation or a purge does not write the commit position.
         if !matches!(change, Change::Truncate(_) | Change::Purge(_))
             && let Some(committed) = self.unwritten.take()
         {
@@ -280,7 +280,7 @@ impl Actor {
         self.committed.len() as u64
     }
 
-    /// Entries after the log, of this term.
+    /// Up to `most` new entries of the current term that continue the log.
     fn fresh(&self, random: &mut StdRng, most: u64) -> Vec<Entry> {
         let count = random.random_range(1..=most);
         (self.last() + 1..=self.last() + count)
@@ -308,7 +308,7 @@ impl Actor {
         self.note(Change::Append(entries));
     }
 
-    /// Another leader has another log after what is committed.
+    /// A new leader replaces some of the uncommitted entries.
     async fn truncate(&mut self, random: &mut StdRng) {
         if self.last() == self.committed() {
             return;
@@ -328,7 +328,7 @@ impl Actor {
         self.note(Change::Truncate(keep));
     }
 
-    /// More is committed, durable here or not, and some of it is applied.
+    /// Commits more entries, whether or not they are durable here, and applies some of them.
     async fn commit(&mut self, random: &mut StdRng) {
         if self.last() > self.committed() {
             let upto = random.random_range(self.committed() + 1..=self.last());
@@ -365,7 +365,7 @@ impl Actor {
         }
     }
 
-    /// A snapshot is built, and the log before some entry of it is purged.
+    /// Builds a snapshot, and purges the log up to a random entry that it covers.
     async fn purge(&mut self, random: &mut StdRng) {
         if self.applied <= self.purged {
             return;
@@ -384,7 +384,7 @@ impl Actor {
         self.purged = upto.index;
     }
 
-    /// A leader of a later term sends a snapshot of more than this replica has.
+    /// Installs a snapshot that is ahead of this replica, from a leader of a later term.
     async fn install(&mut self, random: &mut StdRng) {
         self.vote().await;
         if self.last() > self.committed() {
