@@ -54,7 +54,7 @@ impl Outcomes {
 
     pub fn test_accepted(&mut self, entry: &ProviderEntry, push: &Push, start: Start) {
         self.rejections = 0;
-        self.suspects.judge(
+        self.suspects.resolve(
             &entry.app,
             std::slice::from_ref(push),
             &mut [Verdict::Accepted],
@@ -67,6 +67,6 @@ impl Outcomes {
         let (count, reason) = (self.rejections, &self.last_reason);
         (count >= REJECTIONS_MAX)
             .then(|| format!("the last {count} pushes were rejected and are lost: {reason}"))
-            .or_else(|| self.suspects.doubt())
+            .or_else(|| self.suspects.unconfirmed_error())
     }
 }

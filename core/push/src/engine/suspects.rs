@@ -48,7 +48,7 @@ impl Suspects {
     ///
     /// A token is dead if the same batch has an accepted push, or if it is refused both before and after one. Otherwise it is checked
     /// again later, and after several such tokens the provider fails.
-    pub fn judge(&mut self, app: &AppId, pushes: &[Push], verdicts: &mut [Verdict], start: Start) {
+    pub fn resolve(&mut self, app: &AppId, pushes: &[Push], verdicts: &mut [Verdict], start: Start) {
         let has_success = verdicts.contains(&Verdict::Accepted);
         if has_success {
             self.succeeded(start);
@@ -79,7 +79,7 @@ impl Suspects {
     }
 
     /// Set after a refusal by a service that has never accepted a push, as in a first trial with too few devices to fail it.
-    pub fn doubt(&self) -> Option<String> {
+    pub fn unconfirmed_error(&self) -> Option<String> {
         let (reason, at) = self.last.as_ref()?;
         (self.successes == 0 && at.elapsed() < SUSPECT_AGE_MAX).then(|| {
             format!("the service has accepted no push yet and calls a token invalid; check the provider's settings: {reason}")
