@@ -1,15 +1,14 @@
-/* Records what a process asks of the files below one folder, in the order in which it asks.
+/* An LD_PRELOAD interposer that records a process's file operations below one directory, in order.
  *
- * Preloaded into a process: every change of a file or of a folder entry below THRONG_CAPTURE_ROOT and
- * every sync is carried out and appended to the file THRONG_CAPTURE_RECORD, both under one lock, so
- * that the record has the order of the changes. The process may append marks of its own to the same
- * file (kind MARK); each append is one system call and so lands whole.
+ * Every change to a file or a directory entry below THRONG_CAPTURE_ROOT, and every fsync, is executed and
+ * appended to the file THRONG_CAPTURE_RECORD under one lock, so the record has the order of the changes.
+ * The process may append its own marks (kind MARK) to that file; each append is one atomic system call.
  *
  * A record is, in little-endian order: kind u8, flags u8, zero u16, length of names u32, inode u64,
  * offset u64, length of data u64, then names (separated by a zero byte), then data.
  *
- * It refuses to judge: what may be missing after a power cut is decided by whoever reads the record.
- * Stores through a memory map are not seen; the reader compares the end of the record with the files.
+ * The fault model, which decides the losses in a power cut, belongs to the reader of the record.
+ * Stores through a memory map are not seen; the reader compares the replayed record with the real files.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -29,9 +28,9 @@
 enum { CREATE = 1, WRITE = 2, TRUNCATE = 3, SYNC = 4, RENAME = 5, UNLINK = 6, MKDIR = 7, UNSUPPORTED = 9 };
 enum { SYNCHRONOUS = 1 };
 
-/* Descriptors above this are not looked at; a recorded process opens a few dozen. */
+/* Descriptors above this are not tracked; a recorded process opens a few dozen. */
 #define DESCRIPTORS_MAX 4096
-/* Parts of one gathered write; LMDB uses 64. */
+/* The maximum number of buffers in one vectored write; LMDB uses 64. */
 #define PARTS_MAX 1024
 
 struct head {
@@ -95,7 +94,7 @@ static int below(const char *path) {
            (path[root_length] == '/' || path[root_length] == 0);
 }
 
-/* The absolute path of a path relative to a folder's descriptor. */
+/* The absolute path of a path relative to a directory descriptor. */
 static const char *absolute(int folder, const char *path, char *buffer) {
     if (path[0] == '/' || folder == AT_FDCWD) return path;
     char link[64];
@@ -199,7 +198,7 @@ static void written(int fd, const struct iovec *parts, int count, off64_t offset
     errno = error; \
     return result
 
-/* Where a write without an offset lands. */
+/* The position of a write without an explicit offset. */
 static off64_t here(int fd) {
     struct stat status;
     int flags = fcntl(fd, F_GETFL);
@@ -240,7 +239,7 @@ ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset) 
     RECORDED_WRITE(real(fd, parts, count, offset), parts, count, offset);
 }
 
-/* Carries out a call on a descriptor and records it if it succeeded. */
+/* Executes a call on a descriptor and records it if it succeeded. */
 #define RECORDED(call, kind, offset) \
     if (!tracked(fd)) return call; \
     pthread_mutex_lock(&lock); \
@@ -273,7 +272,7 @@ int fdatasync(int fd) {
 
 int msync(void *start, size_t length, int flags) {
     REAL(int, msync, void *, size_t, int);
-    /* Nothing recorded here stores through a map; if that changes, the reader must know. */
+    /* No recorded process writes through a memory map; if one starts to, the reader must fail. */
     pthread_mutex_lock(&lock);
     if (record >= 0) append(UNSUPPORTED, 0, 0, 0, "msync", 5, NULL, 0, 0);
     pthread_mutex_unlock(&lock);

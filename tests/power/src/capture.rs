@@ -1,4 +1,4 @@
-//! Runs the load in a child process under the interposer and reads what it recorded.
+//! Runs the workload in a child process under the `LD_PRELOAD` interposer, and reads the record of its system calls.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 use crate::disk::{Disk, Fate};
 use crate::record::{self, Step};
 
-/// The library's source, beside this crate.
+/// The interposer's source file.
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/interposer/capture.c");
 
-/// LMDB's table of readers: shared memory in a file, made anew by whoever opens it first.
+/// LMDB's reader table: shared memory in a file, which the first process to open it reinitializes.
 const SHARED_MEMORY: &str = "lock.mdb";
 
-/// Where a record lies and what it is of.
+/// The path and inode of the recorded root directory.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Origin {
     root: PathBuf,
@@ -30,13 +30,13 @@ struct Origin {
 /// A recorded run.
 #[derive(Debug)]
 pub struct Recorded {
-    /// Everything that happened below the root.
+    /// All file operations below the root, and the workload's marks, in order.
     pub steps: Vec<Step>,
     /// The root's inode.
     pub root: u64,
 }
 
-/// Records a run of the load into a folder: the store below `root`, the record beside it.
+/// Records a run of the workload in `dir`: the store goes below `dir/root`, and the record into `dir/record`.
 pub fn record(dir: &Path, rounds: u64, seed: u64) -> Result<Recorded> {
     let library = build(dir)?;
     let root = dir.join("root");
@@ -61,7 +61,7 @@ pub fn record(dir: &Path, rounds: u64, seed: u64) -> Result<Recorded> {
     Ok(recorded)
 }
 
-/// Reads a record made before.
+/// Reads an existing record.
 pub fn read(dir: &Path) -> Result<Recorded> {
     let origin = fs::read(dir.join("origin.json")).context("the origin")?;
     let origin: Origin = serde_json::from_slice(&origin)?;
@@ -85,8 +85,7 @@ fn build(dir: &Path) -> Result<PathBuf> {
     Ok(library)
 }
 
-/// A record that misses a write proves nothing: with all of it carried out, every file must be what
-/// the run left.
+/// Checks that the record is complete: replaying all of it must reproduce the files that the run left.
 fn verify(recorded: &Recorded, root: &Path) -> Result<()> {
     let mut disk = Disk::new(recorded.root, true);
     for step in &recorded.steps {

@@ -1,4 +1,4 @@
-//! Opens a folder with the real store and compares it with what is owed.
+//! Opens a disk image with the real store, and checks it against the writes that were issued and acknowledged.
 
 use std::fmt;
 use std::path::Path;
@@ -17,27 +17,25 @@ use crate::expect::{Owed, Owing, States, fingerprint};
 use crate::load::STORE;
 use crate::shards::SHARDS;
 
-/// The size of the map an image is opened with: more than any load fills.
+/// The memory map size for opening an image: more than any workload fills.
 const MAP_BYTES: usize = 256 << 20;
 
-/// How a store failed after the cut.
+/// The kind of a violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// It cannot be opened, or what it holds cannot be read.
+    /// The store cannot be opened or read.
     Unopenable,
-    /// Something that was promised is not there.
+    /// An acknowledged write is missing.
     AckedLost,
-    /// What is there contradicts itself or was never asked for.
+    /// The data is inconsistent, or was never written.
     Wrong,
 }
 
-/// A promise that does not hold.
+/// A violated durability or consistency guarantee.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// How.
     pub kind: Kind,
-    /// What and where.
     pub text: String,
 }
 
@@ -81,7 +79,7 @@ pub async fn check(root: &Path, owing: &Owing, states: &States) -> Result<(), Vi
     let options = StoreOptions { map_bytes: MAP_BYTES };
     let closed = ClosedStore::lock(&root.join(STORE)).map_err(|error| unopenable(&error))?;
     if let Some(closed) = closed {
-        // As a core node does.
+        // A core node also runs the integrity check before it opens its store.
         if let Some(damage) = closed.check().map_err(|error| unopenable(&error))? {
             return Err(unopenable(&damage));
         }
@@ -120,7 +118,7 @@ async fn check_shard(
     found.check_state(shard, owed, states)
 }
 
-/// What a reopened shard says.
+/// The contents of a reopened shard.
 struct Found {
     vote: Option<Vote>,
     committed: Option<LogId>,
@@ -173,8 +171,8 @@ impl Found {
         }
     }
 
-    /// The log is contiguous after what was purged, purged is behind applied, applied is behind the
-    /// log's end unless a snapshot brought it.
+    /// Checks that the log is contiguous after the purged prefix, and that purged ≤ applied ≤ end of the log. Only a snapshot install may
+    /// put the applied index beyond the end.
     fn check_shape(&self, owed: &Owed) -> Result<(), Violation> {
         let purged = self.purged.map_or(0, |purged| purged.index);
         if purged > self.applied {
@@ -214,7 +212,7 @@ impl Found {
         }
     }
 
-    /// Every entry is one that was appended, and every promised one is there or in the state.
+    /// Checks that every entry was really appended, and that every acknowledged entry is in the log or already applied.
     fn check_log(&self, owed: &Owed) -> Result<(), Violation> {
         let mut terms = std::collections::BTreeMap::new();
         let mut term_before = 0;
@@ -247,7 +245,7 @@ impl Found {
         Ok(())
     }
 
-    /// The state is that of the entry it says it is of, and not older than a promised snapshot.
+    /// Checks that the state matches its applied index, and is not older than an acknowledged snapshot install.
     fn check_state(&self, shard: ShardId, owed: &Owed, states: &States) -> Result<(), Violation> {
         if self.applied < owed.installed {
             return Err(lost(format!(

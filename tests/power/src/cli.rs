@@ -1,4 +1,4 @@
-//! `power-cut`: what a person or a script asks for.
+//! The command line of `power-cut`.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,38 +12,38 @@ use crate::walk::Plan;
 use crate::workers::Tally;
 use crate::{capture, load, workers};
 
-/// Points per round of the load, measured: a round of the four shards makes about twelve changes of
-/// the disk, each of which is cut more than once.
+/// The measured number of crash points per round of the workload. A round of the four shards makes about twelve changes to the disk, and
+/// each change gets several points.
 const POINTS_PER_ROUND: u64 = 30;
 
-/// Rounds below this exercise neither cuts nor snapshots of every shard.
+/// With fewer rounds, some shards get no log truncation or no snapshot.
 const ROUNDS_MIN: u64 = 120;
 
-/// Memory that looks like a folder, where images are written fast.
+/// A tmpfs, where images are written quickly.
 const FAST: &str = "/dev/shm";
 
 /// The arguments of `power-cut`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PowerCut {
-    /// Crash points at least
+    /// Minimum number of crash points
     #[arg(long, default_value_t = 20_000)]
     pub points: u64,
-    /// Decides the load and what becomes of what was not synced
+    /// Seed for the workload and for the fate of unsynced writes
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// One JSON object on stdout
     #[arg(long)]
     pub json: bool,
-    /// Cut the power in a run recorded before: the folder a failed run names
+    /// Reuse the record in this directory, as printed by a failed run
     #[arg(long)]
     pub record: Option<PathBuf>,
-    /// Where the record is made, and stays if a promise is broken; a temporary folder if not given
+    /// Parent directory of the record, which is kept after a violation; a temporary directory by default
     #[arg(long, conflicts_with = "record")]
     pub dir: Option<PathBuf>,
-    /// Open only the points from this one on
+    /// Skip the crash points before this one
     #[arg(long, default_value_t = 0)]
     pub from: u64,
-    /// Treat every sync as a lie: the checks must notice
+    /// Ignore every fsync, which the checks must detect
     #[arg(long)]
     pub lying: bool,
     #[arg(long, hide = true)]
@@ -71,7 +71,7 @@ impl PowerCut {
     }
 }
 
-/// What a run says.
+/// The result of a run.
 #[derive(Debug, Serialize)]
 struct Report {
     #[serde(flatten)]
@@ -82,7 +82,7 @@ struct Report {
     holds: bool,
 }
 
-/// Runs it: 0 when everything promised was there at every point, 1 when not, 3 when it could not run.
+/// Runs the command. The exit code is 0 if all checks pass, 1 if not, and 3 if the test could not run.
 pub fn run(args: &PowerCut) -> ExitCode {
     match run_as(args) {
         Ok(true) => ExitCode::SUCCESS,
@@ -130,7 +130,7 @@ fn run_as(args: &PowerCut) -> Result<bool> {
         wall_s: began.elapsed().as_secs_f64(),
     };
     print(&report, args.json)?;
-    // What a lying disk loses needs no second look.
+    // Losses on a lying disk are expected, so their record is not kept.
     if let Some(folder) = kept
         && !report.tally.failures.is_empty()
         && !args.lying
@@ -146,8 +146,7 @@ fn run_as(args: &PowerCut) -> Result<bool> {
     Ok(report.holds)
 }
 
-/// Whether every promise held, and whether anything was tried: a run without torn writes, without
-/// reordered ones or without promises proves nothing.
+/// Whether the run found no violation and was meaningful: it had enough points, torn and reordered writes, and acknowledged entries.
 fn holds(tally: &Tally, args: &PowerCut) -> bool {
     let tried = tally.points > 0 && tally.acked_checked > 0 && tally.torn > 0 && tally.reordered > 0;
     let enough = tally.points + args.from >= args.points;

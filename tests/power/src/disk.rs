@@ -1,9 +1,7 @@
-//! A disk as it may be after a power cut: what was synced, and some of what was not.
+//! A model of a disk after a power cut: all fsynced data, and an arbitrary part of the rest.
 //!
-//! Stricter than file systems are: without a sync of its folder a new name may be missing however
-//! often the file was synced, a synchronous write carries no other write with it, and what was not
-//! synced persists in any order. Kinder in one thing, as disks are: a sector is written whole or not
-//! at all.
+//! It is harsher than real file systems. A new name may be lost until its directory is fsynced, even if the file itself was. A synchronous
+//! write makes no other write durable, and unsynced writes persist in any order. Like a real disk, it writes each sector atomically.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,19 +15,19 @@ mod image;
 
 pub use image::{Fate, Image};
 
-/// Bytes that are written whole or not at all.
+/// The unit of atomic writes.
 pub const SECTOR: u64 = 512;
-/// Bytes a file system writes at a time.
+/// The unit in which a file system writes data back.
 pub const PAGE: u64 = 4_096;
 
-/// A change of a file that no sync has covered yet.
+/// An unsynced change to a file.
 #[derive(Debug, Clone)]
 enum Change {
     Write { offset: u64, data: Bytes },
     Truncate { length: u64 },
 }
 
-/// A change of a folder that no sync has covered yet.
+/// An unsynced change to a directory.
 #[derive(Debug, Clone)]
 enum Entry {
     Link { name: String, inode: u64 },
@@ -74,14 +72,14 @@ impl Node {
 pub struct Disk {
     root: u64,
     nodes: BTreeMap<u64, Node>,
-    /// A write whose own sync comes when it is done.
+    /// An `O_DSYNC` write in progress, which becomes durable when its step finishes.
     synchronous: Option<(u64, u64, Bytes)>,
-    /// Whether syncs do what they say. A disk that lies shows that the check can fail.
+    /// Whether fsyncs take effect. A disk that ignores them proves that the checks can fail.
     honest: bool,
 }
 
 impl Disk {
-    /// An empty folder, durable, under its inode.
+    /// A disk with an empty, durable root directory of this inode.
     pub fn new(root: u64, honest: bool) -> Self {
         Self {
             root,
@@ -91,8 +89,7 @@ impl Disk {
         }
     }
 
-    /// A step begins: what it writes may be on the disk from now on. Nothing it syncs is there for
-    /// sure before [`finish`](Self::finish).
+    /// Starts a step, whose writes may be on the disk from now on. Its fsync takes effect only in [`finish`](Self::finish).
     pub fn begin(&mut self, step: &Step) -> Result<()> {
         match step {
             Step::Create { inode, path } => self.link(path, *inode, Node::file()),
@@ -120,7 +117,7 @@ impl Disk {
         }
     }
 
-    /// A step is done: what it synced is durable.
+    /// Finishes a step, and makes the data that it fsynced durable.
     pub fn finish(&mut self, step: &Step) -> Result<()> {
         if !self.honest {
             self.synchronous = None;
@@ -180,7 +177,7 @@ impl Disk {
         Ok(())
     }
 
-    /// The folder that holds a path, and the path's last name.
+    /// The current entries and pending changes of a path's parent directory, and the path's file name.
     fn folder_of(&mut self, path: &str) -> Result<(&mut Names, &mut Vec<Entry>, String)> {
         let mut at = self.root;
         let mut parts: Vec<&str> = path.split('/').collect();
@@ -217,13 +214,12 @@ impl Disk {
         Ok(())
     }
 
-    /// A synchronous write is durable with every sector it touched; other writes of the file are not.
+    /// Makes a synchronous write durable, but no other write to the file.
     fn sync_write(&mut self, inode: u64, offset: u64, data: &Bytes) -> Result<()> {
         let Some(Node::File { durable, pending }) = self.nodes.get_mut(&inode) else {
             anyhow::bail!("inode {inode} was written and is no file");
         };
-        // It was pushed last. What it wrote over stays in the list and may still persist or not, but
-        // never over this write: what is pending there now is in the same pages and goes with it.
+        // The write was pushed last. An overlapping pending write could later be replayed over it, so that case is rejected below.
         pending.pop();
         let change = Change::Write {
             offset,

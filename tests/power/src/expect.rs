@@ -1,5 +1,4 @@
-//! What a store owes at a moment of the record: everything it promised before, and nothing that was
-//! never asked of it.
+//! The expected contents of a store at a point of the record: every acknowledged write, and nothing that was never issued.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -14,15 +13,14 @@ use crate::mark::Mark;
 use crate::record::Step;
 use crate::shards::SHARDS;
 
-/// A fingerprint of bytes; the record and the images are ours, so nobody chooses collisions.
+/// A non-cryptographic hash, which suffices because no input is adversarial.
 pub fn fingerprint(parts: &[&[u8]]) -> u64 {
     let mut hasher = DefaultHasher::new();
     parts.hash(&mut hasher);
     hasher.finish()
 }
 
-/// A shard's state after each entry that was ever applied, as fingerprints: the sum over its records,
-/// so that the next one costs what the entry changes.
+/// The fingerprint of each shard's state after every applied entry. It is a sum over the records, so it can be updated incrementally.
 #[derive(Debug, Default)]
 pub struct States {
     by_index: BTreeMap<(u32, u64), u64>,
@@ -47,7 +45,7 @@ impl Model {
 
     fn apply(&mut self, index: u64) -> Result<()> {
         let command = self.issued.remove(&index).context("it was never issued")?;
-        // Log indexes that hold no command take none of the view's.
+        // The view counts only commands, so set its log index explicitly.
         self.view.index = index - 1;
         let effects = self
             .view
@@ -76,7 +74,7 @@ impl Model {
 }
 
 impl States {
-    /// Replays everything a record says was applied.
+    /// Replays all entries that the record marks as applied or installed.
     pub fn of(steps: &[Step]) -> Result<Self> {
         let mut states = Self::default();
         let mut models: BTreeMap<u32, Model> = SHARDS
@@ -108,7 +106,7 @@ impl States {
         Ok(states)
     }
 
-    /// The state after an entry; an empty shard before the first.
+    /// The fingerprint after the entry at `index`; index 0 is the empty state.
     pub fn at(&self, shard: u32, index: u64) -> Option<u64> {
         if index == 0 {
             return Some(0);
@@ -117,45 +115,45 @@ impl States {
     }
 }
 
-/// What one shard owes.
+/// The writes that were issued to one shard, and those that it has acknowledged.
 #[derive(Debug, Default, Clone)]
 pub struct Owed {
-    /// Votes asked for, in order: term, whether committed.
+    /// The issued votes in order: term, and whether committed.
     pub votes: Vec<(u64, bool)>,
-    /// How many of them were promised.
+    /// How many of them were acknowledged.
     pub voted: usize,
-    /// What was ever asked to be appended: (index, term) and the command's fingerprint.
+    /// The fingerprint of every command that was ever issued, by index and term.
     pub issued: BTreeMap<(u64, u64), u64>,
-    /// The term of the last entry asked for at an index.
+    /// The term of the latest entry issued at each index.
     latest: BTreeMap<u64, u64>,
-    /// Entries promised: index and term.
+    /// The terms of the acknowledged entries, by index.
     pub acked: BTreeMap<u64, u64>,
-    /// How far entries were ever applied.
+    /// The highest index that was passed to `apply`.
     pub applying: u64,
-    /// Snapshots asked to be installed, by their last entry.
+    /// The last indexes of the snapshots whose install was started.
     pub installing: BTreeSet<u64>,
-    /// The last snapshot that was promised.
+    /// The last index of the latest snapshot whose install was acknowledged.
     pub installed: u64,
 }
 
-/// What all shards owe.
+/// The expectations for all shards.
 #[derive(Debug, Default, Clone)]
 pub struct Owing {
     shards: BTreeMap<u32, Owed>,
 }
 
 impl Owing {
-    /// What a shard owes, if anything was ever asked of it.
+    /// The expectations for a shard; `None` if nothing was issued to it yet.
     pub fn known(&self, shard: u32) -> Option<&Owed> {
         self.shards.get(&shard)
     }
 
-    /// Entries promised.
+    /// The number of acknowledged entries.
     pub fn acked(&self) -> u64 {
         self.shards.values().map(|owed| owed.acked.len() as u64).sum()
     }
 
-    /// Takes the next mark of the record.
+    /// Updates the expectations with the next mark of the record.
     pub fn take(&mut self, mark: &Mark) {
         match mark {
             Mark::Issue {
@@ -176,7 +174,7 @@ impl Owing {
             } => {
                 let owed = self.of(*shard);
                 for index in *first..=*last {
-                    // Unless it was cut meanwhile.
+                    // Unless the entry was truncated in the meantime.
                     if owed.latest.get(&index) == Some(term) {
                         owed.acked.insert(index, *term);
                     }

@@ -1,20 +1,19 @@
-//! Power cuts, at every write a replica's store ever asked of its disk.
+//! Crash consistency tests: simulates a power cut at every write that a real store makes.
 //!
 //! ```text
-//! load (a child process, real raft-store on real LMDB)
-//!   └─ interposer/capture.c ──► record: writes, syncs, folder entries, and the load's own marks
+//! workload (a child process, real raft-store on real LMDB)
+//!   └─ interposer/capture.c ──► record: writes, fsyncs, directory entries, and the workload's marks
 //!                                  │
-//!            for every change in the record, several fates of what was not synced
+//!            for every change in the record, several fates of the unsynced writes
 //!                                  ▼
-//!      image of the folder ──► opened by the real store ──► compared with the marks before the cut
+//!      disk image ──► opened by the real store ──► compared with the marks before the cut
 //! ```
 //!
-//! What a disk may do is in [`disk`]: anything that was not synced may be there, be missing or be torn,
-//! in any order, folder entries included; a sector of 512 bytes is written whole or not at all. What
-//! the store owes is in [`expect`]. Images are opened in worker processes ([`workers`]), since a
-//! damaged memory map can end a process.
+//! [`disk`] is the fault model: unsynced writes and directory entries may persist, be lost or be torn, in any order, and only a sector of
+//! 512 bytes is atomic. [`expect`] derives the data that the store must have. Images are opened in worker processes ([`workers`]), because
+//! a corrupt memory map can crash a process.
 //!
-//! It refuses to know LMDB's file format and Raft: it sees bytes below and a replica above.
+//! The crate knows neither LMDB's file format nor the Raft protocol: it sees only bytes on the disk and a replica's storage API.
 
 pub mod capture;
 pub mod check;

@@ -1,8 +1,7 @@
-//! The recorded run: replicas of several shards on one real store, driven as openraft drives them.
+//! The recorded workload: replicas of several shards on one real store, driven as openraft drives them.
 //!
-//! A replica of a real group spends years between two snapshots of another node or two cuts of its
-//! log; here all that a replica may ever be asked happens within seconds, decided by a seed: appends
-//! in flight, applies after them, votes, cuts, purges, installs of snapshots, restarts.
+//! A real replica rarely installs a snapshot or truncates its log. Here a seed mixes all storage operations within seconds: pipelined
+//! appends, applies, votes, truncations, purges, snapshot installs and restarts.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,19 +25,19 @@ use tokio::task::JoinSet;
 use crate::mark::{Mark, Marks};
 use crate::shards::{self, SHARDS};
 
-/// The store's folder below the root; its parents are made by the store, too.
+/// The store's directory below the root. The store also creates its parents.
 pub const STORE: &str = "node/store";
 
-/// Times the store is closed and opened during a run.
+/// How often the store is closed and reopened during a run.
 const RESTARTS: u64 = 3;
 
-/// Appends in flight per shard; more would only be larger commits.
+/// Appends in flight per shard; more would only make the commits larger.
 const IN_FLIGHT: usize = 4;
 
-/// The size of the map: far more than a run fills.
+/// The memory map size: far more than a run fills.
 const MAP_BYTES: usize = 1 << 30;
 
-/// The node of the votes.
+/// The node id in all votes.
 const NODE: u64 = 1;
 
 #[derive(Debug)]
@@ -54,8 +53,8 @@ fn open(dir: &Path) -> Result<NodeStore> {
     NodeStore::open(dir, &options).with_context(|| format!("opening {}", dir.display()))
 }
 
-/// Runs the load: `rounds` rounds of every shard on a store below `root` in the folder. Beside it lie
-/// the record and, in `twin`, replicas of another node, whose snapshots are installed.
+/// Runs `rounds` rounds of every shard on a store below `dir/root`. Marks go to `dir/record`, and `dir/twin` is the store of another
+/// node, whose snapshots are installed.
 pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
     let marks = Marks::open(&dir.join("record"))?;
     let twins = open(&dir.join("twin"))?;
@@ -67,7 +66,7 @@ pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
     for life in 0..=RESTARTS {
         let node = open(&dir.join("root").join(STORE))?;
         if life > 0 {
-            // From here on the store has a journal.
+            // From here on the store has a WAL.
             node.hold(Level::SECOND).await?;
         }
         let mut running = JoinSet::new();
@@ -89,7 +88,7 @@ pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
 struct Life {
     shard: ShardId,
     plane: Plane,
-    /// The replica of another node, which holds everything that was ever applied here.
+    /// Another node's replica of the shard. It catches up before each install, and provides the snapshot.
     twin: Shard,
     /// Entries the twin has not applied.
     ahead: BTreeMap<u64, Entry>,
@@ -151,7 +150,7 @@ impl Life {
         Ok(())
     }
 
-    /// A new entry after the last, marked as issued.
+    /// Creates the next entry, and marks it as issued.
     fn issue(&mut self) -> Result<Entry> {
         let index = self.last + 1;
         let (salt, size) = (self.random.random(), self.random.random_range(16..400));
@@ -168,7 +167,7 @@ impl Life {
         Ok(entry)
     }
 
-    /// Appends entries; that they are durable is marked whenever it is reported.
+    /// Appends entries without waiting. A task writes the `Durable` mark when the store acknowledges them.
     async fn append(
         &mut self,
         replica: &mut Shard,
@@ -195,7 +194,7 @@ impl Life {
         Ok(())
     }
 
-    /// Applies some of the log. Openraft saves what is committed first, and waits for neither.
+    /// Applies some entries. Like openraft, it saves the commit position first, and waits for neither to be durable.
     async fn apply(&mut self, replica: &mut Shard) -> Result<()> {
         if self.applied == self.last {
             return Ok(());
@@ -237,7 +236,7 @@ impl Life {
         Ok(())
     }
 
-    /// Another leader's log is taken over: the end of this one goes.
+    /// Truncates the end of the log, as for a new leader, and appends an entry of the new term.
     async fn cut(&mut self, replica: &mut Shard, flying: &mut JoinSet<Result<()>>) -> Result<()> {
         if self.applied == self.last {
             return Ok(());
@@ -255,14 +254,14 @@ impl Life {
         self.append(replica, 1, flying).await
     }
 
-    /// The term of an entry at or behind the last snapshot installed.
+    /// The term of an entry at or after the last installed snapshot.
     fn term_of(&self, index: u64) -> u64 {
         self.ahead
             .get(&index)
             .map_or(self.installed_term, |entry| entry.log_id.leader_id.term)
     }
 
-    /// A snapshot is built, which waits until the state is durable, and the log after it goes.
+    /// Builds a snapshot, which waits until the state is durable, and purges the log up to a recently applied entry.
     async fn purge(&mut self, replica: &mut Shard) -> Result<()> {
         let keep = self.random.random_range(0..8);
         let upto = self.applied.saturating_sub(keep);
@@ -277,7 +276,7 @@ impl Life {
         Ok(())
     }
 
-    /// The replica has fallen behind: entries it never had in its log arrive as a snapshot.
+    /// Installs a snapshot that includes entries that the replica never had, as for a lagging follower.
     async fn install(&mut self, replica: &mut Shard) -> Result<()> {
         for _ in 0..self.random.random_range(1..=6) {
             self.issue()?;

@@ -1,4 +1,4 @@
-//! The binary `throng-power`; all it does is in the library.
+//! The binary `throng-power`, a thin wrapper around the library.
 
 use std::process::ExitCode;
 
@@ -11,7 +11,7 @@ use throng_power::cli::{self, PowerCut};
     about = "Power cuts at every recorded write of a store"
 )]
 enum Command {
-    /// Record a load on a real store, cut the power at every write, open what is left
+    /// Record a workload on a real store, simulate a power cut at every write, and check the store
     PowerCut(PowerCut),
 }
 

@@ -1,5 +1,4 @@
-//! What the load says about itself, in the same record as its writes: so that it is known at each
-//! write what had been promised before.
+//! Marks that the workload writes into the record of its system calls, so that the acknowledgements before each write are known.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -10,70 +9,51 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::{HEAD, MARK};
 
-/// A mark. Those that begin something are written before the store is asked, those that promise
-/// something after the store has answered.
+/// A mark for the start of an operation is written before the call to the store, and one for an acknowledgement after its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mark {
     /// An entry is about to be appended, or to arrive inside a snapshot.
     Issue {
-        /// The shard.
         shard: u32,
-        /// The entry's term.
         term: u64,
-        /// The entry's index.
         index: u64,
-        /// Its command.
         command: Vec<u8>,
     },
     /// Entries were reported durable.
     Durable {
-        /// The shard.
         shard: u32,
-        /// Their term.
         term: u64,
-        /// The first.
         first: u64,
-        /// The last.
         last: u64,
     },
-    /// The log is about to be cut: entries from here on are promised no longer.
+    /// The log is about to be truncated, so the entries starting at `from` need no longer be durable.
     Cut {
-        /// The shard.
         shard: u32,
-        /// The first entry that goes.
         from: u64,
     },
     /// A vote is about to be saved.
     Voting {
-        /// The shard.
         shard: u32,
-        /// Its term.
         term: u64,
         /// Whether a quorum granted it.
         committed: bool,
     },
-    /// The vote begun last was reported durable.
+    /// The most recent vote was reported durable.
     Voted {
-        /// The shard.
         shard: u32,
     },
-    /// Entries up to this one are about to be applied.
+    /// Entries up to `upto` are about to be applied.
     Applying {
-        /// The shard.
         shard: u32,
-        /// The last of them.
         upto: u64,
     },
-    /// A snapshot up to this entry is about to be installed.
+    /// A snapshot that ends at `index` is about to be installed.
     Installing {
-        /// The shard.
         shard: u32,
-        /// Its last entry.
         index: u64,
     },
-    /// The snapshot begun last was reported installed.
+    /// The most recent snapshot was reported installed.
     Installed {
-        /// The shard.
         shard: u32,
     },
 }
@@ -85,7 +65,7 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// Marks for a record.
+    /// Opens the record for appending.
     pub fn open(record: &Path) -> io::Result<Self> {
         let record = File::options().append(true).create(true).open(record)?;
         Ok(Self {
@@ -93,7 +73,7 @@ impl Marks {
         })
     }
 
-    /// Appends one, whole: it stands after everything that happened before the call.
+    /// Appends a mark with one atomic write, so it follows every step that was recorded before the call.
     pub fn put(&self, mark: &Mark) -> io::Result<()> {
         let data = postcard::to_stdvec(mark).map_err(io::Error::other)?;
         let mut bytes = vec![0; HEAD];

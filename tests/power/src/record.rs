@@ -8,67 +8,54 @@ use bytes::{Buf, Bytes};
 
 use crate::mark::Mark;
 
-/// Bytes of a record before its names.
+/// The size of a step's header.
 pub(crate) const HEAD: usize = 32;
 /// The kind of a mark.
 pub(crate) const MARK: u8 = 8;
 
-/// Files in folders of this name are temporary: what becomes of them says nothing about the store.
+/// Files in directories of this name are temporary, and irrelevant to the store's durability.
 const TEMPORARY: &str = "spool";
 
 /// One step of the recorded process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// A file came to be.
+    /// A file was created. All paths are relative to the root.
     Create {
-        /// Its inode.
         inode: u64,
-        /// Its path below the root.
         path: String,
     },
-    /// A folder came to be.
+    /// A directory was created.
     MakeFolder {
-        /// Its inode.
         inode: u64,
-        /// Its path below the root.
         path: String,
     },
     /// Bytes were written.
     Write {
-        /// Into which file.
         inode: u64,
-        /// Where.
         offset: u64,
-        /// What.
         data: Bytes,
         /// Whether the descriptor syncs each write (`O_DSYNC`).
         synchronous: bool,
     },
-    /// A file got another length.
+    /// A file's length was set.
     Truncate {
-        /// The file.
         inode: u64,
-        /// Its length.
         length: u64,
     },
-    /// A file or a folder was synced.
+    /// A file or a directory was fsynced.
     Sync {
-        /// Which.
         inode: u64,
     },
-    /// An entry of a folder got another name.
+    /// A directory entry was renamed.
     Rename {
-        /// The path it had.
         from: String,
-        /// The path it has.
         to: String,
     },
-    /// An entry of a folder was removed.
+    /// A directory entry was removed.
     Unlink {
-        /// The path it had.
         path: String,
     },
-    /// The process said something about itself.
+    /// A mark of the workload.
     Mark(Mark),
 }
 
@@ -103,7 +90,7 @@ fn raw(bytes: &mut Bytes) -> Result<Raw> {
     })
 }
 
-/// Reads a record of what happened below `root`; temporary files are left out.
+/// Parses the record of the operations below `root`, omitting those on temporary files.
 pub fn parse(mut bytes: Bytes, root: &Path) -> Result<Vec<Step>> {
     let mut steps = Vec::new();
     let mut temporary = BTreeSet::new();
@@ -165,8 +152,7 @@ fn step(raw: Raw, root: &Path) -> Result<Step> {
     })
 }
 
-/// Whether a step concerns what stays. Inodes are used again, so a file's stay in `temporary` ends
-/// when its number comes to be something else.
+/// Whether a step concerns a permanent file. Inode numbers are reused, so one leaves `temporary` when a permanent file gets it.
 fn keep(step: &Step, temporary: &mut BTreeSet<u64>) -> bool {
     match step {
         Step::Create { inode, path } | Step::MakeFolder { inode, path } => {

@@ -1,5 +1,5 @@
-//! The shards of the load, and the commands they are given. One of each plane that holds records, and
-//! a second message shard, so that commits of several shards share a sync as on a real node.
+//! The shards of the workload, and their commands: a meta shard, a management shard and two message shards, so that several shards share
+//! an fsync as on a real node.
 
 use bytes::Bytes;
 use throng_protocol::cluster::{AppKey, ChannelInfo, GrantClaims, Permissions, TokenAlgorithm};
@@ -22,13 +22,10 @@ pub const SHARDS: [(ShardId, Plane); 4] = [
 
 const MANAGEMENT: ShardId = ShardId(3);
 
-/// A time for every message; time itself is not what is tested here.
+/// The timestamp of all commands, since time is not under test.
 const NOW: u64 = 1_700_000_000_000;
 
-/// The command for an entry; `size` is about how long it is, `salt` makes it unique.
-///
-/// # Panics
-/// Never: the names are valid.
+/// The command for an entry. `salt` varies its contents, and `size` is the length of its key material or message body.
 pub fn command(plane: Plane, index: u64, salt: u64, size: usize) -> Bytes {
     let command = match plane {
         Plane::Meta => Command::Meta(MetaCommand::PutApp {

@@ -8,44 +8,43 @@ use crate::disk::{Disk, Fate, Image};
 use crate::expect::Owing;
 use crate::record::Step;
 
-/// Which points are visited.
+/// Selects the crash points to visit.
 #[derive(Debug, Clone, Copy)]
 pub struct Plan {
-    /// Decides the fates.
+    /// Determines the fates of unsynced writes.
     pub seed: u64,
-    /// How many points there are at least.
+    /// The minimum number of points.
     pub points: u64,
-    /// Whether syncs count. A disk that lies must be noticed by the checks.
+    /// Whether fsyncs take effect. If not, the checks must fail.
     pub honest: bool,
     /// The first point visited.
     pub from: u64,
-    /// This part of all points is visited…
+    /// Only points whose number modulo `parts` is `part` are visited.
     pub part: u64,
-    /// …of so many parts.
     pub parts: u64,
 }
 
 /// A crash point.
 #[derive(Debug)]
 pub struct Point<'a> {
-    /// Its number; with the seed and the record it says everything.
+    /// Together with the seed and the record, the number reproduces the point.
     pub number: u64,
     /// The step during which the power is cut.
     pub step: usize,
-    /// The fate of what was not synced.
+    /// The fate of the unsynced writes.
     pub fate: Fate,
-    /// What is left.
+    /// The disk after the cut.
     pub image: Image,
-    /// What is owed.
+    /// The expected contents of the store.
     pub owing: &'a Owing,
 }
 
-/// Steps at which a power cut can be told from one at the step before: those that change the disk.
+/// Whether a step changes the disk, and so has crash points.
 fn is_change(step: &Step) -> bool {
     !matches!(step, Step::Mark(_))
 }
 
-/// Visits the points of a part until `visit` says that it is enough.
+/// Visits the points of a plan in order, until `visit` returns `false`.
 pub fn walk(
     steps: &[Step],
     root: u64,

@@ -1,5 +1,5 @@
-//! Worker processes that open images. What LMDB does with a damaged file may be a signal that no
-//! process survives: that is a finding of the point at hand, and the next process goes on after it.
+//! Worker processes that open the images. LMDB may crash on a corrupt file with a fatal signal. That counts as a failure of the current
+//! point, and a new worker continues after it.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -14,15 +14,15 @@ use crate::check::{self, Kind, Violation};
 use crate::expect::States;
 use crate::walk::{Plan, Point, walk};
 
-/// Failures of one worker after which it stops: more say nothing new.
+/// A worker stops after this many failures, because more add no information.
 const FAILURES_MAX: usize = 16;
 
-/// A line of a worker.
+/// A JSON line on a worker's stdout.
 #[derive(Debug, Serialize, Deserialize)]
 enum Line {
     /// A point is about to be opened.
     Begin { number: u64, step: usize, fate: String },
-    /// It was, and this is what came of it.
+    /// The result of that point.
     End {
         torn: bool,
         reordered: bool,
@@ -33,36 +33,34 @@ enum Line {
     Done,
 }
 
-/// A point at which a promise does not hold.
+/// A crash point with a violation.
 #[derive(Debug, Clone, Serialize)]
 pub struct Failure {
-    /// The point.
     pub point: u64,
-    /// The step of the record.
+    /// The index of the step in the record.
     pub step: usize,
-    /// The fate of what was not synced.
+    /// The fate of the unsynced writes.
     pub fate: String,
-    /// What does not hold.
     #[serde(flatten)]
     pub violation: Violation,
 }
 
-/// What all points came to.
+/// The totals over all crash points.
 #[derive(Debug, Default, Clone, Serialize)]
 pub struct Tally {
     /// Points opened.
     pub points: u64,
-    /// Points at which a write was there in part.
+    /// Points with a torn write.
     pub torn: u64,
-    /// Points at which a write was there without an earlier one.
+    /// Points at which a write persisted without an earlier one.
     pub reordered: u64,
-    /// Promised entries looked for, over all points.
+    /// Acknowledged entries that were checked, summed over all points.
     pub acked_checked: u64,
-    /// Points at which something promised was missing.
+    /// Points at which an acknowledged write was missing.
     pub acked_lost: u64,
     /// Points at which the store could not be opened or read.
     pub unopenable: u64,
-    /// Points at which the store held what it must not.
+    /// Points at which the store had inconsistent data, or data that was never written.
     pub wrong: u64,
     /// The first failures.
     pub failures: Vec<Failure>,
@@ -122,7 +120,7 @@ fn run_part(dir: &Path, mut plan: Plan) -> Result<Tally> {
             anyhow::ensure!(status.success(), "a worker ended with {status}");
             return Ok(tally);
         }
-        // Whatever it did not come back from is a store that cannot be opened.
+        // The worker died while opening a point, which counts as an unopenable store.
         let mut failure =
             died_at.with_context(|| format!("a worker ended with {status} before any point"))?;
         failure.violation.text = format!("the process that opened it ended with {status}");
@@ -152,7 +150,7 @@ fn start(dir: &Path, plan: Plan) -> Result<Child> {
     command.spawn().context("starting a worker")
 }
 
-/// Takes a worker's lines to their end: the point it was at, and whether it came to its end.
+/// Tallies a worker's output. Returns the point that it left unfinished, if any, and whether it completed its part.
 fn hear(lines: impl BufRead, tally: &mut Tally) -> Result<(Option<Failure>, bool)> {
     let mut at = None;
     for line in lines.lines() {
@@ -190,7 +188,7 @@ fn hear(lines: impl BufRead, tally: &mut Tally) -> Result<(Option<Failure>, bool
     Ok((at, false))
 }
 
-/// The worker's side: opens the points of its part and says so line by line.
+/// The worker's main function: checks the points of its part, and reports each on stdout.
 pub fn work(dir: &Path, plan: Plan) -> Result<()> {
     let recorded = capture::read(dir)?;
     let states = States::of(&recorded.steps)?;

@@ -1,4 +1,4 @@
-//! The whole test in small: what holds on an honest disk, and that a lie is noticed.
+//! A short power-cut run: it must pass on an honest disk, and fail on one that ignores fsyncs.
 
 use std::process::{Command, Output};
 
@@ -32,7 +32,7 @@ fn a_disk_whose_syncs_lie_is_noticed() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
-    // Far behind the first votes, where entries were promised.
+    // Start well after the first votes, where entries have been acknowledged.
     let (output, json) = power_cut(&["--points", "3000", "--seed", "8", "--lying", "--from", "1000"]);
     assert_eq!(output.status.code(), Some(1), "{json}");
     assert!(json["acked_lost"].as_u64() > Some(0), "{json}");

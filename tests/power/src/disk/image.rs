@@ -1,4 +1,4 @@
-//! One way the disk may look after the cut.
+//! One possible state of the disk after a power cut.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,23 +10,23 @@ use rand::rngs::StdRng;
 
 use super::{Change, Disk, Entry, Names, Node, PAGE, SECTOR};
 
-/// What becomes of everything that was not synced.
+/// The fate of the unsynced writes in a power cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// All of it is lost.
+    /// All are lost.
     Nothing,
-    /// All of it is there, as after a kill of the process alone.
+    /// All persist, as after a kill of the process alone.
     Everything,
-    /// What came first is there, up to a sector inside one write.
+    /// A prefix persists, which may end at a sector boundary inside one write.
     Prefix,
-    /// Each write is there or not, by itself.
+    /// Each write persists or is lost, independently.
     Subset,
-    /// Each page or each sector of each write is there or not, by itself.
+    /// Each page or sector of each write persists or is lost, independently.
     Torn,
 }
 
 impl Fate {
-    /// The fate of the nth try of one crash point: the two that need no luck first.
+    /// The fate of the nth variant of a step: the first loses everything, and the others are random.
     pub fn of(variant: u64, random: &mut StdRng) -> Self {
         match variant {
             0 => Self::Nothing,
@@ -41,21 +41,21 @@ impl Fate {
     }
 }
 
-/// A folder after the cut.
+/// A directory tree after the power cut.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Image {
-    /// Its folders, parents first, below the root.
+    /// The directories, relative to the root and parents first.
     pub folders: Vec<PathBuf>,
-    /// Its files.
+    /// The files with their contents.
     pub files: Vec<(PathBuf, Vec<u8>)>,
-    /// Whether some write is there in part.
+    /// Whether some write persisted only in part.
     pub torn: bool,
-    /// Whether some write is there, whole or in part, and an earlier one is not or only in part.
+    /// Whether some write persisted, at least in part, although an earlier write to the same file did not fully persist.
     pub reordered: bool,
 }
 
 impl Image {
-    /// Writes it into an empty folder.
+    /// Writes the image into an empty directory.
     pub fn write(&self, root: &Path) -> io::Result<()> {
         for folder in &self.folders {
             fs::create_dir(root.join(folder))?;
@@ -68,7 +68,7 @@ impl Image {
 }
 
 impl Disk {
-    /// The folder as it may be if the power is cut now.
+    /// A possible image if the power is cut now.
     pub fn image(&self, fate: Fate, random: &mut StdRng) -> Image {
         let mut image = Image::default();
         let mut open = vec![(self.root, PathBuf::new())];
@@ -125,14 +125,14 @@ fn names_after(durable: &Names, pending: &[Entry], fate: Fate, random: &mut StdR
     names
 }
 
-/// A file while the fate of its writes is decided.
+/// A file while its unsynced writes are being replayed.
 struct FileAfter {
     bytes: Vec<u8>,
     torn: bool,
     reordered: bool,
-    /// Whether something before the write at hand is missing.
+    /// Whether an earlier change was lost, at least in part.
     missing: bool,
-    /// Whether lengths may persist without what was written there: zeros are read then.
+    /// Whether a lost write still extends the file, which then reads as zeros there.
     long: bool,
 }
 
@@ -180,7 +180,7 @@ impl FileAfter {
         }
     }
 
-    /// The sectors before some place.
+    /// Applies a random prefix of a write's sectors.
     fn cut(&mut self, change: &Change, random: &mut StdRng) {
         let sectors = match change {
             Change::Write { data, .. } => data.len() as u64 / SECTOR,
@@ -190,7 +190,7 @@ impl FileAfter {
         self.blocks(change, SECTOR, |block| block < keep);
     }
 
-    /// The blocks of a write that are there; blocks are those of the file, not of the write.
+    /// Applies the blocks of a write that `there` selects. Blocks are aligned to the file, not to the start of the write.
     fn blocks(&mut self, change: &Change, block: u64, mut there: impl FnMut(u64) -> bool) {
         let Change::Write { offset, data } = change else {
             return if there(0) {
@@ -227,7 +227,7 @@ impl FileAfter {
     }
 }
 
-/// Carries a change out.
+/// Applies a change to a file's contents.
 pub(super) fn apply(bytes: &mut Vec<u8>, change: &Change) {
     match change {
         Change::Write { offset, data } => {
