@@ -36,20 +36,20 @@ struct Tests {
 impl Tests {
     fn problems(&self) -> impl Iterator<Item = &'static str> {
         let explained = !self.unobservable.trim().is_empty();
-        let unjudged = self.cases.is_empty();
+        let has_no_cases = self.cases.is_empty();
         [
             (
                 !["server", "client", "both"].contains(&self.binds.as_str()),
                 "must bind `server`, `client` or `both`",
             ),
             (
-                unjudged && !explained,
+                has_no_cases && !explained,
                 "has neither `cases` nor a reason in `unobservable`",
             ),
-            (unjudged && self.positive.is_empty(), "names no positive test"),
-            (unjudged && self.negative.is_empty(), "names no negative test"),
+            (has_no_cases && self.positive.is_empty(), "names no positive test"),
+            (has_no_cases && self.negative.is_empty(), "names no negative test"),
             (
-                !unjudged && self.positive.len() + self.negative.len() > 0,
+                !has_no_cases && self.positive.len() + self.negative.len() > 0,
                 "has `cases`; remove `positive` and `negative`",
             ),
         ]
@@ -242,20 +242,20 @@ mod tests {
     const RUST: &str = "//! [ZZ-2.1-M1]\n#[test]\nfn brief_is_taken() {}\nfn helper() {}\n";
     const PYTHON: &str = "def check_long(x):\n    pass\n";
 
-    fn judged(spec: &str, table: &str) -> Vec<Finding> {
+    fn check(spec: &str, table: &str) -> Vec<Finding> {
         let tree = Tree::of(&[(SPEC, spec), (TABLE, table), ("a/b.rs", RUST), ("a/c.py", PYTHON)]);
         findings(&tree).unwrap()
     }
 
     #[test]
     fn a_must_with_both_tests_passes() {
-        assert_eq!(judged(GOOD_SPEC, GOOD_TABLE), Vec::<String>::new());
+        assert_eq!(check(GOOD_SPEC, GOOD_TABLE), Vec::<String>::new());
     }
 
     #[test]
     fn a_must_with_cases_needs_no_other_test() {
         let table = "[\"ZZ-2.1-M1\"]\nbinds = \"server\"\ncases = [\"server ZZ-2.1-M1/brief\"]\n";
-        assert_eq!(judged(GOOD_SPEC, table), Vec::<String>::new());
+        assert_eq!(check(GOOD_SPEC, table), Vec::<String>::new());
     }
 
     #[test]
@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn each_fault_of_the_table_is_found() {
-        for (from, to, told) in [
+        for (from, to, expected) in [
             (GOOD_TABLE, "", "without an entry"),
             ("both", "edge", "must bind"),
             ("internal", "", "neither `cases` nor a reason"),
@@ -283,15 +283,15 @@ mod tests {
             ("check_long", "check", "does not define"),
             ("a/b.rs", "a/gone.rs", "does not exist"),
         ] {
-            let found = judged(GOOD_SPEC, &GOOD_TABLE.replace(from, to));
+            let found = check(GOOD_SPEC, &GOOD_TABLE.replace(from, to));
             assert!(
-                found.iter().any(|found| found.contains(told)),
-                "{told}: {found:?}"
+                found.iter().any(|found| found.contains(expected)),
+                "{expected}: {found:?}"
             );
         }
         let foreign = format!("{GOOD_TABLE}[\"ZZ-9.9-M1\"]\nbinds = \"both\"\n");
         assert!(
-            judged(GOOD_SPEC, &foreign)
+            check(GOOD_SPEC, &foreign)
                 .iter()
                 .any(|found| found.contains("ZZ-9.9-M1 is not a clause"))
         );
@@ -319,9 +319,9 @@ mod tests {
     #[test]
     fn a_clause_twice_and_a_must_without_a_number_are_found() {
         let twice = format!("{GOOD_SPEC}- [ZZ-2.1-M1] Again it MUST.\n");
-        assert!(judged(&twice, GOOD_TABLE)[0].contains("begins two clauses"));
+        assert!(check(&twice, GOOD_TABLE)[0].contains("begins two clauses"));
         let loose = format!("{GOOD_SPEC}\nAn edge MUST also sing.\n");
-        assert!(judged(&loose, GOOD_TABLE)[0].contains("a MUST outside a clause"));
+        assert!(check(&loose, GOOD_TABLE)[0].contains("a MUST outside a clause"));
     }
 
     #[test]

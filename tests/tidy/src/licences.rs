@@ -57,33 +57,33 @@ fn allows(expression: &str, allowed: &[&str]) -> bool {
         .replace(')', " ) ")
         .replace('/', " OR ");
     let mut words = spaced.split_whitespace().peekable();
-    let judged = either(&mut words, allowed);
-    judged && words.next().is_none()
+    let is_allowed = either(&mut words, allowed);
+    is_allowed && words.next().is_none()
 }
 
 type Words<'a> = std::iter::Peekable<std::str::SplitWhitespace<'a>>;
 
 fn either(words: &mut Words<'_>, allowed: &[&str]) -> bool {
-    let mut judged = both(words, allowed);
+    let mut is_allowed = both(words, allowed);
     while words.next_if_eq(&"OR").is_some() {
-        judged |= both(words, allowed);
+        is_allowed |= both(words, allowed);
     }
-    judged
+    is_allowed
 }
 
 fn both(words: &mut Words<'_>, allowed: &[&str]) -> bool {
-    let mut judged = one(words, allowed);
+    let mut is_allowed = one(words, allowed);
     while words.next_if_eq(&"AND").is_some() {
-        judged &= one(words, allowed);
+        is_allowed &= one(words, allowed);
     }
-    judged
+    is_allowed
 }
 
 fn one(words: &mut Words<'_>, allowed: &[&str]) -> bool {
     let Some(word) = words.next() else { return false };
     if word == "(" {
-        let judged = either(words, allowed);
-        return words.next() == Some(")") && judged;
+        let is_allowed = either(words, allowed);
+        return words.next() == Some(")") && is_allowed;
     }
     if words.next_if_eq(&"WITH").is_some() {
         let exception = words.next().unwrap_or_default();

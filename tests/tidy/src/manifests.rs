@@ -9,7 +9,7 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in packages {
         let path = &package.path;
-        let say = |table: &str, key: &str| {
+        let setting = |table: &str, key: &str| {
             package
                 .document
                 .get(table)
@@ -17,7 +17,7 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
                 .cloned()
         };
         let inherits = |key: &str| {
-            say("package", key)
+            setting("package", key)
                 .is_some_and(|value| value.get("workspace").and_then(toml::Value::as_bool) == Some(true))
         };
         if package.name == "core" {
@@ -25,10 +25,10 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
                 "{path}: a package named `core` shadows Rust's own; call it throng-core"
             ));
         }
-        if say("package", "publish").and_then(|value| value.as_bool()) != Some(false) {
+        if setting("package", "publish").and_then(|value| value.as_bool()) != Some(false) {
             found.push(format!("{path}: write `publish = false`"));
         }
-        if say("lints", "workspace").and_then(|value| value.as_bool()) != Some(true) {
+        if setting("lints", "workspace").and_then(|value| value.as_bool()) != Some(true) {
             found.push(format!("{path}: write `[lints]` with `workspace = true`"));
         }
         for key in ["version", "edition", "rust-version", "license"] {
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn each_omission_is_found() {
-        for (from, to, told) in [
+        for (from, to, expected) in [
             ("publish = false", "publish = true", "publish = false"),
             ("[lints]\nworkspace = true", "", "[lints]"),
             (
@@ -83,7 +83,7 @@ mod tests {
         ] {
             let found = findings(&[one("throng-core", &GOOD.replace(from, to))]);
             assert_eq!(found.len(), 1, "{found:?}");
-            assert!(found[0].contains(told), "{found:?}");
+            assert!(found[0].contains(expected), "{found:?}");
         }
     }
 

@@ -10,7 +10,7 @@ const ADDED: &[&str] = &["_total", "_bucket", "_sum", "_count"];
 /// Names in Markdown that look like metrics but match no string literal of the source.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
-    let crates: BTreeSet<String> = crate::arrows::ALLOWED
+    let crates: BTreeSet<String> = crate::dependencies::ALLOWED
         .iter()
         .map(|(name, _)| name.replace('-', "_"))
         .collect();

@@ -86,14 +86,14 @@ mod tests {
     const DOCS: &str =
         "## Injected bugs\n\n| name | bug |\n|---|---|\n| `forgets` | it forgets |\n\n## Other\n";
 
-    fn judged(source: &str, docs: &str) -> Vec<Finding> {
+    fn check(source: &str, docs: &str) -> Vec<Finding> {
         findings(&Tree::of(&[("core/src/a.rs", source), (TABLE, docs)]))
     }
 
     #[test]
     fn a_listed_bug_passes() {
         assert_eq!(
-            judged("if planted!(\"forgets\") {}\n", DOCS),
+            check("if planted!(\"forgets\") {}\n", DOCS),
             Vec::<Finding>::new()
         );
     }
@@ -101,11 +101,11 @@ mod tests {
     #[test]
     fn an_unlisted_bug_and_a_stale_row_are_found() {
         assert!(
-            judged("if planted!(\"lies\") {}\n", DOCS)
+            check("if planted!(\"lies\") {}\n", DOCS)
                 .iter()
                 .any(|found| found.contains("does not list"))
         );
-        assert!(judged("fn f() {}\n", DOCS)[0].contains("injected nowhere"));
+        assert!(check("fn f() {}\n", DOCS)[0].contains("injected nowhere"));
     }
 
     #[test]

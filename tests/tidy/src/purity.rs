@@ -101,7 +101,7 @@ pub fn in_manifests(packages: &[Manifest]) -> Vec<Finding> {
     {
         for dependency in &package.dependencies {
             let name = dependency.package.as_str();
-            let ours = name == "throng-protocol" || crate::arrows::ALLOWED_FOR_ALL.contains(&name);
+            let ours = name == "throng-protocol" || crate::dependencies::ALLOWED_FOR_ALL.contains(&name);
             if dependency.kind == Kind::Dev || ours || VENDORS.contains(&name) {
                 continue;
             }

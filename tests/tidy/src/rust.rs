@@ -51,10 +51,10 @@ pub fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
-fn find(bytes: &[u8], from: usize, what: &[u8]) -> Option<usize> {
+fn find(bytes: &[u8], from: usize, needle: &[u8]) -> Option<usize> {
     bytes[from..]
-        .windows(what.len())
-        .position(|window| window == what)
+        .windows(needle.len())
+        .position(|window| window == needle)
         .map(|offset| from + offset)
 }
 
@@ -152,12 +152,12 @@ fn tests_start(text: &str) -> usize {
 pub fn lines_with(code: &str, pattern: &str) -> Vec<usize> {
     code.lines()
         .enumerate()
-        .filter(|(_, line)| holds(line.as_bytes(), pattern.as_bytes()))
+        .filter(|(_, line)| contains_word(line.as_bytes(), pattern.as_bytes()))
         .map(|(number, _)| number + 1)
         .collect()
 }
 
-fn holds(line: &[u8], pattern: &[u8]) -> bool {
+fn contains_word(line: &[u8], pattern: &[u8]) -> bool {
     let (Some(first), Some(last)) = (pattern.first(), pattern.last()) else {
         return false;
     };

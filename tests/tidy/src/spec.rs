@@ -79,9 +79,9 @@ fn long_clauses(spec: &str) -> Vec<Finding> {
 fn words(path: &str, text: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     for (number, line) in text.lines().enumerate() {
-        let said = line.to_lowercase();
-        let said: BTreeSet<&str> = said.split(|letter: char| !letter.is_alphanumeric()).collect();
-        for (word, better) in WORDS.iter().filter(|(word, _)| said.contains(word)) {
+        let used = line.to_lowercase();
+        let used: BTreeSet<&str> = used.split(|letter: char| !letter.is_alphanumeric()).collect();
+        for (word, better) in WORDS.iter().filter(|(word, _)| used.contains(word)) {
             found.push(format!(
                 "{path}:{}: uses \"{word}\"; write \"{better}\"",
                 number + 1
@@ -259,19 +259,19 @@ See [the schema](schema/client.fbs) and §2.2.
 ";
     const TABLES: &str = "table A {\n  // Frame: one.\n  x: ulong;\n}\ntable B {\n  x: ulong;\n}\n";
 
-    fn judged(spec: &str, schema: &str) -> Vec<Finding> {
+    fn check(spec: &str, schema: &str) -> Vec<Finding> {
         findings(&Tree::of(&[(SPEC, spec), (SCHEMA, schema)])).unwrap()
     }
 
     #[test]
     fn a_valid_specification_passes() {
-        assert_eq!(judged(GOOD, TABLES), Vec::<String>::new());
+        assert_eq!(check(GOOD, TABLES), Vec::<String>::new());
     }
 
     #[test]
     fn each_fault_is_found() {
         let long = format!("It MUST be\n  brief{}.", " and brief".repeat(25));
-        for (from, to, told) in [
+        for (from, to, expected) in [
             ("It MUST be brief.", long.as_str(), "ZZ-1.1-M1 has 54 words"),
             ("brief", "behind", ":3: uses \"behind\""),
             (
@@ -287,13 +287,13 @@ See [the schema](schema/client.fbs) and §2.2.
             ("| `x` | all others |\n", "", "does not explain `x` of `B`"),
             ("| `x` | `A` |", "| `x` | `A`, `C` |", "has `x` of `C`"),
         ] {
-            let found = judged(&GOOD.replacen(from, to, 1), TABLES);
+            let found = check(&GOOD.replacen(from, to, 1), TABLES);
             assert!(
-                found.iter().any(|found| found.contains(told)),
-                "{told}: {found:?}"
+                found.iter().any(|found| found.contains(expected)),
+                "{expected}: {found:?}"
             );
         }
         let later = TABLES.replace("}\ntable B", "  y: bool;\n}\ntable B");
-        assert_eq!(judged(GOOD, &later).len(), 1);
+        assert_eq!(check(GOOD, &later).len(), 1);
     }
 }

@@ -2,13 +2,13 @@
 use std::process::Command;
 
 use throng_tidy::{
-    Finding, Tree, arrows, clauses, frozen, homes, layers, length, licences, links, lock, manifest,
-    manifests, map, metrics, parity, places, planted, purity, source, spec, tiers, tree, waits, words,
+    Finding, Tree, dependencies, clauses, frozen, third_party, layers, length, licences, links, lock, manifest,
+    manifests, map, metrics, parity, portability, planted, purity, source, spec, tiers, tree, waits, domain_types,
 };
 
 #[test]
 fn dependencies_point_one_way() {
-    none(arrows::findings(&packages()));
+    none(dependencies::findings(&packages()));
 }
 
 #[test]
@@ -18,8 +18,8 @@ fn lower_layers_import_no_higher_ones() {
 
 #[test]
 fn third_party_crates_stay_in_their_packages() {
-    none(homes::in_manifests(&packages()));
-    none(homes::in_sources(&files()));
+    none(third_party::in_manifests(&packages()));
+    none(third_party::in_sources(&files()));
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn pure_packages_are_pure() {
 
 #[test]
 fn domain_types_are_separate_from_their_encodings() {
-    none(words::findings(&files()));
+    none(domain_types::findings(&files()));
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn tests_do_not_sleep() {
 
 #[test]
 fn no_file_has_a_machine_specific_path_or_registry() {
-    none(places::findings(&files()));
+    none(portability::findings(&files()));
 }
 
 #[test]

@@ -258,8 +258,8 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
 ];
 
 /// Edge and client packages, which must not depend on a core package, even transitively.
-const APART: &[&str] = &["throng-gateway", "throng-client", "throng-replay"];
-const INNER: &[&str] = &["throng-core", "throng-state", "throng-raft-store"];
+const OUTER: &[&str] = &["throng-gateway", "throng-client", "throng-replay"];
+const CORE: &[&str] = &["throng-core", "throng-state", "throng-raft-store"];
 
 /// Dependencies and packages that are missing from the table, and transitive dependencies of edge or client packages on the core.
 #[must_use]
@@ -269,7 +269,7 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
     for package in packages {
         let Some((_, allowed)) = ALLOWED.iter().find(|(name, _)| *name == package.name) else {
             found.push(format!(
-                "{}: package `{}` is not in the table of dependencies; add it to tests/tidy/src/arrows.rs and to docs/internals/decisions.md",
+                "{}: package `{}` is not in the table of dependencies; add it to tests/tidy/src/dependencies.rs and to docs/internals/decisions.md",
                 package.path, package.name
             ));
             continue;
@@ -285,18 +285,18 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
             if ours.contains(target) && !allowed.contains(&target) && !in_tests && !for_all {
                 found.push(format!(
                     "{}: `{}` must not depend on `{target}`; move the shared code to a package both may use \
-                     (mostly throng-protocol), or justify the dependency in docs/internals/decisions.md and add it to tests/tidy/src/arrows.rs",
+                     (mostly throng-protocol), or justify the dependency in docs/internals/decisions.md and add it to tests/tidy/src/dependencies.rs",
                     package.path, package.name
                 ));
             }
         }
     }
-    found.extend(ways_inside(packages));
+    found.extend(transitive_core_dependencies(packages));
     found
 }
 
 /// Indirect dependencies of an edge or client package on a core package.
-fn ways_inside(packages: &[Manifest]) -> Vec<Finding> {
+fn transitive_core_dependencies(packages: &[Manifest]) -> Vec<Finding> {
     let targets: BTreeMap<&str, Vec<&str>> = packages
         .iter()
         .map(|package| {
@@ -311,7 +311,7 @@ fn ways_inside(packages: &[Manifest]) -> Vec<Finding> {
         })
         .collect();
     let mut found = Vec::new();
-    for start in APART {
+    for start in OUTER {
         let mut seen = BTreeSet::new();
         let mut open = vec![*start];
         while let Some(at) = open.pop() {
@@ -319,7 +319,7 @@ fn ways_inside(packages: &[Manifest]) -> Vec<Finding> {
                 if seen.insert(*next) {
                     open.push(next);
                 }
-                if INNER.contains(next) && at != *start {
+                if CORE.contains(next) && at != *start {
                     found.push(format!(
                         "`{start}` reaches `{next}` through `{at}`; gateway, clients and core meet only in throng-protocol"
                     ));

@@ -4,7 +4,7 @@ use crate::rust::{code, lines_with};
 use crate::{Finding, Tree};
 
 /// Third-party crates and the packages that may depend on them.
-const HOMES: &[(&str, &[&str])] = &[
+const CONFINED: &[(&str, &[&str])] = &[
     // throng-bench compares with bare quinn, and with peers over TLS. throng-conformance has independent transports.
     (
         "quinn",
@@ -116,14 +116,14 @@ pub fn in_manifests(packages: &[Manifest]) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in packages {
         for dependency in &package.dependencies {
-            let home = HOMES.iter().find(|(vendor, _)| *vendor == dependency.package);
-            if let Some((vendor, homes)) = home
-                && !homes.contains(&package.name.as_str())
+            let entry = CONFINED.iter().find(|(vendor, _)| *vendor == dependency.package);
+            if let Some((vendor, allowed)) = entry
+                && !allowed.contains(&package.name.as_str())
             {
                 found.push(format!(
                     "{}: `{vendor}` is confined to {}; use the wrapper there",
                     package.path,
-                    homes.join(" and ")
+                    allowed.join(" and ")
                 ));
             }
         }
@@ -178,8 +178,8 @@ mod tests {
     fn openraft_outside_the_raft_module_of_core_is_found() {
         let text = "use openraft::Raft;\n";
         assert_eq!(in_sources(&Tree::of(&[("core/src/dispatch.rs", text)])).len(), 1);
-        let home = Tree::of(&[("core/src/raft.rs", text), ("core/src/raft/network.rs", text)]);
-        assert!(in_sources(&home).is_empty());
+        let inside = Tree::of(&[("core/src/raft.rs", text), ("core/src/raft/network.rs", text)]);
+        assert!(in_sources(&inside).is_empty());
     }
 
     #[test]

@@ -3,7 +3,7 @@ use crate::rust::{code, lines_with, without_tests};
 use crate::{Finding, Tree};
 
 /// The path prefix of the domain types.
-const WORDS: &str = "protocol/src/model";
+const MODEL: &str = "protocol/src/model";
 
 /// The modules of the model whose types are their own encoding.
 const SERIALIZABLE: &[&str] = &[
@@ -26,7 +26,7 @@ const IMPORTABLE: &[&str] = &["code", "ids"];
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     for file in tree.rust() {
-        let Some(path) = file.path.strip_prefix(WORDS) else {
+        let Some(path) = file.path.strip_prefix(MODEL) else {
             continue;
         };
         if path
