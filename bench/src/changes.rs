@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_middle_of_rounds_is_told() {
+    fn the_cost_is_the_median_of_the_rounds() {
         let costs = [3.0, 1.0, 2.0].map(|cpu_ms| Cost {
             cpu_ms,
             answer_ms: 10.0 * cpu_ms,

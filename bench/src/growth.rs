@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_is_read_and_what_is_none_is_refused() {
+    fn valid_points_are_parsed_and_invalid_ones_rejected() {
         let point: Point = "5000@100/500".parse().unwrap();
         assert_eq!((point.subscribers, point.rate, point.groups), (5_000, 100, 500));
         assert_eq!("200@20".parse::<Point>().unwrap().groups, 1);

@@ -10,7 +10,7 @@ use std::process::Command;
 use crate::{BENCH, can_start_clusters, run};
 
 #[test]
-fn every_system_delivers_everything_and_its_cost_is_told() {
+fn every_system_makes_all_deliveries_and_reports_its_cost() {
     if !can_start_clusters() {
         return;
     }
@@ -52,7 +52,7 @@ fn every_system_delivers_everything_and_its_cost_is_told() {
 }
 
 #[test]
-fn a_peer_that_nobody_knows_is_refused() {
+fn an_unknown_peer_is_a_usage_error() {
     let run = Command::new(BENCH)
         .args(["fanout", "--versus", "carrier-pigeon"])
         .output()

@@ -63,7 +63,7 @@ fn instructions(kernel: &str, rounds: u64, out: &Path) -> u64 {
 }
 
 #[test]
-fn the_hot_kernels_take_no_more_instructions_than_written_down() {
+fn the_hot_kernels_stay_within_their_recorded_instruction_counts() {
     if !throng_tools::has("valgrind") {
         return;
     }
@@ -95,7 +95,7 @@ fn the_hot_kernels_take_no_more_instructions_than_written_down() {
 }
 
 #[test]
-fn every_kernel_has_a_figure_and_one_that_nobody_knows_is_refused() {
+fn every_kernel_has_a_recorded_count_and_an_unknown_one_is_rejected() {
     let run = Command::new(BENCH)
         .args(["kernel", "spin", "1"])
         .output()

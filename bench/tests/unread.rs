@@ -5,7 +5,7 @@ mod push;
 use crate::run;
 
 #[test]
-fn every_count_is_right_and_neither_messages_nor_members_show_in_what_is_read_and_written() {
+fn unread_counts_are_exact_and_costs_do_not_grow_with_messages_or_members() {
     let (code, report) = run("unread --messages 30000 --members 2000 --asks 1000 --seed 7", &[]);
     // Exit code 1 is a missed latency threshold, which a busy machine can cause.
     assert!(matches!(code, Some(0 | 1)), "{report}");

@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_put_is_framed_as_grpc_and_protobuf_say() {
+    fn a_put_has_grpc_framing_and_protobuf_fields() {
         let framed = frame(b"ab", &[7; 300]);
         assert_eq!(framed[..9], [0, 0, 0, 1, 51, 0x0a, 2, b'a', b'b']);
         assert_eq!(framed[9..12], [0x12, 0xac, 2]);

@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn ratios_are_of_medians_with_as_many_writers() {
+    fn ratios_compare_medians_at_the_same_number_of_writers() {
         let systems = ["throng", "etcd"].map(str::to_owned);
         let mut samples = vec![sample("etcd", 1, 500.0), sample("etcd", 64, 1_000.0)];
         for rate in [900.0, 2_000.0, 5_000.0] {
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_etcd_or_a_program_that_is_there() {
+    fn a_peer_is_etcd_or_an_existing_binary() {
         assert_eq!("etcd".parse::<Peer>().unwrap(), Peer::Etcd);
         assert!(
             "no-such-build"

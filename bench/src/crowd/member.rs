@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_once_and_in_order_is_delivered_and_acked_once() {
+    fn entries_in_order_count_as_deliveries_and_queue_one_ack() {
         let lanes = lanes();
         lanes.received(&deliver(10, &[11, 12]));
         lanes.received(&deliver(12, &[13]));
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_again_is_no_delivery_and_what_is_skipped_is_a_gap() {
+    fn a_repeated_entry_is_a_duplicate_and_a_skipped_one_is_a_gap() {
         let lanes = lanes();
         lanes.received(&deliver(10, &[11]));
         lanes.received(&deliver(10, &[11]));

@@ -228,7 +228,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_made_is_in_order_although_the_last_is_ready_first() {
+    async fn results_are_in_index_order_although_later_ones_finish_first() {
         let made = in_turns(100, |number| async move {
             for _ in number..100 {
                 tokio::task::yield_now().await;

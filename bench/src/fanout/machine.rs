@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_of_a_process_are_found_behind_any_name() {
+    fn cpu_time_is_parsed_after_any_command_name() {
         let stat = "7 (a ) b) S 1 7 7 0 -1 4194560 1 2 3 4 250 130 0 0 20 0 1 0 5 6 7";
         assert_eq!(process_ticks(stat), Some(380));
         assert!(cpu_s(&[std::process::id()]).unwrap() >= 0.0);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn work_is_done_where_it_is_told_and_the_thread_comes_back() {
+    fn pinning_applies_during_the_work_and_is_undone_afterwards() {
         let before = all().unwrap();
         assert_eq!(on(&before[..1], all).unwrap(), before[..1]);
         assert_eq!(all().unwrap(), before);

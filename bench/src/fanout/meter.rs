@@ -279,7 +279,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn deliveries_are_counted_by_message_and_warm_ups_apart() {
+    async fn deliveries_are_counted_per_message_and_exclude_the_warm_up() {
         let meter = Meter::new(SMALL).unwrap();
         let warm = meter.warm_up(0);
         meter.received(&warm);
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn one_delivery_twice_and_one_missing_is_uneven_although_the_sum_is_right() {
+    fn a_duplicate_does_not_hide_a_missing_delivery() {
         let meter = Meter::new(SMALL).unwrap();
         for message in [0, 0, 0, 1] {
             meter.received(&meter.body(message));

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn ratios_are_of_medians_and_a_median_has_its_spread() {
+    fn ratios_compare_medians_and_rows_report_the_range() {
         let samples = [
             sample(Kind::Throng, 30.0, 1.0),
             sample(Kind::Quinn, 20.0, 1.0),

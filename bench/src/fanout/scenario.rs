@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_owed_and_when_follows_from_the_scenario() {
+    fn the_scenario_determines_the_schedule_and_the_expected_deliveries() {
         let scenario = Scenario {
             publishers: 1,
             subscribers: 1_000,
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn among_groups_each_message_is_owed_to_one_of_them() {
+    fn each_message_is_expected_in_only_one_group() {
         let scenario = Scenario {
             publishers: 1,
             subscribers: 1_000,

@@ -227,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peers_are_known_by_their_names_and_others_are_refused() {
+    fn peer_names_round_trip_and_throng_is_not_a_peer() {
         for peer in PEERS {
             assert_eq!(peer.to_string().parse::<Kind>().unwrap(), peer);
             assert_eq!(serde_json::to_string(&peer).unwrap(), format!("\"{peer}\""));
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_program_says_what_is_missing() {
+    fn the_error_for_a_missing_binary_names_it() {
         let reason = Kind::Throng.program(Path::new("/nowhere/throng")).unwrap_err();
         assert!(reason.contains("/nowhere/throng"));
         assert!(found("no-such-server").unwrap_err().contains("no-such-server"));

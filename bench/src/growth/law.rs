@@ -200,7 +200,7 @@ mod tests {
     };
 
     #[test]
-    fn the_law_behind_exact_figures_is_found() {
+    fn the_fit_recovers_the_coefficients_of_exact_measurements() {
         let loads = [
             load(20.0, 200.0),
             load(5.0, 1_000.0),
@@ -226,14 +226,14 @@ mod tests {
     }
 
     #[test]
-    fn loads_that_are_all_alike_have_no_law() {
+    fn identical_loads_cannot_be_fitted() {
         let same = (load(20.0, 200.0), 0.5);
         assert_eq!(Law::fit(&[same, same, same, same]), None);
         assert_eq!(Law::fit(&[]), None);
     }
 
     #[test]
-    fn what_took_longer_came_more_slowly() {
+    fn a_longer_run_scales_the_rates_down() {
         let slow = Load {
             pace: 0.5,
             ..load(20.0, 1_000.0)
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_more_messages_come_the_fewer_are_acknowledged_alone() {
+    fn higher_rates_put_more_deliveries_into_one_ack() {
         for (rate, at_once) in [(0.5, 1.0), (5.0, 1.0), (10.0, 2.0), (20.0, 3.0), (100.0, 4.0)] {
             let found = load(rate, 1_000.0).acknowledgements();
             assert!((found - 1_000.0 * rate / at_once).abs() < 1e-9, "{rate}: {found}");

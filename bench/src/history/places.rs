@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_of_a_trace_has_all_its_channels() {
+    fn a_sample_of_a_trace_keeps_all_its_channels() {
         let dir = tempfile::tempdir().unwrap();
         let mut text = String::from("\u{feff}");
         for n in 0..1_000 {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_community_without_a_trace_has_large_channels_and_small_ones() {
+    fn synthetic_messages_have_the_requested_count_and_all_channels() {
         let places = Places::made_up(20_000);
         assert_eq!(places.channels(), CHANNELS);
         assert!((20_000..20_100).contains(&places.len()));

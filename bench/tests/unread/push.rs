@@ -3,7 +3,7 @@
 use crate::run;
 
 #[test]
-fn a_mention_of_everybody_reaches_each_device_once_and_an_ordinary_round_reads_only_followers() {
+fn mention_all_reaches_each_device_once_and_an_ordinary_round_reads_only_followers() {
     let (code, report) = run("push --members 10000 --rounds 1", &[]);
     assert!(matches!(code, Some(0 | 1)), "{report}");
     let (ordinary, wide) = (&report["ordinary"], &report["wide"]);

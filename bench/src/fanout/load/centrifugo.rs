@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn replies_of_one_message_are_told_apart() {
+    fn several_replies_in_one_message_are_decoded() {
         let (mut done, mut publication, mut push, mut pushed) =
             (BytesMut::new(), BytesMut::new(), BytesMut::new(), BytesMut::new());
         put_number(&mut done, u64::from(ID << 3));
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_out_of_any_pieces() {
+    fn frames_are_reassembled_byte_by_byte_and_sent_masked() {
         let mut frames = vec![0x82, 3, b'a', b'b', b'c', 0x82, 126, 1, 0];
         frames.extend([7; 256]);
         let (mut buffer, mut found) = (BytesMut::new(), Vec::new());

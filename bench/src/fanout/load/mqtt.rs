@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_come_out_of_any_pieces_as_they_went_in() {
+    fn packets_are_reassembled_byte_by_byte() {
         let long = publish(1, 7, &[9; 300]);
         let whole = [packet(CONNACK, &[0, 0]), long, packet(PUBACK, &[])].concat();
         let (mut buffer, mut found) = (BytesMut::new(), Vec::new());

@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_come_out_of_any_pieces_as_they_went_in() {
+    fn operations_are_reassembled_byte_by_byte() {
         let (mut buffer, mut found) = (BytesMut::new(), Vec::new());
         for byte in b"PING\r\nMSG fanout 1 4\r\na\r\nb\r\n+OK\r\n" {
             buffer.extend_from_slice(&[*byte]);

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bodies_come_out_of_any_pieces_as_they_went_in() {
+    fn bodies_are_reassembled_byte_by_byte() {
         let whole = [framed(b"one"), framed(b""), framed(b"three")].concat();
         let (mut buffer, mut found) = (BytesMut::new(), Vec::new());
         for byte in whole {
