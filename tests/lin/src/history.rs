@@ -1,102 +1,93 @@
-//! What is known of one channel: its final log, and who asked for what, when, with which answer.
+//! The recorded history of one channel: its final log, and each operation with its user, times and outcome.
 
 use std::collections::BTreeMap;
 
-/// A user, by any number that the caller's history gives them.
+/// A user, numbered by the caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct User(pub u64);
 
 /// An entry of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Who sent it.
+    /// The sender.
     pub user: User,
-    /// The sender's key.
+    /// The sender's idempotency key.
     pub key: u64,
     /// The body, or its hash.
     pub body: u64,
 }
 
-/// How something that changes the channel or its members was answered.
+/// The outcome of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome<T> {
-    /// It was carried out.
+    /// It succeeded.
     Done(T),
-    /// It was refused because the user is no member.
+    /// It was refused because the user is not a member.
     NotMember,
-    /// It was refused for another reason, and certainly not carried out.
+    /// It was refused for another reason, and certainly had no effect.
     Refused,
-    /// Nobody knows.
+    /// It may or may not have taken effect, as after a timeout.
     Unknown,
 }
 
 impl<T> Outcome<T> {
-    /// Whether it may have been carried out.
+    /// Whether the operation may have taken effect.
     fn is_possible(&self) -> bool {
         matches!(self, Self::Done(_) | Self::Unknown)
     }
 }
 
-/// What was asked for.
+/// A request with its outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
-    /// To store a message; done, it has a `seq`.
+    /// Stores a message. Success gives its `seq`.
     Send {
-        /// The message.
         entry: Entry,
-        /// The answer.
         outcome: Outcome<u64>,
     },
-    /// To show a part of the log.
+    /// Reads a part of the log.
     Read {
-        /// Whoever asked; `None` for one who need not be a member.
+        /// The reader; `None` for one that needs no membership.
         user: Option<User>,
-        /// The answer: the last `seq` of the log, and the entries shown, by `seq`. Reads have no
-        /// effect, so only [`Outcome::Done`] and [`Outcome::NotMember`] say anything.
+        /// The last `seq` of the log, and the returned entries by `seq`. Reads have no effect, so only [`Outcome::Done`] and
+        /// [`Outcome::NotMember`] constrain the order.
         outcome: Outcome<(u64, BTreeMap<u64, Entry>)>,
     },
-    /// To become a member of the channel's group.
+    /// Joins the channel's group.
     Join {
-        /// Who.
         user: User,
-        /// The answer.
         outcome: Outcome<()>,
     },
-    /// To be a member no more.
+    /// Leaves the channel's group.
     Leave {
-        /// Who.
         user: User,
-        /// The answer.
         outcome: Outcome<()>,
     },
-    /// To remove a member. Done, it says whether this channel's shard had it by then.
+    /// Removes a member. Success gives whether this channel's shard had the fence by the time of the response.
     Kick {
-        /// Whom.
+        /// The removed member.
         user: User,
-        /// The answer.
         outcome: Outcome<bool>,
     },
 }
 
-/// An operation with its times. The unit is the caller's; one clock for all.
+/// An operation with its times. All operations use one clock, in any unit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timed {
-    /// When it was asked for.
+    /// The time of the request.
     pub start: u64,
-    /// When it was answered; ignored where the outcome is unknown.
+    /// The time of the response; ignored if the outcome is unknown.
     pub end: u64,
-    /// What.
     pub operation: Operation,
 }
 
-/// More attempts of one operation than this are not reckoned with: there is time for few.
+/// The number of retries that are modelled per operation. There is time for only a few.
 const ATTEMPTS_MORE: usize = 2;
 
 impl Timed {
-    /// What further attempts of an operation may do at any moment since the first, also behind its
-    /// answer: change the membership once more each. For operations that took so long that they may
-    /// have been tried more than once. A message that is sent again is found where it is, reads change
-    /// nothing, and what was refused for certain was never carried out.
+    /// The possible retries of an operation that took long enough to have been retried. Each may change the membership again at any time
+    /// after the first attempt, even after the response. Sends are deduplicated, reads change nothing and refusals had no effect, so they
+    /// have none.
     #[must_use]
     pub fn again(&self) -> Vec<Self> {
         let may_have_happened = match &self.operation {
@@ -117,12 +108,12 @@ impl Timed {
     }
 }
 
-/// Everything known of one channel.
+/// The checker's input for one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ChannelHistory {
-    /// The log when all was over; entry 1 first.
+    /// The final log, starting with entry 1.
     pub log: Vec<Entry>,
-    /// Users known to be members, or not, before the first operation; nothing is assumed of others.
+    /// Whether each user was a member before the first operation. Users that are not listed may be either.
     pub members: BTreeMap<User, bool>,
     /// The operations, in any order.
     pub operations: Vec<Timed>,

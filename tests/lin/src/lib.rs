@@ -1,20 +1,17 @@
-//! Whether there is one order of everything that was asked of a channel that explains every answer.
+//! A linearizability checker for channels: searches for one order of all operations that explains every response.
 //!
-//! An operation took effect at one moment between its question and its answer: a send at the moment
-//! its message got its `seq`, a read at the moment whose log it shows, a join at the moment the user
-//! became a member. The search for such moments is the work of an existing checker (Wing and Gong's
-//! algorithm with Lowe's memory, in `todc-utils`); this crate is the sequential model it is given and
-//! the translation of histories.
+//! Each operation takes effect at one instant between its request and its response: a send when its message gets its `seq`, a read when
+//! the log is as it returns it, a join when the user becomes a member. `todc-utils` searches for these instants (Wing and Gong's algorithm
+//! with Lowe's memoization); this crate provides the sequential model and translates histories for it.
 //!
-//! * Channels are checked one by one, which is no weaker: linearizability is local.
-//! * What nobody got an answer to may have happened at any moment since, or never. A send of unknown
-//!   outcome that the final log holds has happened; one that it does not hold is left out.
-//! * A kick takes effect in two steps, both before it is answered as done: from the first on, sends
-//!   may be refused, and from the second on, none is accepted. Between the two the group knows of it
-//!   and the channel does not yet. A leave, and a kick answered as pending, are the first step alone.
-//! * A search that is not over within its budget is [`Verdict::Unknown`], which is no pass.
+//! * Channels are checked separately, which loses nothing: linearizability is a local property.
+//! * An operation without a response may take effect at any later time, or never. A send of unknown outcome has taken effect if it is in
+//!   the final log, and is omitted otherwise.
+//! * A kick takes effect in two steps, both before its response. After the first, sends may be refused; after the second, none is
+//!   accepted. In between, the group has the kick and the channel does not. A leave, or a kick reported as pending, is only the first step.
+//! * A search that exceeds its budget gives [`Verdict::Unknown`], which is not a pass.
 //!
-//! It refuses to know where histories come from: processes and simulations both bring theirs.
+//! The crate is independent of the source of a history: both the process tests and the simulation use it.
 
 mod history;
 mod model;

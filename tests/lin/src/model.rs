@@ -1,7 +1,7 @@
-//! The sequential model: what a channel does when it is asked for one thing at a time.
+//! The sequential specification of a channel.
 //!
-//! The final log is known, so the log at any moment is how much of it there was: a number. Members are
-//! sets of the states a user may be in, since what nobody got an answer to may have happened or not.
+//! The final log is known, so the log at any instant is just its length. Each user has a set of possible states, because an operation
+//! without a response may or may not have taken effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use todc_utils::specifications::Specification;
 use crate::history::User;
 use crate::search;
 
-/// What a user may do.
+/// A user's membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Standing {
     Member,
-    /// Removed, but the channel may not know yet.
+    /// Removed from the group, but the channel may not have the fence yet.
     Leaving,
     Out,
 }
 
-/// A user as they may be: where they stand, kicks begun that have to end, and what was asked without
-/// an answer and may still happen.
+/// One possible state of a user: the membership, the kicks that await their second step, and the numbers of joins, leaves and kicks of
+/// unknown outcome that may still take effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Member {
     pub standing: Standing,
@@ -65,7 +65,7 @@ impl Member {
         self.explain_refusals()
     }
 
-    /// After something happened to the user; `None` if it could not have.
+    /// The state after a change; `None` if the change is impossible in this state.
     fn after(self, change: Change) -> Option<Self> {
         let standing = match (change, self.standing) {
             (Change::Join, _) => Standing::Member,
@@ -86,7 +86,7 @@ impl Member {
         Some(changed.explain_refusals())
     }
 
-    /// How often a change may still happen that nobody got an answer to.
+    /// The number of pending changes of this kind with an unknown outcome.
     fn left(&mut self, change: Change) -> &mut u32 {
         match change {
             Change::Join => &mut self.joins,
@@ -95,20 +95,20 @@ impl Member {
         }
     }
 
-    /// The same user with one more change that may happen from now on.
+    /// Adds a change of unknown outcome, which may take effect from now on.
     fn with_possible(mut self, change: Change) -> Self {
         *self.left(change) += 1;
         self
     }
 
-    /// What becomes of the user if a change happens that may.
+    /// The state after one pending change of unknown outcome takes effect; `None` if there is none of this kind.
     fn possibly(mut self, change: Change) -> Option<Self> {
         let left = self.left(change);
         *left = left.checked_sub(1)?;
         self.after(change)
     }
 
-    /// Whether everything that can become of the other can become of this one.
+    /// Whether this state subsumes the other: it explains every future that the other explains.
     fn covers(self, other: Self) -> bool {
         self.standing == other.standing
             && self.open_kicks >= other.open_kicks
@@ -119,7 +119,7 @@ impl Member {
     }
 }
 
-/// Everything that may have become of a user by now, without what others cover.
+/// All states that are reachable through pending changes of unknown outcome, pruning subsumed ones.
 fn closure(members: &BTreeSet<Member>) -> BTreeSet<Member> {
     let mut all = members.clone();
     let mut new: Vec<Member> = members.iter().copied().collect();
@@ -137,7 +137,7 @@ fn closure(members: &BTreeSet<Member>) -> BTreeSet<Member> {
     all
 }
 
-/// Something that happens to a user.
+/// A change of a user's membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     Join,
@@ -146,37 +146,37 @@ pub(crate) enum Change {
     KickEnds,
 }
 
-/// One step of the model, with the answer it must explain.
+/// One step of the model, with the response that it must explain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// The message that is entry `seq` was sent, for the first time or again.
+    /// The message at `seq` was sent, for the first time or as a retry.
     Sent { user: User, seq: u64 },
     /// The log ended at `head`.
     Read { user: Option<User>, head: u64 },
-    /// A request starts that will be refused because the user is no member.
+    /// A request starts that will be refused because the user is not a member.
     Requested { user: User, start: u64 },
     /// That request is refused. As one step with a duration, each of n overlapping refusals would double
     /// the orders to search; two instants have only one.
     Refused { user: User, start: u64 },
-    /// Something happened to a user.
+    /// A user's membership changed.
     Changed { user: User, change: Change },
-    /// Something may happen to a user from now on: nobody got an answer.
+    /// A change of unknown outcome may take effect from now on.
     Possible { user: User, change: Change },
-    /// An answer that no state explains.
+    /// A response that no state explains.
     Impossible,
 }
 
 type Members = BTreeMap<User, BTreeSet<Member>>;
 
-/// The channel at a moment.
+/// The state of the model.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Channel {
     pub head: u64,
-    /// Shared: most steps change none.
+    /// Shared, because most steps do not change it.
     pub members: Arc<Members>,
 }
 
-/// Where a user of whom nothing is known may stand.
+/// The possible states of a user whose initial membership is unknown.
 fn anywhere() -> BTreeSet<Member> {
     [Standing::Member, Standing::Out].map(Member::new).into()
 }
@@ -198,17 +198,17 @@ impl Channel {
         })
     }
 
-    /// Only the states of a user that explain an answer stay.
+    /// Keeps only those states of a user that explain a response; `None` if none does.
     fn where_user(&self, user: User, explains: impl Fn(Member) -> bool) -> Option<Self> {
         let mut members = self.of(user);
         members.retain(|member| explains(*member));
         self.with(user, members)
     }
 
-    /// The channel after a step, if the step's answer is what the channel would have given.
+    /// The state after a step; `None` if the step's response is impossible in this state.
     pub fn after(&self, step: &Step) -> Option<Self> {
         match step {
-            // Sent again it is answered as the first time, whoever is a member by then.
+            // A retry gets the original ack, regardless of the current membership.
             Step::Sent { seq, .. } if *seq <= self.head => Some(self.clone()),
             Step::Sent { user, seq } if *seq == self.head + 1 => {
                 let mut channel = self.where_user(*user, Member::admitted)?;
@@ -241,8 +241,7 @@ impl Channel {
     }
 }
 
-/// A step together with the channel's beginning, which the checker's interface has no other way to
-/// learn.
+/// The specification for the checker. Each operation carries the channel's initial state, because `init` takes no argument.
 #[derive(Debug)]
 pub(crate) struct Model;
 

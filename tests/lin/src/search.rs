@@ -1,4 +1,4 @@
-//! From a history to the checker's steps, the search, and its budget.
+//! Translates a history into the model's steps, and runs the search within a budget.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,23 +11,21 @@ use todc_utils::linearizability::history::{Action, History};
 use crate::history::{ChannelHistory, Entry, Operation, Outcome, Timed, User};
 use crate::model::{Change, Channel, Member, Model, Standing, Step};
 
-/// Steps of the search before it gives up. A history that has an explanation is mostly explained in a
-/// few steps per operation; some millions take seconds.
+/// The budget of a search. A linearizable history usually needs a few steps per operation; some millions of steps take seconds.
 pub const STEPS_MAX: u64 = 3_000_000;
 
-/// What a check came to.
+/// The result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order that explains every answer.
+    /// Some order explains every response.
     Linearizable,
-    /// There is none.
+    /// No order does.
     Violated(String),
-    /// It could not be found out. Never a pass.
+    /// The check was inconclusive. This is never a pass.
     Unknown(String),
 }
 
 impl Verdict {
-    /// Whether the history is linearizable for sure.
     #[must_use]
     pub fn is_linearizable(&self) -> bool {
         *self == Self::Linearizable
@@ -39,13 +37,13 @@ thread_local! {
     static FURTHEST: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Thrown through the checker, which knows no budget.
+/// The unwinding payload that aborts the checker, which has no budget of its own.
 struct OutOfSteps;
 
 pub(crate) fn count_step() {
     match STEPS_LEFT.get().checked_sub(1) {
         Some(left) => STEPS_LEFT.set(left),
-        // Not a panic: nothing is wrong, and no hook should say so.
+        // Unlike `panic!`, this does not run the panic hook, which would print an error.
         None => panic::resume_unwind(Box::new(OutOfSteps)),
     }
 }
@@ -97,11 +95,10 @@ fn stuck(history: &ChannelHistory, operations: usize) -> String {
     )
 }
 
-/// What the checker takes; each operation is a process of its own.
+/// The checker's input. Each operation is a process of its own.
 type Actions = Vec<(usize, Action<(Arc<Channel>, Step)>)>;
 
-/// The questions and answers in the order of time. At the same moment questions come first: what
-/// touches may overlap.
+/// The calls and responses in time order. At equal times calls come first, so intervals that touch count as overlapping.
 fn actions(history: &ChannelHistory, timed: Vec<Interval>) -> Actions {
     let standing = |member: bool| if member { Standing::Member } else { Standing::Out };
     let members = history
@@ -135,14 +132,14 @@ struct Interval {
 /// Translates operations into steps.
 struct Translation<'a> {
     history: &'a ChannelHistory,
-    /// Where each key of each sender is in the final log.
+    /// The seq in the final log of each sender and idempotency key.
     places: BTreeMap<(User, u64), u64>,
     intervals: Vec<Interval>,
-    /// When each entry can have been stored, by its place in the log.
+    /// The interval in which each entry must have been stored, by its position in the log.
     stored: Vec<Bounds>,
 }
 
-/// The earliest and the latest moment of something, as far as answers tell.
+/// The earliest and the latest time of an event that the responses allow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Bounds {
     from: u64,
@@ -150,7 +147,7 @@ struct Bounds {
 }
 
 impl Bounds {
-    /// Nothing that could have been the cause was asked for yet.
+    /// The initial value: no send that could have stored the entry has been seen.
     const NEVER: Self = Self {
         from: u64::MAX,
         to: u64::MAX,
@@ -182,10 +179,8 @@ impl<'a> Translation<'a> {
         Ok(translation.intervals)
     }
 
-    /// Narrows what is known of when entries were stored and reads took effect. The log's order is
-    /// known, so that an entry is stored after the one before it and before the one after it, and
-    /// whoever saw a log that ends with an entry saw it between that entry's storing and the next
-    /// one's. No order is lost by it, and the search has far fewer to try.
+    /// Narrows the intervals in which entries were stored and reads took effect. Entries are stored in log order, and a read of a log that
+    /// ends with some entry lies between the storing of that entry and of the next. This excludes no valid order, and shrinks the search.
     fn bound(&mut self) -> Result<(), String> {
         for (bounds, (entry, seq)) in self.stored.iter().zip(self.history.log.iter().zip(1..)) {
             if bounds.from == u64::MAX {
@@ -254,7 +249,7 @@ impl<'a> Translation<'a> {
         let is_implied = |(at, one): (usize, &Interval)| {
             let says_less = |(place, other): (usize, &Interval)| {
                 let lies_within = one.start <= other.start && other.end <= one.end;
-                // Of those with the same times the first one stays.
+                // Of reads with identical intervals, the first is kept.
                 let is_other = place < at || (one.start, one.end) != (other.start, other.end);
                 one.step == other.step && lies_within && is_other
             };
@@ -269,8 +264,7 @@ impl<'a> Translation<'a> {
         self.intervals.retain(|_| implied.next() != Some(true));
     }
 
-    /// A step for each entry of the log: that it was stored. Attempts that found it there say no more
-    /// than when it was there at the latest.
+    /// Adds one step per log entry, for its storing. Retries need no step, because they only bound the time of that one.
     fn stores(&mut self) {
         for (bounds, (entry, seq)) in self.stored.iter().zip(self.history.log.iter().zip(1..)) {
             self.intervals.push(Interval {
@@ -366,10 +360,10 @@ impl<'a> Translation<'a> {
     fn change<T>(&mut self, timed: &Timed, user: User, change: Change, outcome: &Outcome<T>) {
         match outcome {
             Outcome::Done(_) => self.push(timed, Step::Changed { user, change }),
-            // It may happen at any moment from the question on, which the model keeps in mind: as a step
-            // that may come anywhere it would double the orders to search.
+            // The model tracks that it may take effect at any time after the request. A step with an unbounded interval would double the
+            // orders to search.
             Outcome::Unknown => self.instant(timed.start, Step::Possible { user, change }),
-            // That one who is no member cannot leave or be kicked is judged elsewhere.
+            // Another check covers refusals to leave or to kick a non-member.
             Outcome::NotMember | Outcome::Refused => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Histories that have an order and such that have none: the checker must tell them apart.
+//! Linearizable and non-linearizable histories, which the checker must distinguish.
 
 use std::collections::BTreeMap;
 
@@ -80,7 +80,7 @@ fn whoever_asks_in_vain_again_and_again_costs_no_search() {
     for key in 0..60 {
         operations.push(send(key, 900 + key, entry(ANN, 100 + key), Outcome::NotMember));
     }
-    // Who was a member all the time has an answer that nothing explains.
+    // Bob is a member throughout, and his stale read has no explanation.
     operations.push(read(1_100, 1_101, 19, &[]));
     let history = ChannelHistory {
         log,
@@ -307,7 +307,7 @@ fn a_search_without_steps_and_a_history_without_operations_are_no_pass() {
 fn thousands_of_operations_of_many_clients_are_judged() {
     let clients = 8;
     let log: Vec<Entry> = (0..2_000).map(|key| entry(User(key % clients), key)).collect();
-    // Each overlaps the ones of the other clients.
+    // Each send overlaps those of the other clients.
     let operations = log.iter().zip(1..).map(|(entry, seq)| {
         let start = seq * 10;
         send(start, start + 10 * (clients - 1), *entry, Outcome::Done(seq))
