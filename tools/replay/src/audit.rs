@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_behind_the_join_position_once_and_in_order_holds() {
+    fn all_entries_after_the_join_position_once_and_in_order_pass() {
         let all = watched(0, &[(1, 10), (2, 12), (3, 11)]);
         let late = watched(2, &[(3, 11)]);
         let verdict = judge(&three(), &[&all, &late]);
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_not_as_sent_is_lost() {
+    fn a_missing_or_corrupt_delivery_is_lost() {
         assert_eq!(judge(&three(), &[&watched(0, &[(1, 10), (3, 11)])]).lost, 1);
         assert_eq!(
             judge(&three(), &[&watched(0, &[(1, 10), (2, 99), (3, 11)])]).lost,
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_entitled_to_what_lies_behind_the_end_of_a_membership() {
+    fn entries_after_the_end_of_a_membership_are_not_expected() {
         let mut kicked = watched(0, &[(1, 10)]);
         kicked.until = Some(1);
         let verdict = judge(&three(), &[&kicked]);
@@ -240,13 +240,13 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_twice_or_late_is_counted_apart() {
+    fn duplicates_and_reordering_are_counted_separately() {
         let verdict = judge(&three(), &[&watched(0, &[(1, 10), (3, 11), (2, 12), (3, 11)])]);
         assert_eq!((verdict.duplicated, verdict.reordered, verdict.lost), (1, 1, 0));
     }
 
     #[test]
-    fn who_is_started_again_is_due_everything_after_the_place_it_goes_on_from() {
+    fn a_restarted_observer_must_receive_all_entries_after_its_resume_position() {
         let restarted = |seq, more: &[(u64, u64)]| {
             let mut killed = watched(0, &[(1, 10), (2, 12)]);
             killed.go_on_after(seq);
@@ -258,19 +258,19 @@ mod tests {
         assert_eq!(
             restarted(2, &[(2, 12), (3, 11)]),
             (0, 1, 0),
-            "it had said that it has this one"
+            "the observer resumed after this entry"
         );
-        assert_eq!(restarted(3, &[]), (1, 0, 0), "it never had this one");
+        assert_eq!(restarted(3, &[]), (1, 0, 0), "the observer never received this entry");
     }
 
     #[test]
-    fn a_log_against_the_senders_order_is_reordered() {
+    fn a_log_that_violates_a_senders_order_is_reordered() {
         let swapped = history(&[(10, "ann", 2), (11, "ann", 1)]);
         assert_eq!(judge(&swapped, &[]).reordered, 1);
     }
 
     #[test]
-    fn a_change_is_due_like_a_message() {
+    fn a_change_must_be_delivered_like_a_message() {
         let mut with_a_change = three();
         with_a_change.changes.push((4, 1 << 40));
         let all = watched(0, &[(1, 10), (2, 12), (3, 11), (4, 1 << 40)]);
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn chat_of_others_in_the_channel_is_nobodys_due() {
+    fn messages_from_outside_the_replay_are_not_expected() {
         let verdict = judge(
             &history(&[(10, "ann", 2)]),
             &[&watched(0, &[(1, 777), (2, 10), (3, 778)])],

@@ -717,7 +717,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_needs_a_recall_or_a_deletion_that_was_made() {
+    fn a_target_gone_refusal_needs_an_acked_recall_or_deletion() {
         let (a, b) = (ChannelId::new("a").unwrap(), ChannelId::new("b").unwrap());
         let recall = AckedChange {
             id: 1,
@@ -731,7 +731,7 @@ mod tests {
     }
 
     #[test]
-    fn deeds_follow_the_seed_and_stay_within_the_limits() {
+    fn mutations_are_determined_by_the_seed_and_stay_within_the_limits() {
         let deeds = |seed| {
             let mut random = StdRng::seed_from_u64(seed);
             (0..200)
@@ -750,7 +750,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_wrong_and_everything_answered_is_what_holds() {
+    fn a_report_passes_only_with_checks_no_mismatch_and_all_changes_answered() {
         let good = ChangeReport {
             asked: 3,
             made: 2,
@@ -759,7 +759,7 @@ mod tests {
             ..ChangeReport::default()
         };
         assert!(good.holds());
-        assert!(!ChangeReport { made: 1, ..good }.holds(), "one has no answer");
+        assert!(!ChangeReport { made: 1, ..good }.holds(), "one change is unaccounted for");
         assert!(
             !ChangeReport {
                 versions_wrong: 1,

@@ -437,7 +437,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_names_a_kind_and_a_count() {
+    fn a_fault_spec_has_a_kind_and_a_count() {
         assert_eq!(
             "leader-kill=5".parse(),
             Ok(FaultSpec {
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_too_short_for_its_faults_is_refused_and_a_short_one_leaves_each_a_message() {
+    fn a_plan_reserves_a_message_for_each_fault_or_rejects_the_trace() {
         let spec = |count| {
             [FaultSpec {
                 kind: Kind::ClientDrop,

@@ -384,7 +384,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_may_hold_the_sign_before_its_count() {
+    fn a_spec_is_split_at_its_last_equals_sign() {
         let read = parse("SPEED=slow node observer.mjs=2").unwrap();
         assert_eq!(
             (read.command.as_str(), read.count),

@@ -133,14 +133,14 @@ mod tests {
     }
 
     #[test]
-    fn messages_and_deliveries_up_to_the_fence_and_behind_the_return_are_right() {
+    fn entries_up_to_the_fence_and_after_the_rejoin_are_no_violation() {
         let messages = [stored(9, 500), stored(10, 2_000), stored(13, 1_500)];
         let stays = stays(&[8, 9, 10]);
         assert_eq!(violations(&[kick()], &positions(), &messages, &[&stays]), 0);
     }
 
     #[test]
-    fn a_message_behind_the_fence_and_before_the_return_is_a_violation() {
+    fn a_message_between_the_fence_and_the_rejoin_is_a_violation() {
         for one in [stored(11, 5_000), stored(12, 5_000), stored(13, 999)] {
             assert_eq!(
                 violations(&[kick()], &positions(), std::slice::from_ref(&one), &[]),
@@ -151,13 +151,13 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_behind_the_fence_is_a_violation() {
+    fn a_delivery_after_the_fence_is_a_violation() {
         let stays = stays(&[9, 10, 11, 12]);
         assert_eq!(violations(&[kick()], &positions(), &[], &[&stays]), 2);
     }
 
     #[test]
-    fn deliveries_of_a_later_stay_are_not_judged_by_an_earlier_kick() {
+    fn a_kick_does_not_apply_to_deliveries_of_a_later_membership() {
         let mut two = stays(&[10]);
         two.extend(stays(&[11, 12]));
         assert_eq!(violations(&[kick()], &positions(), &[], &[&two]), 0);

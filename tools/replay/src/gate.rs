@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_leaves_messages_to_those_after_it() {
+    fn opening_for_a_fault_reserves_messages_for_later_faults() {
         let limit = |messages, index, kept| {
             let gate = Gate::new(Some(0), messages);
             gate.open_past(index, kept);
@@ -64,6 +64,6 @@ mod tests {
         };
         assert_eq!(limit(10_000, 5_000, 40), 5_000 + BEYOND);
         assert_eq!(limit(300, 200, 40), 260);
-        assert_eq!(limit(300, 280, 40), 281, "one may always go");
+        assert_eq!(limit(300, 280, 40), 281, "one message is always released");
     }
 }

@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn places_follow_the_seed_and_stay_inside_the_trace() {
+    fn kick_indices_are_determined_by_the_seed_and_stay_inside_the_trace() {
         assert_eq!(indices(50, 1_000, 3), indices(50, 1_000, 3));
         assert_ne!(indices(50, 1_000, 3), indices(50, 1_000, 4));
         assert!(
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn who_talks_more_is_kicked_sooner_and_the_founder_never() {
+    fn active_users_are_kicked_more_often_and_the_owner_never() {
         let chosen = members(&users(), "u99", 200, 1);
         assert_eq!(chosen.len(), MEMBERS_MAX);
         assert!(!chosen.contains(&"u99".to_owned()));

@@ -740,7 +740,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_and_durations_are_read_as_people_write_them() {
+    fn rates_probabilities_and_durations_are_parsed() {
         assert_eq!(rate("max").map(|rate| rate.0), Ok(None));
         assert_eq!(rate("50").map(|rate| rate.0), Ok(Some(50)));
         assert_eq!(probability("0.2"), Ok(0.2));

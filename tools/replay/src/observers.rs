@@ -384,7 +384,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn habits_follow_the_seed_and_stay_inside_the_trace() {
+    fn behaviors_are_determined_by_the_seed_and_stay_inside_the_trace() {
         let habits_of = |seed| behaviors(100, 1_000, seed);
         assert_eq!(habits_of(1), habits_of(1));
         assert_ne!(habits_of(1), habits_of(2));

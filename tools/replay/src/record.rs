@@ -205,8 +205,8 @@ mod tests {
     }
 
     #[test]
-    fn lines_land_in_their_files_and_a_new_record_replaces_the_old() {
-        let dir = tempfile::tempdir().expect("a folder");
+    fn lines_are_written_to_their_files_and_a_new_record_replaces_the_old() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
         for _ in 0..2 {
             let record = Record::create(dir.path()).expect("made");
             record

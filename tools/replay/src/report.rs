@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_holds_only_if_every_figure_does() {
+    fn a_report_passes_only_if_every_check_does() {
         assert!(report().passed());
         let broken: [fn(&mut Report); 13] = [
             |r| r.events.get_or_insert_default().findings.events_missed = 1,
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn kicks_must_be_done_strike_sends_in_flight_and_break_nothing() {
+    fn kicks_must_all_happen_hit_sends_in_flight_and_violate_no_fence() {
         let kicks = KickReport {
             asked: 2,
             kicks: 2,
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn kills_that_found_nothing_in_flight_prove_nothing() {
+    fn a_run_fails_if_no_kill_hit_a_send_in_flight() {
         let mut report = report();
         let missed = Chaos {
             asked: 2,

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_waits_for_its_senders_last_in_the_channel_and_for_what_it_quotes() {
+    fn a_message_depends_on_its_senders_previous_one_and_on_the_one_it_quotes() {
         let trace = Trace::new(vec![
             line(10, "a", "ann", None),
             line(11, "b", "ann", Some(10)),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_has_its_length_and_is_the_same_every_time() {
+    fn a_body_repeats_the_message_number_up_to_its_length() {
         let line = line(1234, "a", "ann", None);
         assert_eq!(line.body(), b"1234 ");
         assert_eq!(

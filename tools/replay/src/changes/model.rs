@@ -269,13 +269,13 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_made_in_the_order_of_their_positions() {
+    fn changes_are_applied_in_log_order() {
         assert_eq!(model().compare(0, &right()), (3, Mismatches::default()));
         assert_eq!(model().compare_held(&right()), (3, Mismatches::default()));
     }
 
     #[test]
-    fn each_difference_is_counted_for_what_it_is() {
+    fn each_mismatch_is_counted_under_its_field() {
         let wrong = |change: fn(&mut BTreeMap<u64, State>)| {
             let mut held = right();
             change(&mut held);
@@ -305,16 +305,16 @@ mod tests {
     }
 
     #[test]
-    fn a_quoted_message_is_as_it_must_be_or_it_is_not() {
+    fn a_quoted_message_must_be_present_and_current() {
         let (model, mut held) = (model(), right());
         assert!(model.is(1, held.get(&1)) && model.is(2, held.get(&2)));
         assert!(!model.is(1, None) && !model.is(9, held.get(&1)));
         held.get_mut(&1).expect("held").version = 5;
-        assert!(!model.is(1, held.get(&1)), "it is not up to date");
+        assert!(!model.is(1, held.get(&1)), "an old version must differ");
     }
 
     #[test]
-    fn only_what_lies_behind_the_position_is_due() {
+    fn only_messages_after_the_start_position_are_required() {
         let mut held = right();
         held.remove(&1);
         assert_eq!(model().compare(1, &held), (2, Mismatches::default()));

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_places_the_later_one_holds() {
+    fn the_higher_of_two_positions_wins() {
         let held = ReadPosition::default().after(&[mark(0, 0, false)]);
         assert_eq!(held, position(0, 0));
         assert_eq!(
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn who_goes_back_wins_over_devices_that_have_not_heard_of_it() {
+    fn marking_as_unread_wins_over_reports_of_the_old_generation() {
         let back = position(9, 0).after(&[mark(12, 0, false), mark(3, 0, true)]);
         assert_eq!(back, position(3, 1));
         assert_eq!(back.after(&[mark(12, 0, false)]), back);

@@ -337,7 +337,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn absences_follow_the_seed_and_end_with_the_trace() {
+    fn absences_are_determined_by_the_seed_and_end_within_the_trace() {
         let of = |seed| absences(&mut random_at(seed, 1, 0), 1_000);
         assert_eq!(of(1), of(1));
         assert_ne!(of(1), of(2));

@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_after_the_place_and_up_to_the_head_counts() {
+    fn entries_after_the_read_position_and_up_to_the_head_count() {
         let (log, ask, none) = (log(entries()), query(), Cases::default());
         assert_eq!(sample(&log, &ask), (10, 10, none));
         let read = CountQuery { read: Some(4), ..ask };
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn each_message_counts_for_whom_it_must() {
+    fn a_message_counts_only_for_its_audience() {
         let mut some = entries();
         some[3].audience = Audience::Nobody;
         assert_eq!(sample(&log(some.clone()), &query()), (9, 9, Cases::default()));
@@ -458,7 +458,7 @@ mod tests {
         some[5].sender = "ann".to_owned();
         assert_eq!(sample(&log(some.clone()), &query()), (9, 9, own));
         some[5].audience = Audience::Only(vec!["ann".to_owned()]);
-        assert_eq!(sample(&log(some.clone()), &query()), (9, 9, own), "one's own");
+        assert_eq!(sample(&log(some.clone()), &query()), (9, 9, own), "an own message does not count");
         some[5].sender = "bob".to_owned();
         let targeted = Cases::of(Case::Targeted);
         assert_eq!(sample(&log(some.clone()), &query()), (10, 10, targeted));
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_was_taken_back_counts_until_then_and_may_count_meanwhile() {
+    fn a_removed_message_counts_before_its_removal_and_may_count_during_it() {
         let count = |gone: &[(u64, Span)]| {
             let log = Log::new(entries(), gone, BTreeMap::new());
             sample(&log, &query())
@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_user_has_hidden_or_retention_has_removed_does_not_count() {
+    fn hidden_and_expired_messages_do_not_count() {
         let hidden = BTreeMap::from([(4, span(150, 199)), (5, span(150, 205))]);
         let log = Log::new(entries(), &[], BTreeMap::from([("ann".to_owned(), hidden)]));
         let ask = query();
@@ -506,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_before_the_user_does_not_count_and_what_came_meanwhile_may() {
+    fn messages_before_a_join_do_not_count_and_concurrent_ones_may() {
         let log = log(entries());
         let since = |span, is_return, read| {
             let entrance = Some(Entrance { span, is_return });
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_knows_may_count_or_not() {
+    fn unknown_entries_raise_only_the_upper_bound() {
         let mut some = entries();
         some.remove(6);
         some.remove(2);
@@ -564,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn the_head_is_the_last_position_acked_by_then_in_whichever_order_acks_came() {
+    fn the_acked_head_is_the_highest_seq_even_if_acks_arrive_out_of_order() {
         let mut late = entries();
         late[4].stored = Some(span(50, 500));
         let log = log(late);

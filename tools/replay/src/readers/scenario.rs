@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_trace_with_a_channel_of_the_scene_is_refused() {
+    fn an_active_scenario_rejects_its_channel_names_and_flags_some_messages() {
         let named = |name: &str| [ChannelId::new(name).expect("valid")];
         assert!(Scenario::new(Some(1), &named("unread-open")).is_err());
         assert!(Scenario::new(None, &named("unread-open")).is_ok());

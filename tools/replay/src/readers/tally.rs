@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_check_counts_for_each_case_that_it_met() {
+    fn a_check_counts_for_each_case_that_it_covers() {
         let mut tally = Tally::default();
         let mut cases = Cases::of(Case::Hidden);
         cases.insert(Case::Targeted);
