@@ -1,8 +1,7 @@
-//! Base64 as JSON Web Tokens have it: the URL alphabet, no padding.
+//! Base64 as in JSON Web Tokens: the URL alphabet, without padding.
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// Encodes bytes.
 pub fn encode(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.chunks(3) {
@@ -17,7 +16,7 @@ pub fn encode(bytes: &[u8]) -> String {
     text
 }
 
-/// Decodes text; `None` for anything that [`encode`] does not write.
+/// Decodes canonical text only: `None` for anything that [`encode`] cannot produce.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     for chunk in text.as_bytes().chunks(4) {

@@ -1,5 +1,4 @@
-//! The wire between nodes: whatever comes decodes or is refused, and what decodes is written and read
-//! again as the same.
+//! The cluster wire: no input may panic, and every decoded value must survive a round trip.
 //!
 //! The input is `[which type][bytes]`.
 

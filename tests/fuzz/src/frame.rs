@@ -1,4 +1,4 @@
-//! Cutting a stream into frames: the same frames and the same error however the bytes arrive.
+//! Framing: a stream yields the same frames and the same error, however it is split into chunks.
 //!
 //! The input is `[seed of the cuts][the stream]`.
 
@@ -34,7 +34,7 @@ fn read(chunks: &[&[u8]]) -> (Vec<Frame>, Option<FrameError>) {
                 Ok(None) => {
                     assert_eq!(buffer.len(), before, "nothing is taken before a frame is whole");
                     assert!(buffer.len() < HEADER_BYTES_MAX + FRAME_BYTES_MAX);
-                    // What came is held anyway; what is made room for must be bounded beside it.
+                    // The received bytes are buffered anyway; the capacity reserved beyond them must be bounded.
                     assert!(buffer.capacity() <= 2 * (before + HEADER_BYTES_MAX + FRAME_BYTES_MAX));
                     break;
                 }
@@ -45,7 +45,7 @@ fn read(chunks: &[&[u8]]) -> (Vec<Frame>, Option<FrameError>) {
     (frames, None)
 }
 
-/// Frames written again are the bytes they were read from: there is one form of each.
+/// Re-encoding the frames reproduces the input: the encoding is canonical.
 fn written_again(stream: &[u8], frames: &[Frame]) {
     let again: BytesMut = frames
         .iter()
@@ -54,7 +54,7 @@ fn written_again(stream: &[u8], frames: &[Frame]) {
     assert!(stream.starts_with(&again), "a frame has one form");
 }
 
-/// Cuts that depend on the seed: single bytes, short pieces, long ones.
+/// Splits a stream into single bytes, short chunks or long ones, depending on the seed.
 fn cut(seed: u8, stream: &[u8]) -> Vec<&[u8]> {
     let (mut rest, mut state, mut chunks) = (stream, u32::from(seed) + 1, Vec::new());
     while !rest.is_empty() {

@@ -1,8 +1,7 @@
-//! The bodies of the fuzz targets: bytes in, a panic where a promise is broken.
+//! The bodies of the fuzz targets. Each takes bytes, and panics if an invariant is violated.
 //!
-//! `fuzz/` builds one program of each for libFuzzer; the test of this package replays the committed
-//! corpora through the same functions with the stable toolchain, so that what a fuzzer once found
-//! is tested for ever. A target is a function of its bytes alone: no clock, no randomness, no file.
+//! `fuzz/` builds a libFuzzer binary for each. This package's test replays the committed corpora through the same functions on the stable
+//! toolchain, so every finding stays a regression test. A target is a pure function of its input: no clock, randomness or files.
 
 #![expect(
     clippy::unwrap_used,
@@ -18,16 +17,13 @@ pub mod record;
 pub mod session;
 pub mod token;
 
-/// A fuzz target: its name, which is that of its corpus, and its body.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
-    /// The name.
+    /// Also the name of the target's corpus and of its libFuzzer binary.
     pub name: &'static str,
-    /// The body.
     pub run: fn(&[u8]),
 }
 
-/// All targets.
 pub const TARGETS: &[Target] = &[
     Target {
         name: "frame",

@@ -1,5 +1,4 @@
-//! Payloads of the client wire: what decodes is written and read again as the same message, what
-//! does not has a code of the protocol, and neither takes long.
+//! Payloads of the client wire: a decoded message must survive a round trip, an error must have a protocol code, and decoding must be fast.
 //!
 //! The input is `[frame type][payload]`.
 
@@ -9,8 +8,8 @@ use throng_protocol::frame::{self, Frame};
 use throng_protocol::limits::FRAME_BYTES_MAX;
 use throng_protocol::message::Message;
 
-/// Most CPU time one frame may take: a thousand times what a large one does, for builds with
-/// sanitizers. A payload that makes the verifier walk the same bytes again and again is far above.
+/// The CPU time limit for decoding one frame: a thousand times that of a large frame, to allow for sanitizers. A payload that makes the
+/// verifier traverse the same bytes repeatedly is far above it.
 const CPU_NANOS_MAX: i64 = 50_000_000;
 
 /// Runs the target.
@@ -36,7 +35,7 @@ pub fn run(data: &[u8]) {
             "a known or critical type is not skipped"
         ),
         Err(error) => {
-            // Both must hold for any error: its text is made, and its number is of the table.
+            // Every error has a message, and a code from the protocol's table.
             assert!(!error.to_string().is_empty());
             let number = error.code().number();
             assert_eq!(

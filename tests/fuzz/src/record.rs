@@ -1,8 +1,7 @@
-//! What lies on disk and in the log: records, log entries, commands, Raft's messages. Damaged bytes are
-//! refused and never panic; what decodes is written and read again as the same; a command that decodes
-//! does the same to two replicas in the same state.
+//! Stored and replicated bytes: records, log entries, commands and Raft messages. No input may panic, every decoded value must survive a
+//! round trip, and a command must have the same effects on two replicas in the same state.
 //!
-//! The input is `[what][bytes]`.
+//! The input is `[kind][bytes]`.
 
 use std::fmt::Debug;
 
@@ -16,7 +15,7 @@ use throng_state::record::Record;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply};
 
-/// A version of the wire between nodes on which every answer is known.
+/// A cluster wire version that supports every Raft answer.
 const WIRE: u16 = 9;
 
 /// Runs the target.

@@ -1,11 +1,9 @@
-//! The session machines of both sides, driven against each other by a list of operations.
+//! The session state machines of client and edge, driven against each other by a list of operations.
 //!
-//! Two modes, by the first operation byte. In the honest one nothing but what the machines write goes
-//! over the wire, cut by lost connections and refusals at any point, and a model checks that no side
-//! ever accuses the other, that every command is answered once, that one send per channel is in flight,
-//! and that entries come in order, without gaps other than the skips that a subscription allows.
-//! In the hostile one frames that nobody wrote come in
-//! between: the machines may close, and must neither panic nor keep more than their bounds allow.
+//! The first byte selects the mode. In honest mode the wire carries only the machines' own frames, with disconnects and refusals at any
+//! point. A model checks that neither side reports a protocol violation, that every command is answered once, that at most one send per
+//! channel is in flight, and that entries arrive in order, without gaps other than the skips that a subscription allows. In hostile mode
+//! forged and corrupted frames are injected: the machines may close, but must neither panic nor exceed their bounds.
 
 mod edge;
 mod model;
@@ -15,93 +13,84 @@ use arbitrary::{Arbitrary, Unstructured};
 
 use world::World;
 
-/// Operations of one input; a longer list finds nothing that a shorter one does not.
+/// The maximum number of operations per input; longer lists find no further bugs.
 const OPERATIONS_MAX: usize = 400;
 
-/// What is done next.
+/// One step of a run.
 #[derive(Debug, Clone, Arbitrary)]
 pub enum Operation {
     /// The application sends into a channel.
     Send {
-        /// The channel.
         channel: u8,
-        /// Bytes of the body.
+        /// The length of the body.
         bytes: u8,
     },
     /// The application subscribes.
     Subscribe {
-        /// The channel.
         channel: u8,
-        /// Head, start, or a position; and whether it allows skipping.
+        /// Selects the head, the start or a position, and whether skipping is allowed.
         from: u8,
     },
-    /// The application gives a subscription up.
+    /// The application unsubscribes from a channel.
     Unsubscribe(u8),
     /// The application joins its group, or leaves it.
     Member(bool),
-    /// The application asks for a page.
+    /// The application requests a page of history.
     Page {
-        /// The channel.
         channel: u8,
-        /// After which seq, or before it.
+        /// The seq at which the page is anchored.
         anchor: u8,
-        /// Which of the two.
+        /// Whether the page precedes or follows the anchor.
         before: bool,
     },
-    /// The application takes no entries for a while.
+    /// The application pauses or resumes its deliveries.
     Pause(bool),
     /// A connection comes up.
     Connect,
-    /// The connection is lost, and what was on its way with it.
+    /// The connection is lost, with all frames in flight.
     Disconnect,
     /// The edge reads frames of the client.
     ToEdge(u8),
     /// The client reads frames of the control stream.
     ToClient(u8),
-    /// The client reads a frame of a stream of deliveries.
+    /// The client reads a frame from a delivery lane.
     Delivery(u8),
-    /// The edge answers one of the requests that wait: which, and how.
+    /// The edge answers a pending request.
     Answer {
-        /// Which.
+        /// Selects the request.
         which: u8,
-        /// How.
+        /// Selects success or a kind of failure.
         luck: u8,
     },
     /// The edge delivers entries to a subscription.
     Deliver {
-        /// The channel.
         channel: u8,
-        /// Entries.
         count: u8,
-        /// What goes wrong.
+        /// Selects the lane, and a fault: duplicated, lost or skipped entries.
         luck: u8,
     },
-    /// Somebody else writes into a channel.
+    /// Another user writes to a channel.
     Append(u8),
     /// The edge verifies the token: accepts or refuses it.
     Judge(bool),
     /// The edge drains.
     Drain(u16),
-    /// A frame of the client has begun.
+    /// The edge has received the first bytes of a frame.
     Begun,
-    /// Time passes.
+    /// The clock advances by this many milliseconds.
     Tick(u16),
-    /// Bytes that nobody wrote come to one side, as a frame.
+    /// One side receives a forged frame (hostile mode only).
     Forge {
-        /// Whether to the client.
         to_client: bool,
-        /// The frame type.
         kind: u8,
-        /// The payload.
         payload: Vec<u8>,
     },
-    /// A frame that was sent comes again, changed in one place.
+    /// One byte of the next frame in flight is overwritten (hostile mode only).
     Twist {
-        /// Whether to the client.
         to_client: bool,
-        /// Where.
+        /// The offset, modulo the frame's length.
         at: u16,
-        /// With what.
+        /// The new value of the byte.
         with: u8,
     },
 }
@@ -111,7 +100,7 @@ pub fn run(data: &[u8]) {
     entries_taken(data);
 }
 
-/// Runs the target; how many entries the application was given.
+/// Runs the target, and returns the number of entries that the application received.
 pub fn entries_taken(data: &[u8]) -> u64 {
     let Some((&mode, rest)) = data.split_first() else {
         return 0;

@@ -1,4 +1,4 @@
-//! Tokens: no text panics, and none is accepted that was not signed with the app's key for now.
+//! Token verification: no input may panic, and an accepted token must be signed with the app's key and valid now.
 //!
 //! The input is `[mode][...]`: mode 0 takes the rest as a token; the others take it as
 //! `header \n claims` and sign it, with the app's key (1), with another key (2), or with none (3).
@@ -14,19 +14,19 @@ use throng_protocol::ids::AppId;
 
 use crate::base64;
 
-/// The secret of the one key there is.
+/// The secret of the only key.
 pub const SECRET: &[u8] = b"a secret of at least thirty-two bytes";
 /// The id of that key.
 pub const KID: &str = "1";
-/// The app it is of.
+/// The app that owns the key.
 pub const APP: &str = "app";
-/// The time at which tokens are judged, Unix seconds.
+/// The time at which tokens are verified, in Unix seconds.
 pub const NOW_S: u64 = 1_700_000_000;
 
-/// The longest life of a token and how far its `iat` may lie ahead, as SPEC.md has them.
+/// The maximum lifetime of a token, and the leeway for an `iat` in the future, as in SPEC.md.
 const LIFETIME_MAX_S: f64 = 24.0 * 3_600.0;
 const LEEWAY_S: f64 = 5.0;
-/// What sums of times with a fraction may be off by, in seconds.
+/// The tolerance for rounding errors in fractional times, in seconds.
 const ROUNDING_S: f64 = 0.002;
 
 /// Runs the target.
@@ -34,7 +34,7 @@ pub fn run(data: &[u8]) {
     is_accepted(data);
 }
 
-/// Runs the target; whether its token was accepted.
+/// Runs the target, and returns whether its token was accepted.
 pub fn is_accepted(data: &[u8]) -> bool {
     let Some((&mode, rest)) = data.split_first() else {
         return false;
@@ -59,7 +59,7 @@ pub fn is_accepted(data: &[u8]) -> bool {
     accepted
 }
 
-/// Whether a token is accepted; checks everything that must hold of one that is.
+/// Returns whether a token is accepted, and asserts that an accepted one is valid.
 fn judged(token: &str) -> bool {
     let verified = verify(token, NOW_S * 1_000 + 999, keys_of);
     let Ok(verified) = verified else {
@@ -111,7 +111,7 @@ pub fn sign(signed: &str, secret: &[u8]) -> String {
     base64::encode(hmac::sign(&key, signed.as_bytes()).as_ref())
 }
 
-/// What a token says of itself; anything else in it is nobody's business.
+/// The header fields that matter here; others are ignored.
 #[derive(Deserialize)]
 struct Header {
     alg: String,

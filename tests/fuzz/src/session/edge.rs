@@ -1,4 +1,4 @@
-//! The edge's half of the world: its machine, and a shell that answers as an edge would.
+//! The edge's side: its session state machine, and a fake request handler around it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,18 +9,18 @@ use throng_protocol::session::server::{ServerEvent, ServerRequest, ServerSession
 
 use super::model::{self, Cluster, ack, of_name, of_number, subscribed, welcome};
 
-/// Entries of a page: few, so that clients have to go on.
+/// The entries per page: few, so that clients have to fetch several pages.
 const PAGE: usize = 5;
 
-/// What comes of a request besides the answer.
+/// The injected outcome of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Luck {
     Good,
-    /// Refused, and may be tried again.
+    /// Refused with a retryable error.
     Retry,
-    /// Carried out, and the answer is lost on its way to the edge.
+    /// A send is stored, but the core's reply is lost, so the client gets a retryable error.
     Lost,
-    /// Refused for good.
+    /// Refused with a fatal error.
     Never,
 }
 
@@ -39,16 +39,16 @@ impl Luck {
 #[derive(Debug)]
 pub struct Edge {
     pub machine: ServerSession,
-    /// Requests without an answer.
+    /// Requests that are not answered yet.
     pub waiting: Vec<ServerRequest>,
     /// The last entry handed to each subscription.
     pub cursors: BTreeMap<usize, u64>,
-    /// Frames of the control stream on their way to the client.
+    /// Frames in flight on the control stream.
     pub control: VecDeque<Bytes>,
-    /// Frames of the streams of deliveries.
+    /// Frames in flight on the delivery lanes.
     pub lanes: [VecDeque<Bytes>; 2],
     pub judging: bool,
-    /// The machine has said that the connection ends.
+    /// The close code, once the state machine has closed the connection.
     pub closed: Option<Code>,
 }
 
@@ -65,7 +65,7 @@ impl Edge {
         }
     }
 
-    /// Takes out of the machine what there is. `honest` says that the client keeps the rules.
+    /// Drains the state machine's events and output. If `honest`, also asserts that the client follows the protocol.
     pub fn drain(&mut self, honest: bool) {
         while let Some(event) = self.machine.poll_event() {
             assert!(self.closed.is_none(), "an event after the end: {event:?}");
@@ -110,7 +110,7 @@ impl Edge {
         assert_eq!(self.machine.is_closed(), self.closed.is_some());
     }
 
-    /// A client has one send per channel in flight.
+    /// Asserts that the client has at most one send per channel in flight.
     fn one_send_each(&self, request: &ServerRequest) {
         let ServerRequest::Send(send) = request else {
             return;
@@ -131,7 +131,7 @@ impl Edge {
         }
     }
 
-    /// Answers one of the requests that wait.
+    /// Answers one of the pending requests.
     pub fn answer(&mut self, cluster: &mut Cluster, which: u8, luck: u8) {
         if self.waiting.is_empty() || self.closed.is_some() {
             return;
@@ -227,7 +227,7 @@ impl Edge {
         Ok(subscribed(id, channel, begun, cluster.head(channel)).into())
     }
 
-    /// Delivers what a subscription lacks: by chance some of it again, or some of it never.
+    /// Delivers a subscription's next entries. Depending on `luck`, it repeats earlier ones, or loses or skips the new ones.
     pub fn deliver(&mut self, cluster: &Cluster, channel: usize, count: u8, luck: u8) {
         if self.closed.is_some() {
             return;
@@ -245,7 +245,7 @@ impl Edge {
             return;
         };
         self.cursors.insert(channel, last.max(cursor));
-        // Also to subscriptions that do not allow it, as if the frame were left from an earlier one.
+        // Even if the subscription does not allow skips, as if the frame were left over from an earlier subscription.
         if luck % 32 >= 26 {
             let frame = Message::from(model::skipped(channel, from, last)).encode();
             self.lanes[usize::from(luck & 1)].push_back(frame);

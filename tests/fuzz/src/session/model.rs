@@ -1,4 +1,4 @@
-//! What the cluster behind the edge holds, and the messages it answers with.
+//! A model of the cluster behind the edge, and constructors of its responses.
 
 use bytes::Bytes;
 use throng_protocol::ids::{
@@ -10,14 +10,14 @@ use throng_protocol::message::{
     Ack, Audience, Deliver, Entry, Page, SkipReason, Skipped, Start, Subscribed, Typist, Welcome,
 };
 
-/// Channels of the one group.
+/// The number of channels, all in one group.
 pub const CHANNELS: usize = 3;
-/// No log is ever rebuilt here.
+/// The only epoch, since no log is ever rebuilt here.
 pub const EPOCH: Epoch = Epoch(1);
-/// Longest log that grows by itself, so that every input ends soon.
+/// Other users stop appending at this log length, so that every input finishes quickly.
 const LOG_MAX: usize = 2_000;
 
-/// The logs: who wrote what, by client message id; 0 is somebody else.
+/// The channels' logs, as client message ids; 0 is a message of another user.
 #[derive(Debug, Default)]
 pub struct Cluster {
     pub logs: [Vec<u64>; CHANNELS],
@@ -34,7 +34,7 @@ impl Cluster {
         }
     }
 
-    /// Stores a message once; returns its seq and whether it was there.
+    /// Stores a message idempotently; returns its seq and whether it was a duplicate.
     pub fn store(&mut self, channel: usize, id: u64) -> (u64, bool) {
         let log = &mut self.logs[channel];
         let known = log.iter().position(|other| *other == id);
@@ -72,7 +72,7 @@ impl Cluster {
         }
     }
 
-    /// Where a subscription begins that asks for a position.
+    /// The start of a subscription that requests this position.
     pub fn begin(&self, channel: usize, position: Position) -> (u64, Start) {
         let head = self.head(channel);
         match position {
@@ -173,7 +173,7 @@ pub fn name(channel: usize) -> ChannelId {
     ChannelId::new(&channel.to_string()).unwrap()
 }
 
-/// The channel of a name, if it is one of ours.
+/// The index of the channel with this name, if the model has it.
 pub fn of_name(name: &ChannelId) -> Option<usize> {
     name.as_str().parse().ok().filter(|channel| *channel < CHANNELS)
 }
@@ -182,7 +182,7 @@ pub fn number(channel: usize) -> ChannelNumber {
     ChannelNumber(channel as u64)
 }
 
-/// The channel of a number, if it is one of ours.
+/// The index of the channel with this number, if the model has it.
 pub fn of_number(number: ChannelNumber) -> Option<usize> {
     usize::try_from(number.0)
         .ok()
@@ -202,7 +202,7 @@ pub fn skipped(channel: usize, prev: u64, seq: u64) -> Skipped {
     }
 }
 
-/// The sender of an entry is typing.
+/// An audience frame in which the sender of an entry is typing.
 pub fn audience(channel: usize, seq: u64) -> Audience {
     let Entry {
         sender,

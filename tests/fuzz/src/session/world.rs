@@ -1,4 +1,4 @@
-//! Both halves, the wire between them, and the model of what an application must see.
+//! The client, the edge, the connection between them, and a model of the events that the application must see.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,16 +16,15 @@ use super::edge::Edge;
 use super::model::{CHANNELS, Cluster, at, device, group, name, of_number};
 use super::{OPERATIONS_MAX, Operation};
 
-/// Timers that may be due at one moment, one after the other, before something is wrong.
+/// More timers than this at one instant indicate a livelock.
 const WAKES_MAX: usize = 10_000;
-/// Most rounds in which everything that is still to happen happens (a channel's sends go one a round),
-/// and their length.
+/// The maximum number of rounds that complete all pending work (one send per channel and round), and the length of a round.
 const ROUNDS: usize = OPERATIONS_MAX + 200;
 const ROUND_MS: u64 = 500;
-/// The round in which one more entry is written to each channel, which makes gaps show.
+/// The round in which one more entry is appended to each channel, which reveals gaps.
 const APPEND_AT: usize = 4;
 
-/// What a command without an answer is for.
+/// The kind of a pending command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Send { channel: usize, id: u64 },
@@ -39,7 +38,7 @@ pub struct World {
     now_ms: u64,
     client: ClientMachine,
     paused: bool,
-    /// Frames on their way to the edge.
+    /// Frames in flight to the edge.
     up: VecDeque<Bytes>,
     edge: Option<Edge>,
     cluster: Cluster,
@@ -48,7 +47,7 @@ pub struct World {
     last_id: u64,
     /// Ids in the order the application sent them.
     sent: [Vec<u64>; CHANNELS],
-    /// Where each subscription is; `Some(None)` while it has not begun.
+    /// The position of each subscription; `Some(None)` until it is confirmed.
     held: [Option<Option<u64>>; CHANNELS],
     taken: u64,
 }
@@ -72,7 +71,7 @@ impl World {
         }
     }
 
-    /// Entries the application was given.
+    /// The number of entries that the application has received.
     pub fn taken(&self) -> u64 {
         self.taken
     }
@@ -110,7 +109,7 @@ impl World {
         self.drain();
     }
 
-    /// What happens at the edge, if there is a connection.
+    /// Runs an operation that needs a connection, if there is one.
     fn at_edge(&mut self, operation: Operation) {
         let Some(edge) = &mut self.edge else { return };
         let now_ms = self.now_ms;
@@ -237,7 +236,7 @@ impl World {
             Ok(None) => assert!(self.hostile, "a frame that is not whole was sent"),
             Err(error) => edge.machine.handle_frame_error(error),
         }
-        // A shell takes everything out before it reads another frame.
+        // A real edge also drains the state machine before it reads the next frame.
         edge.drain(!self.hostile);
     }
 
@@ -293,7 +292,7 @@ impl World {
         }
     }
 
-    /// Takes everything out of both machines.
+    /// Drains the events and the output of both state machines.
     fn drain(&mut self) {
         loop {
             let mut nothing = true;
@@ -314,7 +313,7 @@ impl World {
         let Some(edge) = &mut self.edge else { return };
         edge.drain(!self.hostile);
         if edge.closed.is_some() {
-            // What was said last arrives, and then the connection is gone.
+            // The edge's last frames arrive before the connection closes.
             let last = std::mem::take(&mut edge.control);
             for bytes in last {
                 if self.edge.is_some() {
@@ -398,14 +397,14 @@ impl World {
                 assert_eq!(self.held[channel], Some(None), "answered without being asked");
                 self.held[channel] = Some(Some(begun.position.seq.0));
             }
-            // Given up by the application, which may have asked again since.
+            // The application has unsubscribed, and may have subscribed again since.
             (Purpose::Subscribe(_), Err(RequestError::Cancelled)) => {}
             (Purpose::Subscribe(channel), Err(_)) => self.held[channel] = None,
             _ => {}
         }
     }
 
-    /// Lets everything happen that is still to happen, and checks what must have come of it.
+    /// Runs without faults until all pending work is done, and checks the final state.
     pub fn settle(&mut self) {
         if self.hostile {
             return;

@@ -1,4 +1,4 @@
-//! The committed corpora through the targets, with the toolchain everything else is built with.
+//! Replays the committed corpora through the fuzz targets, on the stable toolchain.
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use throng_fuzz::{TARGETS, token};
 
-/// Bytes of all corpora together: they are in every clone.
+/// The size limit of all corpora together, because every clone contains them.
 const CORPORA_BYTES_MAX: u64 = 1024 * 1024;
 
 fn fuzz() -> PathBuf {
@@ -32,7 +32,7 @@ fn every_input_of_the_corpora_keeps_the_promises() {
     for target in TARGETS {
         for path in inputs(target.name) {
             let input = fs::read(&path).unwrap();
-            // Names the input if it panics, which ends the test.
+            // Identifies the input if the target panics.
             println!("{}", path.display());
             (target.run)(&input);
         }

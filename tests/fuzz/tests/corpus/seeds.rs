@@ -1,4 +1,4 @@
-//! The inputs that corpora begin with: real encodings of what a target reads.
+//! The seed inputs of the corpora: real encodings for each target.
 
 use std::fs;
 use std::path::Path;
@@ -28,11 +28,11 @@ use throng_state::outbox::Delivery;
 
 const NOW_MS: u64 = 1_700_000_000_000;
 
-/// What core nodes tell each other for Raft: a name and its bytes on each line.
+/// The golden Raft messages, one name and its hex bytes per line.
 const RAFT_WIRE_1: &str = include_str!("../../../../raft-store/tests/golden/wire-1.txt");
 const RAFT_WIRE_9: &str = include_str!("../../../../raft-store/tests/golden/wire-9.txt");
 
-/// Larger vectors say nothing more to a fuzzer.
+/// Larger vectors are no more useful to a fuzzer.
 const SEED_BYTES_MAX: usize = 4 * 1024;
 
 type Seed = (String, Vec<u8>);
@@ -50,7 +50,7 @@ pub fn of(target: &str) -> Vec<Seed> {
     }
 }
 
-/// The whole frames of the vectors, with a name for each.
+/// The frames of the protocol's test vectors, with their names.
 fn vectors() -> Vec<Seed> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocol/vectors");
     let mut all = Vec::new();
@@ -81,7 +81,7 @@ fn unhex(text: &str) -> Vec<u8> {
     digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
 }
 
-/// Some frames behind each other, cut in three ways.
+/// Streams of several frames, with seeds for all three ways of splitting them.
 fn frames() -> Vec<Seed> {
     let vectors = vectors();
     let seeds = vectors.chunks(7).enumerate().map(|(place, group)| {
@@ -104,7 +104,7 @@ fn messages() -> Vec<Seed> {
         .collect()
 }
 
-/// Lists of operations nobody chose: the fuzzer finds better ones from here.
+/// Pseudo-random lists of operations, as starting points for the fuzzer.
 fn sessions() -> Vec<Seed> {
     let seeds = (0..48u32).map(|place| {
         let mut state = place.wrapping_mul(2_654_435_761).wrapping_add(12_345);
@@ -193,7 +193,7 @@ fn bob() -> UserId {
     UserId::new("bob").unwrap()
 }
 
-/// A message of bob, by a grant of a version.
+/// A message from bob, under a grant of this group version.
 fn append(id: u64, version: u64) -> AppendMessage {
     AppendMessage {
         expansion: Vec::new(),
@@ -328,7 +328,7 @@ fn closed(channel: ChannelNumber) -> Delivery {
     }
 }
 
-/// The last two entries are to be kept.
+/// Keeps the last two entries.
 const RETENTION: Retention = Retention {
     max_age_ms: None,
     max_entries: Some(2),
