@@ -1,9 +1,9 @@
-//! Tools beside Rust that tests drive: compilers, interpreters, valgrind, curl.
+//! Detection of the external tools that tests use: compilers, interpreters, valgrind, curl.
 //!
-//! A test without its tool holds nothing, and `ok` beside its name says otherwise. So it says on the terminal what it left out,
-//! past what `cargo test` captures; where everything is to be tested, with `CI` set, it fails.
+//! A test that skips its checks for lack of a tool would still show `ok`. So it prints a notice that bypasses the output capture of
+//! `cargo test`, and it fails if `CI` is set.
 //!
-//! Tests also get from here what else depends on the machine: free ports, and whether bounds on wall time are checked.
+//! The crate also provides other things that depend on the machine: free ports, and whether bounds on wall time are checked.
 
 mod npm;
 mod ports;
@@ -23,7 +23,7 @@ pub use profile::{OPT_LEVEL, cases};
 pub use python::python;
 pub use timed::{assert_timed, is_timed};
 
-/// The output of a tool, or `None` where it is absent.
+/// The output of a tool; `None` if the tool is not installed.
 ///
 /// # Panics
 ///
@@ -39,7 +39,7 @@ pub fn present(tool: &str, output: io::Result<Output>) -> Option<Output> {
     }
 }
 
-/// Whether a program is installed; a test without it leaves out what it is for.
+/// Whether a program is on the `PATH`. If not, the test is reported as [left out](left_out).
 #[must_use]
 pub fn has(program: &str) -> bool {
     let found = env::var_os("PATH").is_some_and(|path| is_in(env::split_paths(&path), program));
@@ -58,24 +58,24 @@ pub fn on_linux(facility: &str) -> bool {
     cfg!(target_os = "linux")
 }
 
-/// Tells that the running test leaves something out for want of what everybody can have. With `CI` set that is a failure.
+/// Reports that the running test skips checks for lack of a commonly available tool.
 ///
 /// # Panics
 ///
-/// Under CI.
+/// If `CI` is set.
 pub fn left_out(why: &str) {
     assert!(env::var_os("CI").is_none(), "{why}; under CI that is a failure");
     tell(why);
 }
 
-/// Tells that the running test leaves something out, as it may anywhere.
+/// Prints a notice that the running test skips checks. Unlike [`left_out`], this is also allowed under CI.
 pub fn tell(why: &str) {
-    // Threads of tests have their names. A terminal that is gone is nobody's loss.
+    // A test's thread is named after the test. A closed stderr does not matter.
     let line = line(thread::current().name().unwrap_or("a test"), why);
     let _ = io::stderr().write_all(line.as_bytes());
 }
 
-/// A line of its own, whatever stands on the terminal.
+/// The notice, with a leading newline so that it starts on a line of its own.
 fn line(test: &str, why: &str) -> String {
     format!("\nLEFT OUT {test}: {why}\n")
 }
@@ -92,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    /// Run by the next one, in a process without any tools.
+    /// The next test runs this one in a process without any tools.
     #[test]
     fn a_test_that_needs_a_tool() {
         if has("sh") {

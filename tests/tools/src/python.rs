@@ -1,4 +1,4 @@
-//! Python, and packages for it.
+//! Python virtual environments for tests.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -6,11 +6,11 @@ use std::process::Command;
 
 use crate::{left_out, present};
 
-/// The interpreter of a virtual environment in a folder, with the packages that a file names; made on first use.
+/// The interpreter of a virtual environment in `place` with the packages in `requirements`. It is created on first use.
 ///
 /// # Panics
 ///
-/// If there is no such file, or the folder cannot be written to; and under CI without Python or its packages.
+/// If `requirements` is missing or `place` is not writable, and under CI if Python or the packages are unavailable.
 #[must_use]
 pub fn python(place: &Path, requirements: &Path) -> Option<PathBuf> {
     let python = place.join("bin/python3");
