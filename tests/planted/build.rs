@@ -1,5 +1,5 @@
-//! Turns `THRONG_PLANTED=NAME` into `cfg(planted)` and `cfg(planted = "NAME")`: a deliberate mistake
-//! that the suites must notice. A build without the variable holds none.
+//! Turns `THRONG_PLANTED=NAME` into `cfg(planted)` and `cfg(planted = "NAME")`, which inject a bug that the test suites must detect.
+//! A build without the variable contains none.
 
 fn main() {
     println!("cargo:rerun-if-env-changed=THRONG_PLANTED");

@@ -1,13 +1,12 @@
-//! Deliberate mistakes, and the one way to plant them: `planted!("name")` where the mistake is made.
+//! Injected bugs for mutation testing. The code of each is guarded by `planted!("name")`.
 //!
-//! `THRONG_PLANTED=NAME` at build time plants one. `THRONG_PLANTED=all` compiles every one in and
-//! leaves the choice to [`choose`], once, at the start of the process, or to `THRONG_MISTAKE=NAME` in
-//! its environment, so that one build serves every suite that looks for them. In every other build the macro is the word `false`: neither the
-//! mistakes nor a way to choose one exist, and not even their names are in the binary.
+//! `THRONG_PLANTED=NAME` at build time enables one bug. `THRONG_PLANTED=all` compiles them all in, so that one build serves every suite;
+//! a process then selects one at startup, with [`choose`] or with `THRONG_MISTAKE=NAME` in its environment. In every other build the macro
+//! expands to `false`, and the binary contains neither the bugs, nor their names, nor a way to select one.
 //!
-//! `docs/develop/testing.md` lists the mistakes and what notices each; `tests/tidy` holds the two together.
+//! `docs/develop/testing.md` lists the bugs and the tests that detect them; `tests/tidy` checks that list against the code.
 
-/// Whether a mistake is planted here. `false`, as a literal, in every normal build.
+/// Whether the named bug is enabled: the literal `false` in a normal build.
 #[cfg(not(planted))]
 #[macro_export]
 macro_rules! planted {
@@ -16,7 +15,7 @@ macro_rules! planted {
     };
 }
 
-/// Whether a mistake is planted here.
+/// Whether the named bug is enabled.
 #[cfg(planted)]
 #[macro_export]
 macro_rules! planted {
@@ -25,7 +24,7 @@ macro_rules! planted {
     };
 }
 
-/// Turns a mistake on, in a build that holds them all; `false` in any other.
+/// Enables the named bug and returns `true` in a build with all bugs. In any other build it returns `false`.
 #[cfg(not(planted = "all"))]
 #[macro_export]
 macro_rules! choose {
@@ -35,7 +34,7 @@ macro_rules! choose {
     }};
 }
 
-/// Turns a mistake on, in a build that holds them all; `false` in any other.
+/// Enables the named bug and returns `true` in a build with all bugs. In any other build it returns `false`.
 #[cfg(planted = "all")]
 #[macro_export]
 macro_rules! choose {
@@ -51,7 +50,7 @@ mod chosen {
 
     static CHOSEN: OnceLock<String> = OnceLock::new();
 
-    /// Whether the mistake of this name is on.
+    /// Whether the named bug is enabled.
     pub fn is(name: &str) -> bool {
         if cfg!(planted = "all") {
             CHOSEN.get_or_init(|| std::env::var("THRONG_MISTAKE").unwrap_or_default()) == name
@@ -60,8 +59,7 @@ mod chosen {
         }
     }
 
-    /// Turns one mistake on, for as long as the process lives, whatever its environment says. A second
-    /// choice changes nothing.
+    /// Enables one bug for the life of the process, overriding `THRONG_MISTAKE`. It has no effect after the first call of this or of `is`.
     #[cfg(planted = "all")]
     pub fn choose(name: &str) {
         let _ = CHOSEN.set(name.to_owned());
@@ -73,7 +71,7 @@ pub use chosen::choose;
 #[cfg(planted)]
 pub use chosen::is;
 
-/// What `THRONG_PLANTED` was when this was built; nothing in a normal build.
+/// The value of `THRONG_PLANTED` at build time; `None` in a normal build.
 pub const BUILT: Option<&str> = option_env!("THRONG_PLANTED_NAME");
 
 #[cfg(test)]
