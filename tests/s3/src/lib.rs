@@ -1,4 +1,4 @@
-//! An S3-compatible store in a folder, by `s3s`, with injected faults, and a proxy that breaks connections.
+//! An S3-compatible store in a directory, built on `s3s`, with injected faults; and a proxy that breaks connections.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -117,7 +117,7 @@ async fn handle(
     Ok(replacement.map(Body::from))
 }
 
-/// A way to a server that breaks each time after so many bytes of answers.
+/// Starts a TCP proxy to `server` that closes each connection after `after` bytes of responses. Returns its address.
 pub async fn breaking(server: SocketAddr, after: u64) -> Result<SocketAddr> {
     let (listener, address) = listen().await?;
     tokio::spawn(async move {
