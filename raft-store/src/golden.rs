@@ -159,7 +159,7 @@ async fn snapshot(commands: &[Command]) -> Bytes {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_replicas_keep_has_the_bytes_that_folders_in_use_have() {
+async fn stored_records_match_the_golden_bytes() {
     let batch = records();
     assert_eq!(batch.ops().len(), RECORDS.len());
     let mut found = Vec::new();
@@ -175,7 +175,7 @@ async fn what_replicas_keep_has_the_bytes_that_folders_in_use_have() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_state_of_the_second_level_is_sent_as_one() {
+async fn cluster_version_2_snapshots_and_member_ids_match_the_golden_bytes() {
     let raise = Command::Raise {
         level: Level::SECOND.number(),
     };
@@ -197,7 +197,7 @@ async fn a_state_of_the_second_level_is_sent_as_one() {
 }
 
 #[test]
-fn what_folders_in_use_hold_is_read() {
+fn golden_metadata_records_decode() {
     fn read<T: Encodable + PartialEq + std::fmt::Debug>(name: &str, expected: &T) {
         let of = |name: &str| {
             let line = DISK_1.lines().find_map(|line| line.strip_prefix(name));

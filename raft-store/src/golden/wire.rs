@@ -120,7 +120,7 @@ fn answered() -> Vec<(&'static str, RaftAnswer)> {
 }
 
 #[test]
-fn what_nodes_say_has_the_bytes_that_nodes_in_use_expect() {
+fn raft_messages_match_the_golden_bytes() {
     let asked = asked().into_iter().map(|(name, body)| {
         let request = RaftRequest {
             shard: SHARD,
@@ -161,7 +161,7 @@ fn what_nodes_say_has_the_bytes_that_nodes_in_use_expect() {
 }
 
 #[test]
-fn what_nodes_in_use_say_is_understood_and_nothing_that_is_cut_or_longer() {
+fn golden_messages_decode_and_truncated_or_extended_ones_do_not() {
     for line in WIRE_1.lines().chain(WIRE_9.lines()) {
         let (name, hex) = line.split_once(' ').unwrap();
         let bytes = unhex(hex);
@@ -181,7 +181,7 @@ fn what_nodes_in_use_say_is_understood_and_nothing_that_is_cut_or_longer() {
 }
 
 #[test]
-fn a_node_that_does_not_know_of_draining_hears_that_it_failed() {
+fn draining_is_encoded_as_a_failure_for_wire_version_1() {
     let told = RaftAnswer::decode(&RaftAnswer::Draining.encode(1));
     assert_eq!(
         told,

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_disk_with_room_stays_broken_and_a_full_one_or_a_quota_is_full() {
+    fn only_a_full_disk_or_an_exceeded_quota_is_classified_as_full() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(found(Errno::IO, dir.path()), None);
         assert_eq!(found(Errno::ROFS, dir.path()), None);

@@ -419,7 +419,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_value_whose_page_cannot_be_is_damage() {
+    fn an_overflow_page_beyond_the_last_page_is_corruption() {
         let file = tempfile::tempfile().unwrap();
         let mut walk = Walk {
             file: &file,

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_member_is_like_one_that_was_there_before() {
+    fn member_ids_are_never_reused() {
         let node = NodeId(3);
         let mut seen = std::collections::BTreeSet::from([Member::first(node)]);
         for version in [2, 3, 2_047] {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_life_has_the_id_of_the_node_and_each_other_one_its_own() {
+    fn member_ids_round_trip_and_the_first_equals_the_node_id() {
         assert_eq!(Member::first(NodeId(3)).id(), 3);
         for node in [NodeId(1), NodeId(3), NODE_MAX] {
             for life in [0, 1, u16::MAX] {

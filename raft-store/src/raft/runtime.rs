@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_put_off_to_the_next_line_and_a_line_stays() {
+    fn deadlines_are_rounded_up_to_the_grid() {
         let origin = TokioInstant::now();
         let grid = Grid {
             origin,
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn timers_of_one_process_end_together() {
+    async fn the_ticks_of_one_process_are_coalesced() {
         align_ticks(ShardTiming::default());
         let period = ShardTiming::default().tick();
         let ends = (1..=13).map(|part| async move {

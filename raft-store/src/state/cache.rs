@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_stays_and_the_rest_goes() {
+    fn hot_entries_stay_and_cold_ones_are_evicted() {
         let mut cache = ReadCache::default();
         cache.note(&key(0), Some(b"value"));
         cache.note(&key(1), None);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_has_changed_is_known_as_it_is_now_whatever_its_age() {
+    fn a_write_updates_the_cached_entry_in_either_generation() {
         let mut cache = ReadCache::default();
         for number in 0..=GENERATION {
             cache.note(&key(number), None);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_record_is_worth_a_search_when_it_is_asked_for_again() {
+    fn a_repeated_miss_of_a_prefix_is_distinguished_from_the_first() {
         let mut cache = ReadCache::default();
         let ask = |cache: &mut ReadCache, prefix: &[u8]| {
             cache.show_last_if_asked_again(prefix, |last| last.is_none())

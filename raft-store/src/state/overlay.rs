@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_batch_hides_those_before_it_until_they_are_durable() {
+    fn newer_batches_shadow_older_ones_and_durable_ones_are_trimmed() {
         let mut overlay = Overlay::default();
         overlay.change(b"a", value("1"));
         overlay.change(b"b", value("1"));

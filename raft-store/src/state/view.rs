@@ -298,7 +298,7 @@ mod tests {
     use crate::store::spool::Spool;
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_is_found_whatever_its_number_and_whatever_came_before_it() {
+    async fn numbered_keys_are_found_in_any_order_of_inserts_and_deletes() {
         let (store, health) = (SimDisk::new(1).store(), Arc::new(Health::default()));
         let state = ShardState::load(ShardId(1), Plane::Message, store, health, Spool::Memory).unwrap();
         let (mut live, mut cache) = (state.live.write(), ReadCache::default());

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_system_refuses_is_no_damage() {
+    fn permission_and_resource_errors_are_not_corruption() {
         for (errno, damage) in [
             (rustix::io::Errno::IO, true),
             (rustix::io::Errno::NOENT, true),

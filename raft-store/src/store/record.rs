@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_noticed_and_named() {
+    fn every_bit_flip_and_truncation_is_detected() {
         let record = seal(b"key", b"payload");
         for bit in 0..record.len() * 8 {
             let mut damaged = record.to_vec();

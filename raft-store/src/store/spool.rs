@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_holds_nothing_that_outlives_its_process() {
+    fn the_spool_directory_is_emptied_and_its_files_are_unlinked() {
         let dir = tempfile::TempDir::new().unwrap();
         let folder = dir.path().join("spool");
         std::fs::create_dir(&folder).unwrap();

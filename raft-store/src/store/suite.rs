@@ -35,31 +35,31 @@ pub trait Stage {
 
 /// Runs all tests, each on a store of its own.
 pub fn run_all(stage: &mut impl Stage) {
-    a_level_is_there_before_what_needs_it_and_never_falls(stage);
+    the_format_is_raised_durably_and_never_lowered(stage);
     run_at_any_level(stage);
 }
 
 /// Runs the tests that do not require a new store to have format 1.
 pub fn run_at_any_level(stage: &mut impl Stage) {
-    what_is_durable_can_be_read(stage);
+    durable_writes_are_readable(stage);
     a_batch_is_applied_in_its_order(stage);
-    tables_are_apart(stage);
+    tables_have_separate_key_spaces(stage);
     scans_are_ordered_bounded_and_half_open(stage);
-    a_range_is_deleted_without_its_end(stage);
+    a_range_delete_excludes_its_upper_bound(stage);
     callbacks_run_in_the_order_of_submission(stage);
     a_callback_may_submit_and_may_hold_the_last_handle(stage);
-    a_view_stands_still(stage);
-    late_changes_are_there_in_their_order_when_they_are_settled(stage);
-    reopening_shows_exactly_what_was_submitted(stage);
+    a_view_is_isolated_from_later_writes(stage);
+    late_changes_are_durable_and_in_order_after_settle(stage);
+    a_reopened_store_has_exactly_the_submitted_writes(stage);
     limits::large_values_and_long_keys_fit(stage);
-    limits::an_empty_batch_is_durable_behind_the_ones_before_it(stage);
-    limits::more_than_a_transaction_and_more_than_the_queue_pass_in_order(stage);
-    limits::a_key_that_does_not_fit_fails_the_store_for_good(stage);
-    limits::a_key_out_of_bounds_cannot_be_read(stage);
-    model::random_batches_and_scans_are_as_in_a_map(stage);
+    limits::an_empty_batch_completes_after_earlier_ones(stage);
+    limits::writes_beyond_the_commit_and_queue_limits_complete_in_order(stage);
+    limits::an_invalid_key_fails_the_store_until_it_is_reopened(stage);
+    limits::reading_an_invalid_key_does_not_fail_the_store(stage);
+    model::random_batches_and_scans_match_the_model(stage);
 }
 
-fn a_level_is_there_before_what_needs_it_and_never_falls(stage: &mut impl Stage) {
+fn the_format_is_raised_durably_and_never_lowered(stage: &mut impl Stage) {
     let store = stage.fresh();
     assert_eq!(store.level(), Level::FIRST);
     let mut batch = batch_of(Table::Log, &[("a", "1")]);
@@ -113,7 +113,7 @@ fn all(store: &Arc<dyn Store>, table: Table) -> Vec<String> {
     pairs(store.scan(table, &[0], &[u8::MAX; crate::store::KEY_BYTES_MAX], ALL))
 }
 
-fn what_is_durable_can_be_read(stage: &mut impl Stage) {
+fn durable_writes_are_readable(stage: &mut impl Stage) {
     let store = stage.fresh();
     write(stage, &store, batch_of(Table::State, &[("a", "1"), ("b", "2")]));
     assert_eq!(store.get(Table::State, b"a"), Ok(Some(bytes("1"))));
@@ -138,7 +138,7 @@ fn a_batch_is_applied_in_its_order(stage: &mut impl Stage) {
     assert_eq!(all(&store, Table::Meta), ["a=2", "c=2"]);
 }
 
-fn tables_are_apart(stage: &mut impl Stage) {
+fn tables_have_separate_key_spaces(stage: &mut impl Stage) {
     let store = stage.fresh();
     write(stage, &store, batch_of(Table::Log, &[("k", "log")]));
     write(stage, &store, batch_of(Table::Meta, &[("k", "meta")]));
@@ -179,7 +179,7 @@ fn scans_are_ordered_bounded_and_half_open(stage: &mut impl Stage) {
     assert_eq!(back("a", "z", Limit::records(0)), nothing);
 }
 
-fn a_range_is_deleted_without_its_end(stage: &mut impl Stage) {
+fn a_range_delete_excludes_its_upper_bound(stage: &mut impl Stage) {
     let store = stage.fresh();
     let records = [("a", "1"), ("b", "2"), ("bb", "3"), ("c", "4")];
     write(stage, &store, batch_of(Table::Log, &records));
@@ -237,7 +237,7 @@ fn a_callback_may_submit_and_may_hold_the_last_handle(stage: &mut impl Stage) {
     assert_eq!(all(&store, Table::State), ["first=1", "second=2"]);
 }
 
-fn a_view_stands_still(stage: &mut impl Stage) {
+fn a_view_is_isolated_from_later_writes(stage: &mut impl Stage) {
     let store = stage.fresh();
     let records = |value| batch_of(Table::State, &[("a", value), ("b", value)]);
     write(stage, &store, records("old"));
@@ -259,7 +259,7 @@ fn a_view_stands_still(stage: &mut impl Stage) {
     assert_eq!(seen, vec![Some(bytes("old")); 4]);
 }
 
-fn late_changes_are_there_in_their_order_when_they_are_settled(stage: &mut impl Stage) {
+fn late_changes_are_durable_and_in_order_after_settle(stage: &mut impl Stage) {
     let store = stage.fresh();
     let order = Arc::new(Mutex::new(Vec::new()));
     let late = |number: u32| {
@@ -284,7 +284,7 @@ fn late_changes_are_there_in_their_order_when_they_are_settled(stage: &mut impl 
     );
 }
 
-fn reopening_shows_exactly_what_was_submitted(stage: &mut impl Stage) {
+fn a_reopened_store_has_exactly_the_submitted_writes(stage: &mut impl Stage) {
     let store = stage.fresh();
     write(stage, &store, batch_of(Table::Log, &[("a", "1"), ("b", "2")]));
     write(stage, &store, batch_of(Table::Meta, &[("a", "1")]));

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_grows_by_zeros_and_a_write_inside_of_it_leaves_the_rest() {
+    fn a_file_is_extended_with_zeros_and_an_overwrite_preserves_the_rest() {
         let (found, is_as_direct) = after(&[
             (&vec![1; GROWTH], 0),
             (&[2; ALIGNMENT], GROWTH),
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_file_is_direct_where_it_can_be_opened_so() {
+    fn direct_io_is_used_where_the_file_system_supports_it() {
         use rustix::fs::{Mode, OFlags, fcntl_getfl, open};
 
         let named = tempfile::NamedTempFile::new().unwrap();

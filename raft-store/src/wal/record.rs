@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_read_as_it_was_written() {
+    fn wal_records_round_trip() {
         let (mut file, second) = (written(7), written(8));
         let end = file.len();
         file.extend_from_slice(&second);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn no_flipped_bit_and_no_cut_gives_another_round() {
+    fn no_bit_flip_or_truncation_yields_a_different_record() {
         let whole = written(7);
         for bit in 0..2 * HEADER * 8 {
             let mut flipped = whole.clone();

@@ -25,7 +25,7 @@ use throng_state::{Command, Outgoing, View};
 const A_WHILE: Duration = Duration::from_millis(100);
 
 #[tokio::test]
-async fn while_the_disk_hangs_entries_apply_but_nothing_is_called_durable() {
+async fn on_a_stalled_disk_entries_apply_but_nothing_is_reported_durable() {
     let dir = TempDir::new().unwrap();
     let inner = heed(dir.path());
     let held = HeldStore::new(Arc::clone(&inner));
@@ -109,7 +109,7 @@ async fn apply_waits_for_a_disk_that_is_too_far_behind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn apply_waits_for_a_disk_that_hangs_also_if_little_comes_at_a_time() {
+async fn apply_gets_backpressure_from_a_stalled_disk_even_with_small_flushes() {
     let held = HeldStore::new(SimDisk::new(1).store());
     let store: Arc<dyn Store> = held.clone();
     let mut shard = shard_in_memory(&store).await;
@@ -134,7 +134,7 @@ async fn apply_waits_for_a_disk_that_hangs_also_if_little_comes_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_for_the_disk_does_not_keep_the_store_open() {
+async fn pending_writes_do_not_keep_the_store_open() {
     let held = HeldStore::new(SimDisk::new(1).store());
     let store: Arc<dyn Store> = held.clone();
     let mut shard = shard_in_memory(&store).await;
@@ -151,7 +151,7 @@ async fn what_waits_for_the_disk_does_not_keep_the_store_open() {
 }
 
 #[tokio::test]
-async fn a_store_hears_of_damage_that_apply_finds() {
+async fn corruption_found_by_apply_is_reported_to_the_store() {
     let dir = TempDir::new().unwrap();
     let torn = TornStore::new(heed(dir.path()));
     let store: Arc<dyn Store> = torn.clone();
@@ -181,7 +181,7 @@ impl Observer for Reading {
 }
 
 #[tokio::test]
-async fn the_observer_hears_of_entries_in_order_when_they_can_be_read() {
+async fn the_observer_is_notified_in_order_once_entries_are_readable() {
     let dir = TempDir::new().unwrap();
     let node = NodeStore::over(heed(dir.path()), &dir.path().join("spool")).unwrap();
     let observer = Arc::new(Reading::default());
@@ -233,7 +233,7 @@ async fn the_observer_hears_of_entries_in_order_when_they_can_be_read() {
 }
 
 #[tokio::test]
-async fn a_command_this_build_does_not_know_stops_the_replica_and_says_why() {
+async fn an_unknown_command_stops_the_replica_with_a_reason() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
     let mut shard = shard(&store, dir.path()).await;

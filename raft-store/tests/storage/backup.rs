@@ -50,7 +50,7 @@ async fn taken(copy: &mut StoreCopy) -> Vec<Bytes> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_that_is_made_while_a_node_writes_is_one_moment_of_it() {
+async fn a_backup_during_writes_is_a_consistent_snapshot() {
     let dir = TempDir::new().unwrap();
     let node = open(&dir.path().join("node"));
     let mut shard = opened(&node).await;
@@ -95,7 +95,7 @@ async fn a_copy_that_is_made_while_a_node_writes_is_one_moment_of_it() {
 }
 
 #[tokio::test]
-async fn a_copy_names_the_level_of_the_store() {
+async fn a_backup_preserves_the_format_of_the_store() {
     let dir = TempDir::new().unwrap();
     let node = open(&dir.path().join("node"));
     node.hold(Level::NEWEST).await.unwrap();
@@ -109,7 +109,7 @@ async fn a_copy_names_the_level_of_the_store() {
 }
 
 #[tokio::test]
-async fn a_copy_that_is_cut_or_damaged_opens_as_nothing() {
+async fn a_truncated_or_corrupt_backup_cannot_be_opened() {
     let dir = TempDir::new().unwrap();
     let node = open(&dir.path().join("node"));
     write(&mut opened(&node).await, 1..=20).await;
@@ -129,7 +129,7 @@ async fn a_copy_that_is_cut_or_damaged_opens_as_nothing() {
 }
 
 #[tokio::test]
-async fn a_copy_that_was_interrupted_is_begun_anew_in_its_folder() {
+async fn an_interrupted_backup_can_be_restarted_in_its_directory() {
     let dir = TempDir::new().unwrap();
     let node = open(&dir.path().join("node"));
     write(&mut opened(&node).await, 1..=20).await;
@@ -151,7 +151,7 @@ async fn a_copy_that_was_interrupted_is_begun_anew_in_its_folder() {
 }
 
 #[test]
-fn a_folder_with_something_in_it_takes_no_copy() {
+fn a_backup_refuses_a_non_empty_directory() {
     let dir = TempDir::new().unwrap();
     fs::write(dir.path().join("precious"), "").unwrap();
     let refused = BackupFolder::create(dir.path()).unwrap_err();
@@ -160,7 +160,7 @@ fn a_folder_with_something_in_it_takes_no_copy() {
 }
 
 #[test]
-fn nobody_else_reads_a_copy_in_a_folder_that_all_may_look_into() {
+fn a_backup_is_private_even_in_a_world_readable_directory() {
     let dir = TempDir::new().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let _folder = BackupFolder::create(dir.path()).unwrap();
@@ -169,7 +169,7 @@ fn nobody_else_reads_a_copy_in_a_folder_that_all_may_look_into() {
 }
 
 #[tokio::test]
-async fn a_copy_that_nobody_takes_is_given_up_and_the_next_one_is_made() {
+async fn dropping_a_backup_cancels_it_and_allows_the_next() {
     let dir = TempDir::new().unwrap();
     let node = open(dir.path());
     write(&mut opened(&node).await, 1..=400).await;
@@ -188,7 +188,7 @@ async fn a_copy_that_nobody_takes_is_given_up_and_the_next_one_is_made() {
 }
 
 #[tokio::test]
-async fn a_simulated_disk_says_that_it_has_no_file_to_copy() {
+async fn a_simulated_disk_does_not_support_backups() {
     let node = NodeStore::in_memory(SimDisk::new(1).store());
     let refused = node.copy().unwrap().next().await.unwrap_err();
     assert_eq!(refused.kind(), std::io::ErrorKind::Unsupported);

@@ -67,7 +67,7 @@ impl Stage for Journaled {
 }
 
 #[test]
-fn lmdb_with_a_journal_passes_the_suite() {
+fn lmdb_with_a_wal_passes_the_suite() {
     suite::run_at_any_level(&mut Journaled(Lmdb {
         runtime: Builder::new_current_thread().build().unwrap(),
         folder: TempDir::new().unwrap(),

@@ -54,7 +54,7 @@ impl Model {
 }
 
 #[test]
-fn after_every_batch_a_replica_finds_exactly_what_was_durable() {
+fn a_crash_after_any_batch_recovers_exactly_the_durable_writes() {
     for seed in 0..run::SEEDS {
         println!("seed {seed}");
         let host = crate::support::simulated();

@@ -58,7 +58,7 @@ fn answers(store: &HeedStore) -> Vec<(Table, Bytes, Bytes)> {
 }
 
 #[tokio::test]
-async fn one_flipped_bit_is_noticed_or_changes_nothing() {
+async fn a_bit_flip_is_detected_or_harmless() {
     let seed = std::env::var("THRONG_SEED").map_or(26, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);
     let folder = tempfile::tempdir().unwrap();
@@ -120,7 +120,7 @@ async fn one_flipped_bit_is_noticed_or_changes_nothing() {
 }
 
 #[tokio::test]
-async fn no_bytes_end_the_process_that_looks_at_them() {
+async fn random_corruption_never_crashes_the_integrity_check() {
     let mut random = StdRng::seed_from_u64(7);
     let folder = tempfile::tempdir().unwrap();
     fill(folder.path(), &mut random).await;
@@ -146,7 +146,7 @@ async fn no_bytes_end_the_process_that_looks_at_them() {
 }
 
 #[tokio::test]
-async fn torn_and_missing_files_are_noticed() {
+async fn a_truncated_or_missing_data_file_is_detected() {
     let folder = tempfile::tempdir().unwrap();
     let mut random = StdRng::seed_from_u64(1);
     fill(folder.path(), &mut random).await;

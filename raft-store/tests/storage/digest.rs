@@ -19,7 +19,7 @@ fn expected(commands: &[Bytes]) -> StateDigest {
 }
 
 #[tokio::test]
-async fn a_digest_covers_the_state_at_its_entry_whatever_is_flushed_or_applied_later() {
+async fn a_digest_covers_the_state_at_its_entry_regardless_of_flushes_and_later_entries() {
     let apps = [("b", 40), ("d", 40), ("f", 40), ("a", 50), ("d", 50), ("g", 50)];
     let before = apps.map(|(name, size)| put_app(name, size));
     for flushed in [0, 3, 6] {

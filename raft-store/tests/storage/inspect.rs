@@ -60,7 +60,7 @@ fn filled() -> Replica {
 }
 
 #[tokio::test]
-async fn a_folder_and_a_simulated_disk_are_dumped_alike() {
+async fn a_real_and_a_simulated_disk_give_the_same_dump() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
     fill(&mut shard(&store, dir.path()).await, &store).await;
@@ -77,7 +77,7 @@ async fn a_folder_and_a_simulated_disk_are_dumped_alike() {
 }
 
 #[test]
-fn a_replica_that_cannot_be_is_named() {
+fn the_check_describes_each_violated_invariant() {
     assert_eq!(filled().check(), Ok(()));
     let broken = |change: fn(&mut Replica)| {
         let mut replica = filled();

@@ -102,7 +102,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
-async fn what_only_the_journal_has_is_there_after_a_kill() {
+async fn writes_that_are_only_in_the_wal_survive_a_kill() {
     let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let (dir, without) = (folder.path().join("store"), folder.path().join("without"));
     let (mut expected, mut missing) = (Records::new(), 0);
@@ -126,7 +126,7 @@ async fn what_only_the_journal_has_is_there_after_a_kill() {
 }
 
 #[tokio::test]
-async fn a_kill_takes_the_last_late_changes_and_nothing_else() {
+async fn a_kill_loses_only_the_most_recent_late_changes() {
     let (mut random, mut lost) = (StdRng::seed_from_u64(seed()), 0);
     for life in 0..40 {
         let place = format!("seed {}, life {life}", seed());
@@ -169,7 +169,7 @@ async fn a_kill_takes_the_last_late_changes_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn one_flipped_bit_in_the_journal_is_noticed_or_changes_nothing() {
+async fn a_bit_flip_in_the_wal_is_detected_or_harmless() {
     let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let (whole, flipped) = (folder.path().join("whole"), folder.path().join("flipped"));
     let mut expected = Records::new();
@@ -209,7 +209,7 @@ async fn one_flipped_bit_in_the_journal_is_noticed_or_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_missing_journal_is_noticed_and_a_store_that_has_to_go_on_without_it_does() {
+async fn a_lost_wal_is_detected_and_an_unchecked_open_continues_without_it() {
     let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let mut expected = Records::new();
     let store = open(folder.path()).await;
@@ -296,7 +296,7 @@ async fn a_read_only_store_replays_the_wal_in_memory_and_changes_no_file() {
 }
 
 #[tokio::test]
-async fn a_copy_has_what_only_the_journal_had() {
+async fn a_backup_includes_writes_that_were_only_in_the_wal() {
     let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let mut expected = Records::new();
     let store = open(&folder.path().join("store")).await;
@@ -326,7 +326,7 @@ fn forged(number: u64) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn what_a_user_writes_is_never_taken_for_a_round() {
+async fn user_data_cannot_forge_a_wal_record() {
     let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let store = open(folder.path()).await;
     let (key, mut expected) = (Bytes::from_static(b"500"), Records::new());
@@ -346,7 +346,7 @@ async fn what_a_user_writes_is_never_taken_for_a_round() {
 }
 
 #[tokio::test]
-async fn a_store_whose_late_changes_fail_says_so_and_can_be_copied() {
+async fn a_failed_late_change_fails_the_store_but_allows_a_backup() {
     let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let mut expected = Records::new();
     let store = open(&folder.path().join("store")).await;
@@ -365,7 +365,7 @@ async fn a_store_whose_late_changes_fail_says_so_and_can_be_copied() {
 }
 
 #[tokio::test]
-async fn what_lmdb_could_not_take_is_never_passed_over() {
+async fn a_failed_checkpoint_loses_no_acked_write() {
     for run in 0..20 {
         let folder = tempfile::tempdir().unwrap();
         drop(open(folder.path()).await);
@@ -400,7 +400,7 @@ async fn what_lmdb_could_not_take_is_never_passed_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_is_made_while_others_write_without_a_pause() {
+async fn a_backup_finishes_under_continuous_writes() {
     let folder = tempfile::tempdir().unwrap();
     let store = Arc::new(open(folder.path()).await);
     let writer = tokio::spawn({

@@ -17,7 +17,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_storage_does_what_openraft_expects() {
+async fn lmdb_passes_the_openraft_suite() {
     Suite::test_all(Builder).await.unwrap();
 }
 
@@ -32,6 +32,6 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, SimDisk> for Simulated {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_storage_does_what_openraft_expects_on_a_simulated_disk() {
+async fn the_simulated_disk_passes_the_openraft_suite() {
     Suite::test_all(Simulated).await.unwrap();
 }

@@ -239,7 +239,7 @@ async fn write(network: &Network, name: &str, size: usize) -> (Bytes, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_learner_gets_a_snapshot_while_writes_go_on_and_ends_level() {
+async fn a_late_learner_catches_up_by_snapshot_during_writes() {
     let network = Network::default();
     let nodes: Vec<Node> = (0..3).map(|_| Node::new()).collect();
     let (first, first_reader) = nodes[0].start(1, &network).await;
@@ -301,7 +301,7 @@ async fn a_late_learner_gets_a_snapshot_while_writes_go_on_and_ends_level() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_alone_restarts_after_snapshots_and_purges_and_loses_nothing() {
+async fn a_single_replica_loses_nothing_in_restarts_after_snapshots_and_purges() {
     let network = Network::default();
     let node = Node::new();
     let mut commands = Vec::new();

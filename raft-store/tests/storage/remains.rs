@@ -48,7 +48,7 @@ fn message() -> Bytes {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_newest_message_is_known_also_where_only_the_log_has_it() {
+async fn the_newest_message_is_found_even_if_it_is_not_applied() {
     let store: Arc<dyn Store> = SimDisk::new(1).store();
     let node = NodeStore::in_memory(store);
     let nodes = vec![NodeInfo {

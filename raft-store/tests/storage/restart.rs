@@ -30,7 +30,7 @@ async fn read_all(shard: &mut Shard) -> Vec<Entry> {
 }
 
 #[tokio::test]
-async fn a_store_that_nobody_uses_any_more_is_free_at_once_with_all_that_lingered() {
+async fn dropping_a_store_flushes_it_and_releases_its_lock_immediately() {
     let dir = TempDir::new().unwrap();
     let log = entries(3, 1, &commands(5));
     {
@@ -45,7 +45,7 @@ async fn a_store_that_nobody_uses_any_more_is_free_at_once_with_all_that_lingere
 }
 
 #[tokio::test]
-async fn vote_log_and_applied_state_are_found_again() {
+async fn vote_log_and_applied_state_survive_a_restart() {
     let dir = TempDir::new().unwrap();
     let commands = commands(20);
     let log = entries(3, 1, &commands);
@@ -74,7 +74,7 @@ async fn vote_log_and_applied_state_are_found_again() {
 }
 
 #[tokio::test]
-async fn what_was_truncated_and_purged_does_not_come_back() {
+async fn truncated_and_purged_entries_stay_deleted_after_a_restart() {
     let dir = TempDir::new().unwrap();
     let commands = commands(20);
     let kept = {
@@ -225,7 +225,7 @@ async fn filled() -> TempDir {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_the_small_records_keeps_the_shard_from_opening() {
+async fn a_flipped_bit_in_the_metadata_keeps_the_shard_from_opening() {
     let dir = filled().await;
     flip_each(dir.path(), Table::Meta, async |opened| {
         matches!(opened, Err(OpenError::Shard { reason, .. }) if reason.contains("table meta"))

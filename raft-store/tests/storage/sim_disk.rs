@@ -48,7 +48,7 @@ fn submit(store: &Arc<dyn Store>, number: u64, told: &Outcomes) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_lingers_rides_with_what_is_waited_for_and_is_written_alone_soon() {
+async fn a_lingering_batch_shares_the_next_commit_or_is_written_after_a_delay() {
     let disk = SimDisk::new(3);
     let store = disk.store();
     let commits = || store.metrics().commits.load(std::sync::atomic::Ordering::Relaxed);
@@ -104,7 +104,7 @@ async fn syncing(seed: u64) -> (SimDisk, Arc<dyn Store>, Outcomes) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_during_a_sync_keeps_whole_batches_from_its_beginning() {
+async fn a_crash_during_an_fsync_keeps_a_prefix_of_whole_batches() {
     for kept in 0..=4 {
         let (disk, store, told) = syncing(7).await;
         assert_eq!(durable(&disk), [0], "nothing is durable before its sync");
@@ -130,7 +130,7 @@ async fn a_crash_during_a_sync_keeps_whole_batches_from_its_beginning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_crash_keeps_is_the_seeds_choice_and_every_choice_is_made() {
+async fn the_seed_determines_the_crash_outcome_and_every_outcome_occurs() {
     let mut seen = BTreeSet::new();
     for seed in 0..200 {
         let (disk, _store, _told) = syncing(seed).await;
@@ -144,7 +144,7 @@ async fn what_a_crash_keeps_is_the_seeds_choice_and_every_choice_is_made() {
 }
 
 #[test]
-fn a_runtime_that_goes_takes_what_was_not_synced_along() {
+fn dropping_the_runtime_is_a_crash() {
     let mut kept = BTreeSet::new();
     for seed in 0..100 {
         let host = simulated();
@@ -173,7 +173,7 @@ fn a_runtime_that_goes_takes_what_was_not_synced_along() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_disk_leaves_nothing_and_fails_for_good_until_it_is_opened_anew() {
+async fn a_full_disk_writes_nothing_and_fails_the_store_until_it_is_reopened() {
     let disk = SimDisk::new(1);
     let store = disk.store();
     submit_and_wait(&*store, batch(0)).await.unwrap();
@@ -195,7 +195,7 @@ async fn a_full_disk_leaves_nothing_and_fails_for_good_until_it_is_opened_anew()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_sync_is_never_durable_for_its_process_and_may_be_found_by_the_next() {
+async fn a_failed_fsync_is_never_acked_but_may_be_visible_after_a_restart() {
     let mut found = BTreeSet::new();
     for seed in 0..100 {
         let disk = SimDisk::new(seed);
@@ -216,7 +216,7 @@ async fn a_failed_sync_is_never_durable_for_its_process_and_may_be_found_by_the_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_disk_syncs_late_and_at_once_when_it_is_fast_again() {
+async fn a_slow_disk_delays_fsyncs_until_its_speed_is_restored() {
     let disk = SimDisk::new(1);
     let (store, told) = (disk.store(), Outcomes::default());
     disk.set_slow(Duration::from_secs(5));
@@ -235,7 +235,7 @@ async fn a_slow_disk_syncs_late_and_at_once_when_it_is_fast_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_crash_leaves_an_entry_of_a_level_that_the_disk_does_not_name() {
+async fn no_crash_leaves_an_entry_that_is_newer_than_the_format() {
     let (mut raised, mut both) = (0, 0);
     for seed in 0..200 {
         let disk = SimDisk::new(seed);
@@ -280,13 +280,13 @@ async fn commits_of(seed: u64) -> Vec<(Duration, usize)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_same_seed_gives_the_same_run_and_another_another() {
+async fn the_seed_determines_the_run() {
     assert_eq!(commits_of(5).await, commits_of(5).await);
     assert_ne!(commits_of(5).await, commits_of(6).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_torn_record_at_the_end_of_the_log_is_noticed_and_handed_to_nobody() {
+async fn a_torn_record_at_the_end_of_the_log_is_detected_and_never_served() {
     for seed in 0..50 {
         let disk = SimDisk::new(seed);
         let mut shard = shard_in_memory(&disk.store()).await;
@@ -308,7 +308,7 @@ async fn a_torn_record_at_the_end_of_the_log_is_noticed_and_handed_to_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rotten_bit_is_noticed_wherever_it_is() {
+async fn bit_rot_is_detected_in_every_table() {
     for seed in 0..60 {
         let disk = SimDisk::new(seed);
         let store = disk.store();

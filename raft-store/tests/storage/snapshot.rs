@@ -75,7 +75,7 @@ async fn large_stream() -> Vec<Bytes> {
 }
 
 #[tokio::test]
-async fn a_snapshot_makes_another_node_the_same_and_survives_its_restart() {
+async fn an_installed_snapshot_reproduces_the_state_and_survives_a_restart() {
     let stream = large_stream().await;
     assert!(stream.len() > 10, "it travels in chunks");
     let dir = TempDir::new().unwrap();
@@ -148,7 +148,7 @@ async fn install_with(stream: &[Bytes], dir: &Path, store: &Arc<dyn Store>, batc
 }
 
 #[tokio::test]
-async fn an_install_cut_off_after_any_batch_leaves_the_old_state_or_the_new_one() {
+async fn an_install_interrupted_after_any_batch_leaves_the_old_or_the_new_state() {
     let stream = large_stream().await;
     let (before, after) = (model(&old()), model(&large()));
     let mut outcomes: BTreeMap<&str, u64> = BTreeMap::new();
@@ -193,7 +193,7 @@ async fn an_install_cut_off_after_any_batch_leaves_the_old_state_or_the_new_one(
 }
 
 #[tokio::test]
-async fn a_damaged_cut_or_foreign_stream_is_refused_before_it_is_installed() {
+async fn a_corrupt_truncated_or_foreign_stream_is_refused_before_the_install() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
     let mut shard = shard(&store, dir.path()).await;
@@ -226,7 +226,7 @@ async fn a_damaged_cut_or_foreign_stream_is_refused_before_it_is_installed() {
 }
 
 #[tokio::test]
-async fn a_store_holds_the_level_of_a_snapshot_before_its_records() {
+async fn an_install_raises_the_format_before_it_writes_records() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
     let mut shard = shard(&store, dir.path()).await;
@@ -269,7 +269,7 @@ async fn a_snapshot_is_not_installed_under_another_position() {
 
 /// If a reader holds the lock when a flush completes, the flushed records stay in the overlay until the next `apply`.
 #[tokio::test]
-async fn what_a_reader_kept_in_memory_does_not_cover_an_installed_snapshot() {
+async fn stale_overlay_records_do_not_shadow_an_installed_snapshot() {
     let stream = large_stream().await;
     let dir = TempDir::new().unwrap();
     let inner = heed(dir.path());
@@ -297,7 +297,7 @@ async fn what_a_reader_kept_in_memory_does_not_cover_an_installed_snapshot() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_never_of_more_than_is_durable() {
+async fn a_snapshot_covers_only_durable_state() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
     // Allow two batches: the state up to entry 1, and the empty batch with which the snapshot hastens it.

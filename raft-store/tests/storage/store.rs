@@ -21,7 +21,7 @@ use throng_raft_store::{
 };
 
 #[test]
-fn what_was_durable_is_there_after_reopening() {
+fn writes_survive_reopening() {
     let dir = TempDir::new().unwrap();
     for round in 0..3_u8 {
         let store = HeedStore::open(dir.path(), MAP).unwrap();
@@ -52,7 +52,7 @@ fn a_store_whose_creation_was_interrupted_is_created_again() {
 }
 
 #[test]
-fn a_folder_in_use_is_refused_and_free_again_when_the_store_is_gone() {
+fn a_directory_is_locked_until_its_store_is_dropped() {
     let dir = TempDir::new().unwrap();
     let node = NodeStore::open(dir.path(), &options()).unwrap();
     let refused = NodeStore::open(dir.path(), &options());
@@ -62,7 +62,7 @@ fn a_folder_in_use_is_refused_and_free_again_when_the_store_is_gone() {
 }
 
 #[test]
-fn a_newer_format_and_a_foreign_file_are_refused_by_name() {
+fn a_newer_format_and_an_invalid_format_file_give_distinct_errors() {
     let dir = TempDir::new().unwrap();
     drop(HeedStore::open(dir.path(), MAP).unwrap());
     let format = dir.path().join("FORMAT");
@@ -91,7 +91,7 @@ fn a_newer_format_and_a_foreign_file_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn a_folder_names_the_level_of_an_entry_before_it_holds_it() {
+async fn the_format_is_raised_before_a_newer_entry_is_written() {
     let dir = TempDir::new().unwrap();
     let format = || fs::read_to_string(dir.path().join("FORMAT")).unwrap();
     let node = NodeStore::open(dir.path(), &options()).unwrap();
@@ -123,7 +123,7 @@ async fn a_folder_names_the_level_of_an_entry_before_it_holds_it() {
 }
 
 #[tokio::test]
-async fn a_level_that_is_held_stays_when_the_store_is_opened_again() {
+async fn a_raised_format_survives_reopening() {
     let dir = TempDir::new().unwrap();
     let open = || NodeStore::open(dir.path(), &options()).unwrap();
     let node = open();
@@ -212,7 +212,7 @@ fn batches_that_arrive_during_a_commit_share_the_next_one() {
 }
 
 #[test]
-fn a_thread_writes_alone_what_nobody_joins() {
+fn the_writer_thread_commits_a_lingering_batch_on_its_own() {
     let dir = TempDir::new().unwrap();
     let store = HeedStore::open(dir.path(), MAP).unwrap();
     let (durable, is_durable) = channel();
@@ -279,7 +279,7 @@ fn after_a_failed_commit_nothing_is_reported_durable_and_nothing_is_tried_again(
 }
 
 #[tokio::test]
-async fn a_full_disk_fails_the_store_for_good_and_no_shard_hears_durable_again() {
+async fn a_full_disk_fails_the_store_and_no_shard_gets_another_ack() {
     let dir = TempDir::new().unwrap();
     let small = StoreOptions { map_bytes: 4 << 20 };
     let node = NodeStore::open(dir.path(), &small).unwrap();
@@ -322,7 +322,7 @@ async fn a_full_disk_fails_the_store_for_good_and_no_shard_hears_durable_again()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn appends_of_many_shards_share_syncs() {
+async fn appends_of_many_shards_share_fsyncs() {
     const SHARDS: u32 = 16;
     const APPENDS: u64 = 30;
     let dir = TempDir::new().unwrap();

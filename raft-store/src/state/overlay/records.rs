@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn records_answer_as_an_ordered_map_does() {
+    fn records_behave_like_an_ordered_map() {
         for seed in 0..20 {
             let random = &mut StdRng::seed_from_u64(seed);
             let (mut records, mut model) = (Records::default(), BTreeMap::new());

@@ -39,7 +39,7 @@ pub fn large_values_and_long_keys_fit(stage: &mut impl Stage) {
     assert_eq!(store.get(Table::State, &key), Ok(Some(value)));
 }
 
-pub fn an_empty_batch_is_durable_behind_the_ones_before_it(stage: &mut impl Stage) {
+pub fn an_empty_batch_completes_after_earlier_ones(stage: &mut impl Stage) {
     let store = stage.fresh();
     write(stage, &store, Batch::new());
     let order = Arc::new(Mutex::new(Vec::new()));
@@ -58,7 +58,7 @@ pub fn an_empty_batch_is_durable_behind_the_ones_before_it(stage: &mut impl Stag
     );
 }
 
-pub fn more_than_a_transaction_and_more_than_the_queue_pass_in_order(stage: &mut impl Stage) {
+pub fn writes_beyond_the_commit_and_queue_limits_complete_in_order(stage: &mut impl Stage) {
     let store = stage.fresh();
     let order = Arc::new(Mutex::new(Vec::new()));
     let value = Bytes::from(vec![5; LARGE]);
@@ -88,7 +88,7 @@ pub fn more_than_a_transaction_and_more_than_the_queue_pass_in_order(stage: &mut
     assert_eq!(store.get(Table::Log, b"large"), Ok(Some(value)));
 }
 
-pub fn a_key_that_does_not_fit_fails_the_store_for_good(stage: &mut impl Stage) {
+pub fn an_invalid_key_fails_the_store_until_it_is_reopened(stage: &mut impl Stage) {
     for key in [Bytes::new(), Bytes::from(vec![1; KEY_BYTES_MAX + 1])] {
         let store = stage.fresh();
         write(stage, &store, batch_of(Table::State, &[("before", "1")]));
@@ -121,7 +121,7 @@ pub fn a_key_that_does_not_fit_fails_the_store_for_good(stage: &mut impl Stage) 
     }
 }
 
-pub fn a_key_out_of_bounds_cannot_be_read(stage: &mut impl Stage) {
+pub fn reading_an_invalid_key_does_not_fail_the_store(stage: &mut impl Stage) {
     let store = stage.fresh();
     write(stage, &store, batch_of(Table::State, &[("a", "1")]));
     let long = vec![1; KEY_BYTES_MAX + 1];

@@ -11,7 +11,7 @@ const SEEDS: u64 = 8;
 const ROUNDS: usize = 40;
 const TABLES: [Table; 3] = [Table::Log, Table::Meta, Table::State];
 
-pub fn random_batches_and_scans_are_as_in_a_map(stage: &mut impl Stage) {
+pub fn random_batches_and_scans_match_the_model(stage: &mut impl Stage) {
     for seed in 0..SEEDS {
         let mut random = Random::new(seed);
         let mut store = stage.fresh();
