@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_is_always_there_and_the_rest_sometimes() {
+    fn fsynced_writes_always_persist_and_others_sometimes() {
         let disk = disk(&[
             create(2, "a"),
             Step::Sync { inode: ROOT },
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_there_for_sure_only_after_its_folder_was_synced() {
+    fn a_name_is_durable_only_after_an_fsync_of_its_directory() {
         let steps = [
             create(2, "a"),
             write(2, 0, b"one", false),
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_synchronous_write_is_durable_alone() {
+    fn a_synchronous_write_makes_no_other_write_durable() {
         let disk = disk(&[
             create(2, "a"),
             Step::Sync { inode: ROOT },
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rename_replaces_whole_or_not_at_all() {
+    fn a_rename_is_atomic() {
         let disk = disk(&[
             create(2, "a"),
             write(2, 0, b"old", false),
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_lies_keeps_nothing() {
+    fn a_disk_that_ignores_fsyncs_can_lose_everything() {
         let mut disk = Disk::new(ROOT, false);
         for step in [
             create(2, "a"),

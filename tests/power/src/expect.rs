@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_is_owed_no_longer_and_what_replaces_it_is() {
+    fn truncated_entries_are_not_expected_but_their_replacements_are() {
         let marks = [
             issue(1, 1),
             issue(1, 2),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_that_comes_behind_the_cut_promises_nothing() {
+    fn an_ack_after_the_truncation_of_its_entry_is_ignored() {
         let marks = [
             issue(1, 1),
             Mark::Cut { shard: 0, from: 1 },
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn only_votes_that_were_answered_are_owed() {
+    fn only_acknowledged_votes_are_expected() {
         let voting = |term| Mark::Voting {
             shard: 0,
             term,

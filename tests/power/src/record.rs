@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_read_back_without_what_is_temporary() {
+    fn a_record_is_parsed_without_temporary_files() {
         let mut bytes = raw_step(1, 7, 0, b"/r/a", b"");
         bytes.extend(raw_step(1, 8, 0, b"/r/spool/b", b""));
         bytes.extend(raw_step(2, 8, 0, b"", b"gone"));

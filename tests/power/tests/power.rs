@@ -15,7 +15,7 @@ fn power_cut(args: &[&str]) -> (Output, serde_json::Value) {
 }
 
 #[test]
-fn after_a_power_cut_at_any_write_everything_promised_is_there() {
+fn acked_writes_survive_a_power_cut_at_any_write() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
@@ -28,7 +28,7 @@ fn after_a_power_cut_at_any_write_everything_promised_is_there() {
 }
 
 #[test]
-fn a_disk_whose_syncs_lie_is_noticed() {
+fn a_disk_that_ignores_fsyncs_is_detected() {
     if !throng_tools::on_linux("LD_PRELOAD") {
         return;
     }
