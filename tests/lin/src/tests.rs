@@ -71,7 +71,7 @@ fn overlapping_sends_are_stored_in_either_order() {
 }
 
 #[test]
-fn whoever_asks_in_vain_again_and_again_costs_no_search() {
+fn repeated_refusals_do_not_blow_up_the_search() {
     let log: Vec<Entry> = (1..=20).map(|key| entry(BOB, key)).collect();
     let mut operations: Vec<Timed> = (1..=20)
         .map(|seq| send(0, 500, entry(BOB, seq), Outcome::Done(seq)))
@@ -91,7 +91,7 @@ fn whoever_asks_in_vain_again_and_again_costs_no_search() {
 }
 
 #[test]
-fn staggered_refusals_of_several_users_cost_no_search() {
+fn staggered_refusals_of_several_users_do_not_blow_up_the_search() {
     // The last refusal of each user lasts from 70 to 170 or later.
     for (joined, is_explained) in [(100, true), (60, false)] {
         let users = (10..16).map(User);
@@ -115,7 +115,7 @@ fn staggered_refusals_of_several_users_cost_no_search() {
 }
 
 #[test]
-fn a_send_acked_before_another_began_lies_before_it() {
+fn a_send_acked_before_another_began_is_stored_first() {
     let log = [entry(BOB, 7), entry(ANN, 1)];
     let sends = vec![
         send(0, 4, log[1], Outcome::Done(2)),
@@ -125,7 +125,7 @@ fn a_send_acked_before_another_began_lies_before_it() {
 }
 
 #[test]
-fn an_ack_that_was_lost_is_found() {
+fn a_lost_acked_message_is_a_violation() {
     let log = [entry(ANN, 1)];
     let sends = |lost| {
         vec![
@@ -139,7 +139,7 @@ fn an_ack_that_was_lost_is_found() {
 }
 
 #[test]
-fn a_stale_read_is_found_and_one_that_overlaps_the_send_is_none() {
+fn a_stale_read_is_a_violation_unless_it_overlaps_the_send() {
     let log = [entry(ANN, 1)];
     let history = |start| vec![send(0, 4, log[0], Outcome::Done(1)), read(start, 6, 0, &[])];
     assert!(is_violated(&log, history(5)));
@@ -147,7 +147,7 @@ fn a_stale_read_is_found_and_one_that_overlaps_the_send_is_none() {
 }
 
 #[test]
-fn reads_never_go_back() {
+fn reads_are_monotonic() {
     let log = [entry(ANN, 1)];
     let history = |first, second| {
         vec![
@@ -161,7 +161,7 @@ fn reads_never_go_back() {
 }
 
 #[test]
-fn a_read_that_shows_another_entry_is_found() {
+fn a_read_of_a_wrong_entry_is_a_violation() {
     let log = [entry(ANN, 1)];
     let shows = |shown| vec![send(0, 4, log[0], Outcome::Done(1)), read(5, 6, 1, &[(1, shown)])];
     assert_eq!(judged(&log, shows(log[0])), Verdict::Linearizable);
@@ -169,13 +169,13 @@ fn a_read_that_shows_another_entry_is_found() {
 }
 
 #[test]
-fn a_message_stored_twice_is_found() {
+fn a_message_stored_twice_is_a_violation() {
     let log = [entry(ANN, 1), entry(ANN, 1)];
     assert!(is_violated(&log, vec![send(0, 4, log[0], Outcome::Done(1))]));
 }
 
 #[test]
-fn a_message_sent_again_has_its_first_place() {
+fn a_retried_send_gets_its_original_seq() {
     let log = [entry(ANN, 1), entry(BOB, 2)];
     let again = |seq| {
         vec![
@@ -189,7 +189,7 @@ fn a_message_sent_again_has_its_first_place() {
 }
 
 #[test]
-fn an_entry_that_nobody_sent_is_found() {
+fn an_entry_that_was_never_sent_is_a_violation() {
     let log = [entry(ANN, 1), entry(BOB, 2)];
     assert!(is_violated(&log, vec![send(0, 4, log[0], Outcome::Done(1))]));
     let refused = vec![
@@ -200,7 +200,7 @@ fn an_entry_that_nobody_sent_is_found() {
 }
 
 #[test]
-fn a_send_acked_after_a_kick_was_done_is_found() {
+fn an_accepted_send_after_a_completed_kick_is_a_violation() {
     let log = [entry(ANN, 1)];
     let history = |start, outcome| {
         vec![
@@ -221,7 +221,7 @@ fn a_send_acked_after_a_kick_was_done_is_found() {
 }
 
 #[test]
-fn a_member_is_not_refused_and_a_kicked_one_may_be_from_the_kicks_first_step_on() {
+fn a_member_may_be_refused_only_after_the_first_step_of_a_kick() {
     let refused = |start, end| send(start, end, entry(ANN, 9), Outcome::NotMember);
     assert!(is_violated(&[], vec![refused(0, 5)]));
     assert!(is_violated(
@@ -239,7 +239,7 @@ fn a_member_is_not_refused_and_a_kicked_one_may_be_from_the_kicks_first_step_on(
 }
 
 #[test]
-fn one_who_has_come_back_is_a_member_again() {
+fn rejoining_restores_the_membership() {
     let log = [entry(ANN, 1)];
     let history = |joined: Outcome<()>, last: Timed| {
         let kick = kick(0, 10, ANN, Outcome::Done(true));
@@ -264,7 +264,7 @@ fn one_who_has_come_back_is_a_member_again() {
 }
 
 #[test]
-fn another_attempt_of_a_change_may_come_behind_its_answer() {
+fn a_retried_membership_change_may_take_effect_after_its_response() {
     let kicked = kick(0, 10, ANN, Outcome::Done(true));
     let joined = join(20, 30, ANN, Outcome::Done(()));
     let refused = send(40, 50, entry(ANN, 1), Outcome::NotMember);
@@ -284,14 +284,14 @@ fn another_attempt_of_a_change_may_come_behind_its_answer() {
 }
 
 #[test]
-fn a_kicked_user_reads_no_more() {
+fn a_kicked_user_cannot_read() {
     let history = |start| vec![kick(0, 10, BOB, Outcome::Done(true)), read(start, 20, 0, &[])];
     assert!(is_violated(&[], history(11)));
     assert_eq!(judged(&[], history(9)), Verdict::Linearizable);
 }
 
 #[test]
-fn a_search_without_steps_and_a_history_without_operations_are_no_pass() {
+fn an_exhausted_budget_and_an_empty_history_are_inconclusive() {
     let log = [entry(ANN, 1)];
     let history = ChannelHistory {
         log: log.to_vec(),
@@ -304,7 +304,7 @@ fn a_search_without_steps_and_a_history_without_operations_are_no_pass() {
 }
 
 #[test]
-fn thousands_of_operations_of_many_clients_are_judged() {
+fn thousands_of_operations_of_many_clients_fit_the_budget() {
     let clients = 8;
     let log: Vec<Entry> = (0..2_000).map(|key| entry(User(key % clients), key)).collect();
     // Each send overlaps those of the other clients.
