@@ -28,7 +28,7 @@ fn inputs(target: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_input_of_the_corpora_keeps_the_promises() {
+fn every_corpus_input_passes_its_target() {
     for target in TARGETS {
         for path in inputs(target.name) {
             let input = fs::read(&path).unwrap();
@@ -40,7 +40,7 @@ fn every_input_of_the_corpora_keeps_the_promises() {
 }
 
 #[test]
-fn every_seed_keeps_the_promises_and_is_in_the_corpus() {
+fn every_seed_passes_its_target_and_is_in_the_corpus() {
     let write = std::env::var_os("THRONG_WRITE_CORPUS").is_some();
     for target in TARGETS {
         let seeds = seeds::of(target.name);
@@ -90,7 +90,7 @@ fn the_corpora_are_small() {
 }
 
 #[test]
-fn a_token_that_is_signed_for_now_is_accepted_and_the_same_one_with_another_key_is_not() {
+fn only_a_current_token_with_the_right_key_and_app_is_accepted() {
     let good = seeds::token(1, "app", token::NOW_S, token::NOW_S + 60);
     assert!(token::is_accepted(&good));
     for mode in [2, 3] {
@@ -109,7 +109,7 @@ fn a_token_that_is_signed_for_now_is_accepted_and_the_same_one_with_another_key_
 }
 
 #[test]
-fn honest_sessions_of_the_seeds_take_entries() {
+fn the_session_seeds_deliver_entries() {
     let taken: u64 = seeds::of("session")
         .iter()
         .map(|(_, input)| throng_fuzz::session::entries_taken(input))
