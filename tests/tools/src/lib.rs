@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_is_seen_past_the_capture_and_fails_under_ci() {
+    fn a_skip_notice_bypasses_the_output_capture_and_fails_under_ci() {
         let run = |ci: bool| {
             let mut command = Command::new(env::current_exe().unwrap());
             command.args(["--exact", "tests::a_test_that_needs_a_tool"]);
