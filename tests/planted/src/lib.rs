@@ -77,7 +77,7 @@ pub const BUILT: Option<&str> = option_env!("THRONG_PLANTED_NAME");
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_normal_build_plants_nothing() {
+    fn a_normal_build_injects_no_bug() {
         if super::BUILT.is_none() {
             assert!(!std::hint::black_box(crate::planted!("no_sync")));
         }
@@ -85,7 +85,7 @@ mod tests {
 
     #[cfg(planted = "all")]
     #[test]
-    fn one_mistake_is_chosen_and_the_others_stay_out() {
+    fn only_the_first_chosen_bug_is_enabled() {
         super::choose("no_sync");
         super::choose("another");
         assert!(crate::planted!("no_sync") && !crate::planted!("another"));
