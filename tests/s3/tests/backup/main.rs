@@ -178,7 +178,7 @@ async fn the_last_bytes_of_a_download_may_take_several_responses() {
 }
 
 #[tokio::test]
-async fn an_endpoint_with_a_web_page_or_without_tls_is_named() {
+async fn an_endpoint_with_a_web_page_or_without_tls_is_diagnosed() {
     const HTML: (&str, &str) = ("content-type", "text/html; charset=utf-8");
     for bytes in [10, 10_000] {
         let console = Store::new(fault(
@@ -264,7 +264,7 @@ async fn a_damaged_part_is_sent_again_and_fails_the_upload_if_it_stays_damaged()
 }
 
 #[tokio::test]
-async fn an_etag_that_is_no_md5_is_not_taken_for_damage() {
+async fn an_etag_that_is_not_an_md5_is_not_treated_as_corruption() {
     for (etag, header, verify) in [
         (OTHER_ETAG, ("x-amz-server-side-encryption", "aws:kms"), ""),
         (
@@ -290,7 +290,7 @@ async fn an_etag_that_is_no_md5_is_not_taken_for_damage() {
 }
 
 #[tokio::test]
-async fn a_transient_error_is_retried_and_named_if_it_persists() {
+async fn a_transient_error_is_retried_and_reported_if_it_persists() {
     let steps: [fn(&Request) -> bool; 4] = [is_creation, is_part, is_completion, |request| {
         request.method() == Method::GET
     }];
@@ -309,7 +309,7 @@ async fn a_transient_error_is_retried_and_named_if_it_persists() {
 }
 
 #[tokio::test]
-async fn a_completion_without_a_result_is_no_success() {
+async fn a_completion_without_a_result_fails() {
     let store = Store::new(fault(is_completion, || error(200, "InvalidPart"))).await;
     assert_fails(upload(&store.object(), DATA).await, &["InvalidPart"]);
     let store = Store::new(fault(is_completion, || response(200, &[], "  \n"))).await;
@@ -379,7 +379,7 @@ async fn an_object_that_appears_during_the_upload_is_not_overwritten() {
 }
 
 #[tokio::test]
-async fn a_wrong_region_or_addressing_style_is_named_with_its_variable() {
+async fn a_wrong_region_or_addressing_style_is_reported_with_its_variable() {
     const MALFORMED: &str =
         "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>";
     type Case = (fn() -> hyper::Response<String>, &'static str);
@@ -470,7 +470,7 @@ async fn an_object_has_exactly_the_name_that_was_given() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_named_without_the_secrets_that_it_echoes() {
+async fn a_refusal_is_reported_without_the_secrets_that_it_echoes() {
     let store = Store::new(|_| Action::Serve).await;
     assert_fails(download(&store.object()).await, &["no such object"]);
     let stranger = object(store.address, PLACE, &[("AWS_SECRET_ACCESS_KEY", "a guess")]);

@@ -114,7 +114,7 @@ async fn a_key_or_incomplete_settings_never_fall_back_to_instance_metadata() {
 }
 
 #[tokio::test]
-async fn a_failure_to_obtain_credentials_is_named_without_the_token() {
+async fn a_failure_to_obtain_credentials_is_reported_without_the_token() {
     let (store, issuer) = (Store::new(|_| Action::Serve).await, Store::new(issue).await);
     for (variables, cause) in [
         (
