@@ -52,9 +52,9 @@ fn compare(found: &[(String, Bytes)], golden: &str) {
         .collect();
     assert!(
         others.is_empty(),
-        "These are written in another way than folders and nodes that are in use have them:\n{}\n\
-         Never change a line of tests/golden: give the new form a version of its own, which is written from a new level on, \
-         go on writing the old one below it, and put the new bytes into a file of their own.",
+        "These encodings differ from those that existing data directories and nodes use:\n{}\n\
+         Never change a line of tests/golden: give the new encoding its own version, write it only from a new cluster version on, \
+         keep writing the old one below that, and put the new bytes into a new file.",
         others
             .into_iter()
             .fold(String::new(), |text, line| text + line + "\n")
@@ -62,7 +62,7 @@ fn compare(found: &[(String, Bytes)], golden: &str) {
     assert_eq!(
         lines.len(),
         expected.len(),
-        "a golden line is of nothing that is written"
+        "a golden line matches no encoding"
     );
 }
 
@@ -127,9 +127,9 @@ const RECORDS: [&str; 10] = [
     "state",
 ];
 
-struct Nobody;
+struct NoObserver;
 
-impl Observer for Nobody {
+impl Observer for NoObserver {
     fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
     fn installed(&self, _: ShardId, _: u64) {}
 }
@@ -141,7 +141,7 @@ async fn snapshot(commands: &[Command]) -> Bytes {
     let store = SimDisk::new(1).store();
     submit_and_wait(&*store, records()).await.unwrap();
     let node = NodeStore::in_memory(store);
-    let mut shard = node.shard(SHARD, Plane::Meta, Arc::new(Nobody)).await.unwrap();
+    let mut shard = node.shard(SHARD, Plane::Meta, Arc::new(NoObserver)).await.unwrap();
     let entries = (70_001..).zip(commands).map(|(index, command)| Entry {
         log_id: log_id(300, index),
         payload: EntryPayload::Normal(CommandBytes(command.encode(Level::FIRST))),

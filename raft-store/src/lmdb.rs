@@ -27,7 +27,7 @@ use throng_protocol::model::Level;
 use tokio::sync::watch;
 
 use crate::store::export::Selection;
-use crate::store::folder::{self, Folder, OpenError};
+use crate::store::folder::{self, StoreDir, OpenError};
 use crate::store::group_commit::Writer;
 use crate::store::metrics::StoreMetrics;
 use crate::store::{
@@ -108,15 +108,15 @@ impl HeedStore {
     }
 
     fn open_with(dir: &Path, map_bytes: usize, check: closed::Check) -> Result<Self, OpenError> {
-        let folder = Folder::open(dir)?;
+        let folder = StoreDir::open(dir)?;
         let data = dir.join(folder::DATA);
         let io_error = |error| OpenError::io(dir, error);
         match data.try_exists().map_err(io_error)? {
             true => check(dir)?,
             false => create(dir, &data, map_bytes)?,
         }
-        let env = open_env(&data, map_bytes).map_err(|error| not_opened(&data, &error))?;
-        let tables = open_tables(&env).map_err(|error| not_opened(&data, &error))?;
+        let env = open_env(&data, map_bytes).map_err(|error| open_error(&data, &error))?;
+        let tables = open_tables(&env).map_err(|error| open_error(&data, &error))?;
         if folder.level() >= WAL_LEVEL {
             replay_wal(dir, &env, &tables)?;
         }
@@ -137,7 +137,7 @@ impl HeedStore {
 /// Crash recovery: replays the WAL records after the last checkpoint into LMDB.
 fn replay_wal(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), OpenError> {
     let data = dir.join(folder::DATA);
-    let heed_error = |error| not_opened(&data, &error);
+    let heed_error = |error| open_error(&data, &error);
     let (table, position) = wal_position::open(env).map_err(heed_error)?;
     let recovered = wal::recover(dir, &position.salt, position.lsn)?;
     if let Some(last) = recovered.records.last() {
@@ -168,7 +168,7 @@ fn create(dir: &Path, data: &Path, map_bytes: usize) -> Result<(), OpenError> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error(error)),
         _ => fs::create_dir(&fresh).map_err(io_error)?,
     }
-    let heed_error = |error| not_opened(&fresh, &error);
+    let heed_error = |error| open_error(&fresh, &error);
     let env = open_env(&fresh, map_bytes).map_err(heed_error)?;
     // The first commit fsyncs the whole file, including the initial meta pages.
     open_tables(&env).map_err(heed_error)?;
@@ -235,7 +235,7 @@ fn failure(error: &heed::Error) -> StoreFailure {
 }
 
 /// Converts an error from opening an environment, and reports a full disk as such.
-fn not_opened(data: &Path, error: &heed::Error) -> OpenError {
+fn open_error(data: &Path, error: &heed::Error) -> OpenError {
     match full::cause(error, data) {
         Some(why) => OpenError::io(data, why),
         None => OpenError::heed(data, error),

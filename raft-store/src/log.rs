@@ -353,16 +353,16 @@ impl LogReader {
         if complete {
             entries.append(&mut recent);
         } else if bytes == usize::MAX || entries.is_empty() {
-            self.explain_missing(start, entries.first())?;
+            self.check_missing(start, entries.first())?;
         }
-        cut(&mut entries, bytes);
+        limit_bytes(&mut entries, bytes);
         contiguous(&entries)
-            .map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, shared.health.lacks(&reason)))?;
+            .map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, shared.health.report_damage(&reason)))?;
         Ok(entries)
     }
 
     /// Handles entries that are missing in the store. That is corruption, unless they were purged during this read.
-    fn explain_missing(&self, start: u64, found: Option<&Entry>) -> io::Result<()> {
+    fn check_missing(&self, start: u64, found: Option<&Entry>) -> io::Result<()> {
         let first = self.shared.inner.lock().first;
         if first > start && found.is_none_or(|entry| entry.log_id.index <= first) {
             return Ok(());
@@ -373,13 +373,13 @@ impl LogReader {
         );
         Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            self.shared.health.lacks(&reason),
+            self.shared.health.report_damage(&reason),
         ))
     }
 }
 
 /// Truncates a list after the entry that reaches `bytes`, so at least one remains.
-fn cut(entries: &mut Vec<Entry>, bytes: usize) {
+fn limit_bytes(entries: &mut Vec<Entry>, bytes: usize) {
     let mut sum = 0_usize;
     let keep = entries
         .iter()
@@ -552,13 +552,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
-        let (is_there, late_purges) = {
+        let (is_in_log, late_purges) = {
             let mut inner = self.shared.inner.lock();
             if inner.purged >= Some(log_id) {
                 return Ok(());
             }
-            let is_there = inner.last.is_some_and(|last| last.index >= log_id.index);
-            inner.late_purges += usize::from(is_there);
+            let is_in_log = inner.last.is_some_and(|last| last.index >= log_id.index);
+            inner.late_purges += usize::from(is_in_log);
             inner.purged = Some(log_id);
             inner.segments.purge(log_id.index);
             inner.first = inner.first.max(log_id.index + 1);
@@ -572,7 +572,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 let front = inner.tail.pop_front();
                 inner.forget(front);
             }
-            (is_there, inner.late_purges)
+            (is_in_log, inner.late_purges)
         };
         let (shard, store) = (self.shared.shard, &self.shared.store);
         let changes = move || {
@@ -585,7 +585,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             );
             batch
         };
-        if is_there {
+        if is_in_log {
             // The purge can be deferred: until it is durable, the log is only longer than necessary.
             let inner = Arc::clone(&self.shared.inner);
             let on_durable = move |_| inner.lock().late_purges -= 1;

@@ -219,7 +219,7 @@ impl NodeStore {
             kind == Some(FailureKind::Damaged)
         };
         let reason = tokio::select! {
-            Ok(told) = damage.wait_for(Option::is_some) => told.clone(),
+            Ok(reported) = damage.wait_for(Option::is_some) => reported.clone(),
             Ok(failed) = failure.wait_for(is_damage) => failed.as_ref().map(ToString::to_string),
             // The store was dropped.
             else => std::future::pending().await,

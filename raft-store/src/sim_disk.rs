@@ -63,7 +63,7 @@ struct Shared {
     /// The number of running writer tasks.
     writers: watch::Sender<usize>,
     /// Wakes an fsync in progress when the extra latency changes or the disk crashes.
-    pace: Notify,
+    latency_changed: Notify,
 }
 
 struct Inner {
@@ -79,7 +79,7 @@ struct Inner {
     slow: Duration,
     log_bytes_per_second: Option<NonZeroU64>,
     commits: u64,
-    journal: Option<Vec<Vec<Batch>>>,
+    recorded: Option<Vec<Vec<Batch>>>,
 }
 
 impl fmt::Debug for SimDisk {
@@ -115,10 +115,10 @@ impl SimDisk {
                     slow: Duration::ZERO,
                     log_bytes_per_second: None,
                     commits: 0,
-                    journal: None,
+                    recorded: None,
                 }),
                 writers: watch::Sender::new(0),
-                pace: Notify::new(),
+                latency_changed: Notify::new(),
             }),
         }
     }
@@ -163,7 +163,7 @@ impl SimDisk {
     pub fn crash_keeping(&self, batches: usize) -> Crashed {
         let crashed = self.shared.inner.lock().crash(batches);
         // An fsync in progress ends immediately, without effect.
-        self.shared.pace.notify_waiters();
+        self.shared.latency_changed.notify_waiters();
         crashed
     }
 
@@ -185,7 +185,7 @@ impl SimDisk {
             }
         }
         inner.crash(whole);
-        self.shared.pace.notify_waiters();
+        self.shared.latency_changed.notify_waiters();
         let (table, key, value) = torn?;
         let len = inner.random.below(value.len() as u64);
         let value = value.slice(..usize::try_from(len).unwrap_or(0));
@@ -228,7 +228,7 @@ impl SimDisk {
     /// Adds this latency to every fsync, including one in progress. Zero restores the normal speed.
     pub fn set_slow(&self, slow: Duration) {
         self.shared.inner.lock().slow = slow;
-        self.shared.pace.notify_waiters();
+        self.shared.latency_changed.notify_waiters();
     }
 
     /// Limits the bandwidth for Raft log entries, so that a larger commit takes longer. Without it, size costs no time.
@@ -249,12 +249,12 @@ impl SimDisk {
     /// Records every commit from now on, for [`Self::journal`]. The record is unbounded: it is for tests that visit every crash point of
     /// a short run.
     pub fn keep_journal(&self) {
-        self.shared.inner.lock().journal.get_or_insert_default();
+        self.shared.inner.lock().recorded.get_or_insert_default();
     }
 
     /// The batches of each commit since [`Self::keep_journal`]. The first `n` commits give the image after a crash at the `n`th fsync.
     pub fn journal(&self) -> Vec<Vec<Batch>> {
-        self.shared.inner.lock().journal.clone().unwrap_or_default()
+        self.shared.inner.lock().recorded.clone().unwrap_or_default()
     }
 
     /// Raises the disk's format to `level` if it is lower, with an fsync of its own.
@@ -304,7 +304,7 @@ impl SimDisk {
     /// Waits for an fsync: until `due` plus the current extra latency, or until a crash.
     async fn wait(&self, opening: u64, due: Instant) {
         loop {
-            let changed = self.shared.pace.notified();
+            let changed = self.shared.latency_changed.notified();
             tokio::pin!(changed);
             // Registered before the latency is read, so that a change in between is not missed.
             changed.as_mut().enable();
@@ -357,8 +357,8 @@ impl Inner {
         for batch in &batches {
             image.apply(batch);
         }
-        if let Some(journal) = &mut self.journal {
-            journal.push(batches);
+        if let Some(recorded) = &mut self.recorded {
+            recorded.push(batches);
         }
     }
 

@@ -336,7 +336,7 @@ fn invalid(reason: String) -> io::Error {
 fn spool(state: &ShardState) -> io::Result<SpooledSnapshot> {
     state.health.check_io()?;
     let file = state.spool.create(state.shard)?;
-    let mut to = Checked {
+    let mut to = StreamWriter {
         to: BufWriter::with_capacity(CHUNK_BYTES, file.cursor()),
         crc: crc32fast::Hasher::new(),
         bytes: 0,
@@ -360,7 +360,7 @@ fn spool(state: &ShardState) -> io::Result<SpooledSnapshot> {
 
 type Spooling<T> = Result<io::Result<T>, StoreFailure>;
 
-fn write_state(state: &ShardState, reads: &dyn Reads, to: &mut Checked) -> Spooling<(Level, SnapshotMeta)> {
+fn write_state(state: &ShardState, reads: &dyn Reads, to: &mut StreamWriter) -> Spooling<(Level, SnapshotMeta)> {
     let key = keys::meta(state.shard, Meta::Applied);
     let applied = match reads.get(Table::Meta, &key)? {
         Some(record) => match open(state, Table::Meta, &key, &record).and_then(decode_meta) {
@@ -421,13 +421,13 @@ fn open(state: &ShardState, table: Table, key: &[u8], record: &Bytes) -> io::Res
 }
 
 /// Writes a stream and its checksum.
-struct Checked {
+struct StreamWriter {
     to: BufWriter<Cursor>,
     crc: crc32fast::Hasher,
     bytes: u64,
 }
 
-impl Checked {
+impl StreamWriter {
     fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.crc.update(bytes);
         self.bytes += bytes.len() as u64;

@@ -75,7 +75,7 @@ impl Live {
     }
 
     /// Marks the state dirty. Must be called in the same critical section as the changes.
-    pub fn hold(&mut self) -> Buffered {
+    pub fn mark_dirty(&mut self) -> Buffered {
         Buffered {
             is_first: !std::mem::replace(&mut self.is_dirty, true),
             is_large: self.buffered_bytes >= FLUSH_BYTES,
@@ -273,7 +273,7 @@ impl ShardState {
         let on_durable = move |result: Result<(), StoreFailure>| {
             if result.is_ok() {
                 durable.store(number, Ordering::Release);
-                forget_durable(&live, number);
+                trim_if_idle(&live, number);
             }
             flushed.send_modify(|flushed| {
                 flushed.waiting_bytes -= bytes;
@@ -322,7 +322,7 @@ impl Drop for ShardState {
 
 /// Removes the batches up to `number` from the overlay of an idle shard; a busy one does that in `apply`. It only tries the lock,
 /// because it runs on the node's writer, which must not wait for one shard's reader.
-fn forget_durable(live: &RwLock<Live>, number: u64) {
+fn trim_if_idle(live: &RwLock<Live>, number: u64) {
     let live = live.try_write().filter(|live| !live.is_dirty);
     // The batches are freed after the lock is released.
     let _durable = live.map(|mut live| live.overlay.trim(number));

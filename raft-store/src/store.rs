@@ -411,8 +411,8 @@ pub async fn settle(store: &dyn Store) -> Result<(), StoreFailure> {
 }
 
 /// Like [`settle`], but with a callback, for callers outside async code.
-pub(crate) fn when_settled(store: &dyn Store, told: OnDurable) {
-    store.submit_late(LateChanges::new(0, Batch::new), told);
+pub(crate) fn when_settled(store: &dyn Store, on_settled: OnDurable) {
+    store.submit_late(LateChanges::new(0, Batch::new), on_settled);
     store.hasten();
 }
 

@@ -171,9 +171,9 @@ pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Reco
     recovered.records.truncate(whole);
     let next = checkpointed + 1 + whole as u64;
     if last >= next {
-        let what = format!("WAL record {next} is missing, although record {last} was written");
+        let reason = format!("WAL record {next} is missing, although record {last} was written");
         let before = recovered.damage.take();
-        recovered.damage = Some(before.map_or(what.clone(), |before| format!("{before}; {what}")));
+        recovered.damage = Some(before.map_or(reason.clone(), |before| format!("{before}; {reason}")));
     }
     Ok(recovered)
 }

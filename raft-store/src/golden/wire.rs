@@ -20,7 +20,7 @@ fn vote() -> Vote {
     Vote::new_committed(300, 2)
 }
 
-fn asked() -> Vec<(&'static str, RaftBody)> {
+fn requests() -> Vec<(&'static str, RaftBody)> {
     let entry = |index, payload| Entry {
         log_id: log_id(300, index),
         payload,
@@ -71,7 +71,7 @@ fn asked() -> Vec<(&'static str, RaftBody)> {
     ]
 }
 
-fn answered() -> Vec<(&'static str, RaftAnswer)> {
+fn answers() -> Vec<(&'static str, RaftAnswer)> {
     let last = Some(log_id(300, 70_000));
     let append = RaftAnswer::Append;
     let transfer = RaftAnswer::Transfer;
@@ -121,7 +121,7 @@ fn answered() -> Vec<(&'static str, RaftAnswer)> {
 
 #[test]
 fn raft_messages_match_the_golden_bytes() {
-    let asked = asked().into_iter().map(|(name, body)| {
+    let requests = requests().into_iter().map(|(name, body)| {
         let request = RaftRequest {
             shard: SHARD,
             life: 0,
@@ -130,18 +130,18 @@ fn raft_messages_match_the_golden_bytes() {
         (format!("request/{name}"), request.encode())
     });
     for version in [1, 9] {
-        let answered = answered().into_iter();
-        let answered = answered.map(|(name, answer)| (format!("answer/{name}"), answer.encode(version)));
-        compare(&asked.clone().chain(answered).collect::<Vec<_>>(), WIRE_1);
+        let answers = answers().into_iter();
+        let answers = answers.map(|(name, answer)| (format!("answer/{name}"), answer.encode(version)));
+        compare(&requests.clone().chain(answers).collect::<Vec<_>>(), WIRE_1);
     }
-    let of_a_life = RaftBody::SnapshotEnd { vote: vote() };
-    let asked = [
+    let with_incarnation = RaftBody::SnapshotEnd { vote: vote() };
+    let requests = [
         ("look", 0, RaftBody::Look),
         ("join", 0, RaftBody::Join { life: None }),
         ("join-again", 0, RaftBody::Join { life: Some(2) }),
-        ("of-a-life", 2, of_a_life),
+        ("of-a-life", 2, with_incarnation),
     ];
-    let asked = asked.map(|(name, life, body)| {
+    let requests = requests.map(|(name, life, body)| {
         let request = RaftRequest {
             shard: SHARD,
             life,
@@ -149,15 +149,15 @@ fn raft_messages_match_the_golden_bytes() {
         };
         (format!("request/{name}"), request.encode())
     });
-    let answered = [
+    let answers = [
         ("draining", RaftAnswer::Draining),
         ("new", RaftAnswer::Stands(Stand::New)),
         ("founds", RaftAnswer::Stands(Stand::Founds)),
         ("holds", RaftAnswer::Stands(Stand::Holds)),
         ("joins", RaftAnswer::Joins { life: 2, votes: true }),
     ];
-    let answered = answered.map(|(name, answer)| (format!("answer/{name}"), answer.encode(9)));
-    compare(&asked.into_iter().chain(answered).collect::<Vec<_>>(), WIRE_9);
+    let answers = answers.map(|(name, answer)| (format!("answer/{name}"), answer.encode(9)));
+    compare(&requests.into_iter().chain(answers).collect::<Vec<_>>(), WIRE_9);
 }
 
 #[test]
@@ -165,26 +165,26 @@ fn golden_messages_decode_and_truncated_or_extended_ones_do_not() {
     for line in WIRE_1.lines().chain(WIRE_9.lines()) {
         let (name, hex) = line.split_once(' ').unwrap();
         let bytes = unhex(hex);
-        let again = |bytes: &[u8]| {
+        let round_trip = |bytes: &[u8]| {
             if name.starts_with("request/") {
                 RaftRequest::decode(bytes).map(|request| request.encode())
             } else {
                 RaftAnswer::decode(bytes).map(|answer| answer.encode(9))
             }
         };
-        assert_eq!(again(&bytes), Ok(Bytes::from(bytes.clone())), "{name}");
-        assert!(again(&[&bytes[..], &[0]].concat()).is_err(), "{name}");
+        assert_eq!(round_trip(&bytes), Ok(Bytes::from(bytes.clone())), "{name}");
+        assert!(round_trip(&[&bytes[..], &[0]].concat()).is_err(), "{name}");
         for len in 0..bytes.len() {
-            assert!(again(&bytes[..len]).is_err(), "{name} cut to {len}");
+            assert!(round_trip(&bytes[..len]).is_err(), "{name} cut to {len}");
         }
     }
 }
 
 #[test]
 fn draining_is_encoded_as_a_failure_for_wire_version_1() {
-    let told = RaftAnswer::decode(&RaftAnswer::Draining.encode(1));
+    let decoded = RaftAnswer::decode(&RaftAnswer::Draining.encode(1));
     assert_eq!(
-        told,
+        decoded,
         Ok(RaftAnswer::Failed("this node is draining as well".to_owned()))
     );
 }

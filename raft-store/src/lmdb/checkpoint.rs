@@ -23,7 +23,7 @@ use super::packing::packed;
 use super::reads::HeedReads;
 use super::wal_position::WalPosition;
 use super::{Db, Tables, WAL_LEVEL, failure, full, wal_position};
-use crate::store::folder::Folder;
+use crate::store::folder::StoreDir;
 use crate::store::group_commit::Medium;
 use crate::store::{FailureKind, LateChanges, OnDurable, Op, StoreFailure, Table, closed};
 use crate::wal::memtable::{Change, Layer, Memtable};
@@ -65,7 +65,7 @@ pub(super) struct Disk {
     /// thread.
     notifier: OnceLock<Notifier>,
     // Declared last: the directory is unlocked only after the environment is closed.
-    folder: Folder,
+    folder: StoreDir,
 }
 
 /// The WAL and the last LSN assigned, including to group commits that bypassed it.
@@ -96,7 +96,7 @@ struct Progress {
 }
 
 impl Disk {
-    pub fn new(env: Env<WithoutTls>, tables: Tables, folder: Folder) -> io::Result<Self> {
+    pub fn new(env: Env<WithoutTls>, tables: Tables, folder: StoreDir) -> io::Result<Self> {
         let disk = Self {
             env,
             tables,
@@ -145,7 +145,7 @@ impl Disk {
         }
     }
 
-    pub fn folder(&self) -> &Folder {
+    pub fn folder(&self) -> &StoreDir {
         &self.folder
     }
 
@@ -484,8 +484,8 @@ impl DiskWriter {
 
 impl Medium for DiskWriter {
     fn hold(&mut self, level: Level) -> Result<(), StoreFailure> {
-        let held = self.disk.folder.hold(level);
-        held.and_then(|()| self.disk.open_wal())
+        let raised = self.disk.folder.raise_format(level);
+        raised.and_then(|()| self.disk.open_wal())
             .map_err(|error| match error.kind() {
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => full::failure(&error),
                 _ => StoreFailure::new(

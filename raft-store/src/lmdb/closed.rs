@@ -87,7 +87,7 @@ fn check(dir: &Path, without_wal: bool) -> Result<Option<Damage>, OpenError> {
             Ok(damaged.or(folder::noted_damage(dir)?).map(Damage::Records))
         }
         // An error such as a missing permission does not mean that the data is corrupt.
-        Err(Corruption::Unread { error, .. }) if !folder::is_damage(&error) => {
+        Err(Corruption::Unreadable { error, .. }) if !folder::is_damage(&error) => {
             Err(OpenError::io(&data, error))
         }
         Err(corruption) => pages(corruption.to_string()),

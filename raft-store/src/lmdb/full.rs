@@ -47,12 +47,12 @@ fn probe(folder: &Path) -> Option<io::Error> {
     let (answer, answered) = mpsc::sync_channel(1);
     let folder = folder.to_owned();
     // The number of these threads is bounded, because a store stops writing after its first failure.
-    thread::spawn(move || drop(answer.send(write_some(&folder))));
+    thread::spawn(move || drop(answer.send(write_probe(&folder))));
     answered.recv_timeout(PROBE_TIMEOUT).ok()?.err()
 }
 
 /// Writes [`PROBE_BYTES`] to an unlinked file. There is no fsync, which may take minutes on a failing disk.
-fn write_some(folder: &Path) -> io::Result<()> {
+fn write_probe(folder: &Path) -> io::Result<()> {
     // A file system that is known to be full needs no write, which might not finish in time.
     let space = rustix::fs::statvfs(folder)?;
     if space.f_blocks > 0 && space.f_bavail.saturating_mul(space.f_frsize) < PROBE_BYTES as u64 {
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(
             fs::read_dir(dir.path()).unwrap().count(),
             0,
-            "nothing is left behind"
+            "the probe leaves no file"
         );
         // A probe that fails for another reason is no evidence of a full disk.
         assert_eq!(found(Errno::IO, &dir.path().join("none")), None);

@@ -32,20 +32,20 @@ const METAS: u64 = 2;
 pub(crate) enum Corruption {
     /// Reading the page failed, or the file ends before it.
     #[error("page {page} cannot be read: {error}")]
-    Unread { page: u64, error: io::Error },
+    Unreadable { page: u64, error: io::Error },
     /// The page is structurally invalid.
-    #[error("page {page}: {what}")]
-    Page { page: u64, what: String },
+    #[error("page {page}: {reason}")]
+    Page { page: u64, reason: String },
     /// The page is valid, but a record in it fails its checksum.
     #[error("page {page}: {error}")]
     Record { page: u64, error: RecordError },
 }
 
 impl Corruption {
-    fn new(page: u64, what: impl Into<String>) -> Self {
+    fn new(page: u64, reason: impl Into<String>) -> Self {
         Self::Page {
             page,
-            what: what.into(),
+            reason: reason.into(),
         }
     }
 }
@@ -61,14 +61,14 @@ pub(crate) struct Checked {
 
 /// Checks the data file of the environment in `data`, which must not be open.
 pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
-    let file = File::open(data.join(FILE)).map_err(|error| Corruption::Unread { page: 0, error })?;
+    let file = File::open(data.join(FILE)).map_err(|error| Corruption::Unreadable { page: 0, error })?;
     let (newest, previous) = metas(&file)?;
     let mut walk = Walk::new(&file, &newest)?;
     for page in 0..METAS {
-        walk.take(page, 1)?;
+        walk.mark(page, 1)?;
     }
     walk.tree(&newest.free, Order::Number, &mut |walk, page, node| {
-        walk.take_free(page, node, newest.txn)
+        walk.mark_free(page, node, newest.txn)
     })?;
     let mut tables = Vec::new();
     walk.tree(&newest.main, Order::Bytes, &mut |_, page, node| {
@@ -120,7 +120,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
         })?;
     }
     // The last page is either in a tree or on the free list. If its number is corrupt, the file would grow needlessly.
-    if !walk.is_taken(newest.last) {
+    if !walk.is_marked(newest.last) {
         return Err(Corruption::new(newest.last, "the last page is unreachable"));
     }
     walk.check_no_rollback(&previous.free, newest.txn)?;
@@ -134,7 +134,7 @@ fn metas(file: &File) -> Result<(Meta, Meta), Corruption> {
     let size = Meta::page_bytes(&first).ok_or_else(|| Corruption::new(0, "invalid page size"))?;
     let meta = |number: u64| {
         let bytes = read(file, number, number * size as u64, META_BYTES)?;
-        let meta = Meta::read(&bytes, number).map_err(|what| Corruption::new(number, what))?;
+        let meta = Meta::read(&bytes, number).map_err(|reason| Corruption::new(number, reason))?;
         match meta.page_bytes == size {
             true => Ok(meta),
             false => Err(Corruption::new(
@@ -146,11 +146,11 @@ fn metas(file: &File) -> Result<(Meta, Meta), Corruption> {
     let (even, odd) = (meta(0)?, meta(1)?);
     // Transaction ids are consecutive, and each commit writes the meta page that matches the parity of its id.
     if even.txn.abs_diff(odd.txn) > 1 || even.txn % 2 == 1 || odd.txn % 2 == 0 && odd.txn > 0 {
-        let what = format!(
+        let reason = format!(
             "inconsistent transaction ids {} and {} in the meta pages",
             even.txn, odd.txn
         );
-        return Err(Corruption::new(1, what));
+        return Err(Corruption::new(1, reason));
     }
     Ok(match even.txn > odd.txn {
         true => (even, odd),
@@ -162,7 +162,7 @@ fn read(file: &File, page: u64, from: u64, bytes: usize) -> Result<Vec<u8>, Corr
     let mut buffer = vec![0; bytes];
     match file.read_exact_at(&mut buffer, from) {
         Ok(()) => Ok(buffer),
-        Err(error) => Err(Corruption::Unread { page, error }),
+        Err(error) => Err(Corruption::Unreadable { page, error }),
     }
 }
 
@@ -196,7 +196,7 @@ struct Walk<'a> {
     /// The number of the last page.
     last: u64,
     /// A bitmap of the pages that were referenced so far.
-    taken: Vec<u64>,
+    marked: Vec<u64>,
     /// The number of overflow pages visited.
     overflow_pages: u64,
 }
@@ -215,25 +215,25 @@ impl<'a> Walk<'a> {
             file,
             size,
             last,
-            taken: vec![0; (last / 64 + 1) as usize],
+            marked: vec![0; (last / 64 + 1) as usize],
             overflow_pages: 0,
         })
     }
 
-    fn is_taken(&self, page: u64) -> bool {
-        let word = self.taken.get((page / 64) as usize);
+    fn is_marked(&self, page: u64) -> bool {
+        let word = self.marked.get((page / 64) as usize);
         word.is_some_and(|bits| bits >> (page % 64) & 1 == 1)
     }
 
     /// Marks pages as referenced. Fails if one is out of range or was marked before.
-    fn take(&mut self, first: u64, count: u64) -> Result<(), Corruption> {
+    fn mark(&mut self, first: u64, count: u64) -> Result<(), Corruption> {
         if first.saturating_add(count) > self.last + 1 {
-            let what = format!("it is after the last page, {}", self.last);
-            return Err(Corruption::new(first, what));
+            let reason = format!("it is after the last page, {}", self.last);
+            return Err(Corruption::new(first, reason));
         }
         for page in first..first + count {
             let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
-            match self.taken.get_mut(word) {
+            match self.marked.get_mut(word) {
                 Some(bits) if *bits & bit == 0 => *bits |= bit,
                 _ => return Err(Corruption::new(page, "it is referenced twice")),
             }
@@ -242,7 +242,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Marks the pages of a free list record, whose key is the id of the transaction that freed them.
-    fn take_free(&mut self, page: u64, node: &Node<'_>, newest: u64) -> Result<(), Corruption> {
+    fn mark_free(&mut self, page: u64, node: &Node<'_>, newest: u64) -> Result<(), Corruption> {
         if layout::number(node.key).is_none_or(|txn| txn > newest) {
             return Err(Corruption::new(
                 page,
@@ -265,12 +265,12 @@ impl<'a> Walk<'a> {
             return Err(Corruption::new(page, "its free list is truncated"));
         };
         let mut free = numbers.take(count).filter_map(layout::number);
-        free.try_for_each(|free| self.take(free, 1))
+        free.try_for_each(|free| self.mark(free, 1))
     }
 
     /// Reads a value from overflow pages. There may be more pages than it needs, if it replaced a longer value.
     fn overflow(&mut self, first: u64, bytes: usize) -> Result<Vec<u8>, Corruption> {
-        let corruption = |what: &str| Corruption::new(first, what);
+        let corruption = |reason: &str| Corruption::new(first, reason);
         if first > self.last {
             // A read at a huge offset fails with an OS error that would not be classified as corruption.
             return Err(corruption(&format!("it is after the last page, {}", self.last)));
@@ -283,7 +283,7 @@ impl<'a> Walk<'a> {
         if pages < Page::overflow_pages(bytes, self.size) {
             return Err(corruption("the value is longer than its overflow pages"));
         }
-        self.take(first, pages)?;
+        self.mark(first, pages)?;
         self.overflow_pages += pages;
         read(self.file, first, at + Page::HEAD as u64, bytes)
     }
@@ -323,8 +323,8 @@ impl<'a> Walk<'a> {
         order: Order,
         visit: &mut Visit<'_>,
     ) -> Result<(u64, u64), Corruption> {
-        let corruption = |what: &str| Corruption::new(number, what);
-        self.take(number, 1)?;
+        let corruption = |reason: &str| Corruption::new(number, reason);
+        self.mark(number, 1)?;
         let bytes = read(self.file, number, number * self.size as u64, self.size)?;
         let page = Page::new(&bytes);
         let kind = match depth {
@@ -425,7 +425,7 @@ mod tests {
             file: &file,
             size: 4_096,
             last: 10,
-            taken: vec![0],
+            marked: vec![0],
             overflow_pages: 0,
         };
         for first in [11, u64::MAX / 4_096, u64::MAX] {

@@ -62,11 +62,11 @@ impl HeedReads<'_> {
         let stored = self.tables.of(table);
         match back {
             false => match stored.range(&self.txn, &range) {
-                Ok(records) => self.join(table, (from, to), limit, back, records),
+                Ok(records) => self.merge(table, (from, to), limit, back, records),
                 Err(error) => Err(failure(&error)),
             },
             true => match stored.rev_range(&self.txn, &range) {
-                Ok(records) => self.join(table, (from, to), limit, back, records),
+                Ok(records) => self.merge(table, (from, to), limit, back, records),
                 Err(error) => Err(failure(&error)),
             },
         }
@@ -74,7 +74,7 @@ impl HeedReads<'_> {
 
     /// Merges the memtable over LMDB's records. LMDB may block on the disk, so it is read in batches outside the memtable's lock, which
     /// the writer needs.
-    fn join<'t>(
+    fn merge<'t>(
         &self,
         table: Table,
         (from, to): (&[u8], &[u8]),
@@ -98,7 +98,7 @@ impl HeedReads<'_> {
                 None => (from.clone(), to.clone()),
             };
             self.memtable.range(table, (&first, &end), back, |changed| {
-                found.take_joined(page.records, changed, back);
+                found.extend_merged(page.records, changed, back);
             });
             if is_last {
                 break;
@@ -170,7 +170,7 @@ impl Found {
     }
 
     /// Merges stored records and memtable changes until the limit is reached. For equal keys the change wins.
-    fn take_joined(&mut self, stored: Records, changed: &mut dyn Iterator<Item = Item<'_>>, back: bool) {
+    fn extend_merged(&mut self, stored: Records, changed: &mut dyn Iterator<Item = Item<'_>>, back: bool) {
         let mut stored = stored.into_iter();
         let (mut record, mut change) = (stored.next(), changed.next());
         while !self.is_full() {

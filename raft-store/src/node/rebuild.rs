@@ -166,10 +166,10 @@ pub async fn rebuild_with(
     let member =
         member.ok_or_else(|| invalid("no member ids are left: the cluster map has changed too often"))?;
     for end in &ends {
-        let rest = change_all(store, end, &mut rebuild, PAGE.bytes).await?;
+        let rest = rewrite_records(store, end, &mut rebuild, PAGE.bytes).await?;
         submit_and_wait(store.store(), rest).await?;
     }
-    let mut batch = change_all(store, &meta, &mut rebuild, usize::MAX).await?;
+    let mut batch = rewrite_records(store, &meta, &mut rebuild, usize::MAX).await?;
     // Older releases identify a replica by its node id alone.
     batch.needs(Level::SECOND);
     Lineages::clear(&mut batch);
@@ -252,7 +252,7 @@ async fn apply_log(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<E
 }
 
 /// Iterates over all records of a shard's state, in batches.
-fn pages(
+fn state_batches(
     store: &NodeStore,
     shard: ShardId,
     applied: &Applied,
@@ -274,7 +274,7 @@ fn pages(
 }
 
 fn add_all(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut Remains) -> io::Result<()> {
-    for page in pages(store, shard, applied) {
+    for page in state_batches(store, shard, applied) {
         for (key, value) in page? {
             remains.add(shard, &key, &value).map_err(invalid)?;
         }
@@ -302,7 +302,7 @@ fn add_log(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut R
 }
 
 /// Rewrites the records of a shard in batches of about `bytes`. Returns the last batch, which the caller submits.
-async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild, bytes: usize) -> io::Result<Batch> {
+async fn rewrite_records(store: &NodeStore, end: &End, rebuild: &mut Rebuild, bytes: usize) -> io::Result<Batch> {
     let (shard, generation) = (end.shard, end.applied.generation);
     let add = |batch: &mut Batch, effects: Vec<Effect>| {
         for effect in effects {
@@ -318,7 +318,7 @@ async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild, bytes: 
         }
     };
     let mut batch = Batch::new();
-    for page in pages(store, shard, &end.applied) {
+    for page in state_batches(store, shard, &end.applied) {
         for (key, value) in page? {
             add(
                 &mut batch,

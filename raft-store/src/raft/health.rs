@@ -44,14 +44,14 @@ impl Health {
     /// Counts a corrupt record, reports it to the store and stops the replica.
     pub fn damaged(&self, store: &dyn Store, error: &RecordError) -> String {
         store.metrics().corrupt_records.fetch_add(1, Ordering::Relaxed);
-        self.lacks(&error.to_string())
+        self.report_damage(&error.to_string())
     }
 
     /// Reports lost or corrupt data to the store, and stops the replica.
-    pub fn lacks(&self, reason: &str) -> String {
-        self.damage.send_if_modified(|told| {
-            let is_first = told.is_none();
-            told.get_or_insert_with(|| reason.to_owned());
+    pub fn report_damage(&self, reason: &str) -> String {
+        self.damage.send_if_modified(|known| {
+            let is_first = known.is_none();
+            known.get_or_insert_with(|| reason.to_owned());
             is_first
         });
         self.stop(reason)

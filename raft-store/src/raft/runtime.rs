@@ -36,7 +36,7 @@ struct Grid {
 
 impl Grid {
     /// Rounds an instant up to the grid.
-    fn line(&self, at: TokioInstant) -> TokioInstant {
+    fn round_up(&self, at: TokioInstant) -> TokioInstant {
         let passed = (at - self.origin).as_micros();
         let period = self.period.as_micros().max(1);
         let rest = (period - passed % period) % period;
@@ -76,7 +76,7 @@ impl AsyncRuntime for Runtime {
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
         let tick = deadline - TokioInstant::now() > SOON;
         let grid = GRID.get().filter(|_| tick);
-        TokioRuntime::sleep_until(grid.map_or(deadline, |grid| grid.line(deadline)))
+        TokioRuntime::sleep_until(grid.map_or(deadline, |grid| grid.round_up(deadline)))
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(
@@ -129,7 +129,7 @@ mod tests {
             (60_000, 60_000),
             (150_000, 180_000),
         ] {
-            assert_eq!(grid.line(after(at)), after(line), "{at}");
+            assert_eq!(grid.round_up(after(at)), after(line), "{at}");
         }
     }
 
@@ -146,7 +146,7 @@ mod tests {
         Runtime::sleep_until(begun + SOON).await;
         assert!(
             TokioInstant::now() - begun <= 2 * SOON,
-            "what is near is not put off"
+            "a close deadline is not rounded"
         );
         let moments: std::collections::BTreeSet<_> = ends.into_iter().collect();
         assert!(moments.len() <= 2, "{moments:?}");

@@ -13,7 +13,7 @@ pub struct CommandBytes(pub Bytes);
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct ReplyBytes(pub Bytes);
 
-macro_rules! shown_by_length {
+macro_rules! format_as_length {
     ($($name:ident),*) => {$(
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -30,7 +30,7 @@ macro_rules! shown_by_length {
 }
 
 // openraft prints entries, and message bodies must not appear in logs.
-shown_by_length!(CommandBytes, ReplyBytes);
+format_as_length!(CommandBytes, ReplyBytes);
 
 openraft::declare_raft_types!(
     /// openraft's type parameters. Leader ids are those of standard Raft: a term has at most one leader, and a log id is (term, index).

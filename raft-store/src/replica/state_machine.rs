@@ -132,7 +132,7 @@ impl StateMachine {
             reads.end()
         });
         if pass.entries > 0 {
-            pass.buffered = live.hold();
+            pass.buffered = live.mark_dirty();
         }
         drop(live);
         for (responder, reply) in answers {
@@ -337,10 +337,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // An earlier install may have failed half-way without a restart.
         self.clear(applied.generation).await?;
         self.stage(&spooled, applied.generation).await?;
-        let mut decide = Batch::new();
-        decide.needs(spooled.level());
-        put_meta(&mut decide, self.state.shard, Meta::Applied, &applied);
-        submit_and_wait(&*self.state.store, decide).await?;
+        let mut switch = Batch::new();
+        switch.needs(spooled.level());
+        put_meta(&mut switch, self.state.shard, Meta::Applied, &applied);
+        submit_and_wait(&*self.state.store, switch).await?;
         {
             let mut live = self.state.live.write();
             live.applied = applied.clone();

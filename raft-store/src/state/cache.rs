@@ -60,37 +60,37 @@ pub(crate) struct ReadCache {
 
 impl ReadCache {
     /// On a hit, passes the cached value to `to`, or `None` for a negative entry. Returns `None` on a miss.
-    pub fn show<R>(&mut self, key: &[u8], to: impl FnOnce(Option<&[u8]>) -> R) -> Option<R> {
-        self.records.show(key, |value| to(value.as_deref()))
+    pub fn lookup<R>(&mut self, key: &[u8], to: impl FnOnce(Option<&[u8]>) -> R) -> Option<R> {
+        self.records.lookup(key, |value| to(value.as_deref()))
     }
 
     /// Caches a record that was read from the store, if it has missed before.
     pub fn offer(&mut self, key: &[u8], value: Option<&[u8]>) {
         if self.missed_keys.is_repeat(key) {
-            self.note(key, value);
+            self.put(key, value);
         }
     }
 
-    fn note(&mut self, key: &[u8], value: Option<&[u8]>) {
+    fn put(&mut self, key: &[u8], value: Option<&[u8]>) {
         if value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX) {
-            self.records.note(key, value.map(Value::from_slice));
+            self.records.put(key, value.map(Value::from_slice));
         }
     }
 
     /// On a hit, passes the last numbered record with this prefix to `to`, or `None` if no such record exists. Returns `None` on a miss.
-    pub fn show_last<R>(&mut self, prefix: &[u8], to: impl FnOnce(Option<(&[u8], &[u8])>) -> R) -> Option<R> {
+    pub fn lookup_last<R>(&mut self, prefix: &[u8], to: impl FnOnce(Option<(&[u8], &[u8])>) -> R) -> Option<R> {
         let record = |last: &Option<Record>| to(last.as_ref().map(|(key, value)| (&key[..], &value[..])));
-        self.lasts.show(prefix, record)
+        self.lasts.lookup(prefix, record)
     }
 
-    /// Like [`Self::show_last`], but distinguishes a first miss from a repeated one. Most senders in a large group do not write again
+    /// Like [`Self::lookup_last`], but distinguishes a first miss from a repeated one. Most senders in a large group do not write again
     /// soon, so a scan for the last record pays off only on a repeated miss.
-    pub fn show_last_if_asked_again<R>(
+    pub fn lookup_last_tracking_misses<R>(
         &mut self,
         prefix: &[u8],
         to: impl FnOnce(Option<(&[u8], &[u8])>) -> R,
     ) -> Lookup<R> {
-        if let Some(known) = self.show_last(prefix, to) {
+        if let Some(known) = self.lookup_last(prefix, to) {
             return Lookup::Known(known);
         }
         match self.missed_prefixes.is_repeat(prefix) {
@@ -100,14 +100,14 @@ impl ReadCache {
     }
 
     /// Caches the last numbered record with this prefix, or its absence.
-    pub fn note_last(&mut self, prefix: &[u8], last: Option<(&[u8], &[u8])>) {
-        self.lasts.note(prefix, last.map(record));
+    pub fn insert_last(&mut self, prefix: &[u8], last: Option<(&[u8], &[u8])>) {
+        self.lasts.put(prefix, last.map(record));
     }
 
     /// Updates the cache after a record was written or, with `None`, deleted.
     pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
         match value {
-            Some(value) if value.len() > VALUE_BYTES_MAX => self.records.forget(key),
+            Some(value) if value.len() > VALUE_BYTES_MAX => self.records.invalidate(key),
             value => self
                 .records
                 .change(key, |known| *known = value.map(Value::from_slice)),
@@ -124,7 +124,7 @@ impl ReadCache {
         });
         if is_gone {
             // The last record was deleted, and its predecessor is unknown.
-            self.lasts.forget(prefix);
+            self.lasts.invalidate(prefix);
         }
     }
 
@@ -176,14 +176,14 @@ impl<V> Default for Generations<V> {
 }
 
 impl<V> Generations<V> {
-    fn show<R>(&mut self, key: &[u8], to: impl FnOnce(&V) -> R) -> Option<R> {
+    fn lookup<R>(&mut self, key: &[u8], to: impl FnOnce(&V) -> R) -> Option<R> {
         if let Some(known) = self.young.get(key) {
             return Some(to(known));
         }
         let known = self.old.remove(key)?;
-        let shown = to(&known);
-        self.note(key, known);
-        Some(shown)
+        let result = to(&known);
+        self.put(key, known);
+        Some(result)
     }
 
     /// Updates the entry of a key, if it is cached.
@@ -197,14 +197,14 @@ impl<V> Generations<V> {
         }
     }
 
-    fn note(&mut self, key: &[u8], value: V) {
+    fn put(&mut self, key: &[u8], value: V) {
         if self.young.len() >= GENERATION {
             self.old = mem::take(&mut self.young);
         }
         self.young.insert(MapKey::from_slice(key), value);
     }
 
-    fn forget(&mut self, key: &[u8]) {
+    fn invalidate(&mut self, key: &[u8]) {
         self.young.remove(key);
         self.old.remove(key);
     }
@@ -219,17 +219,17 @@ mod tests {
     }
 
     fn known(cache: &mut ReadCache, number: usize) -> Option<Option<Vec<u8>>> {
-        cache.show(&key(number), |value| value.map(<[u8]>::to_vec))
+        cache.lookup(&key(number), |value| value.map(<[u8]>::to_vec))
     }
 
     #[test]
     fn hot_entries_stay_and_cold_ones_are_evicted() {
         let mut cache = ReadCache::default();
-        cache.note(&key(0), Some(b"value"));
-        cache.note(&key(1), None);
+        cache.put(&key(0), Some(b"value"));
+        cache.put(&key(1), None);
         for number in 2..5 * GENERATION {
             assert_eq!(known(&mut cache, 0), Some(Some(b"value".to_vec())), "{number}");
-            cache.note(&key(number), None);
+            cache.put(&key(number), None);
         }
         assert_eq!(known(&mut cache, 1), None);
         assert!(cache.records.young.len() + cache.records.old.len() <= 2 * GENERATION);
@@ -264,7 +264,7 @@ mod tests {
     fn a_write_updates_the_cached_entry_in_either_generation() {
         let mut cache = ReadCache::default();
         for number in 0..=GENERATION {
-            cache.note(&key(number), None);
+            cache.put(&key(number), None);
         }
         for number in [0, GENERATION] {
             cache.change(&key(number), Some(b"value"));
@@ -273,10 +273,10 @@ mod tests {
             assert_eq!(known(&mut cache, number), Some(None));
         }
         let long = [0; VALUE_BYTES_MAX + 1];
-        cache.note(&key(3), Some(b"value"));
+        cache.put(&key(3), Some(b"value"));
         cache.change(&key(3), Some(&long));
         assert_eq!(known(&mut cache, 3), None, "long values are not kept");
-        cache.note(&key(3), Some(&long));
+        cache.put(&key(3), Some(&long));
         assert_eq!(known(&mut cache, 3), None);
         cache.clear();
         assert_eq!(known(&mut cache, 1), None);
@@ -285,27 +285,27 @@ mod tests {
     #[test]
     fn a_repeated_miss_of_a_prefix_is_distinguished_from_the_first() {
         let mut cache = ReadCache::default();
-        let ask = |cache: &mut ReadCache, prefix: &[u8]| {
-            cache.show_last_if_asked_again(prefix, |last| last.is_none())
+        let look_up = |cache: &mut ReadCache, prefix: &[u8]| {
+            cache.lookup_last_tracking_misses(prefix, |last| last.is_none())
         };
-        let asked = [b"one", b"two", b"one"].map(|prefix| ask(&mut cache, prefix));
-        assert_eq!(asked, [Lookup::First, Lookup::First, Lookup::Again]);
-        cache.note_last(b"one", None);
-        assert_eq!(ask(&mut cache, b"one"), Lookup::Known(true));
+        let results = [b"one", b"two", b"one"].map(|prefix| look_up(&mut cache, prefix));
+        assert_eq!(results, [Lookup::First, Lookup::First, Lookup::Again]);
+        cache.insert_last(b"one", None);
+        assert_eq!(look_up(&mut cache, b"one"), Lookup::Known(true));
     }
 
     #[test]
     fn the_last_record_of_a_prefix_follows_every_change() {
         let numbered = |number: u64| [b"prefix", &number.to_be_bytes()[..]].concat();
         let last = |cache: &mut ReadCache| {
-            cache.show_last(b"prefix", |last| {
+            cache.lookup_last(b"prefix", |last| {
                 last.map(|(key, value)| (key.to_vec(), value.to_vec()))
             })
         };
         let mut cache = ReadCache::default();
         cache.change(&numbered(1), Some(b"value"));
-        assert_eq!(last(&mut cache), None, "nobody has looked");
-        cache.note_last(b"prefix", None);
+        assert_eq!(last(&mut cache), None, "the prefix was never looked up");
+        cache.insert_last(b"prefix", None);
         assert_eq!(last(&mut cache), Some(None));
         cache.change(&numbered(5), Some(b"value"));
         cache.change(&numbered(4), Some(b"other"));
@@ -315,6 +315,6 @@ mod tests {
         cache.change(&numbered(6), Some(b"other"));
         assert_eq!(last(&mut cache), Some(Some((numbered(6), b"other".to_vec()))));
         cache.change(&numbered(6), None);
-        assert_eq!(last(&mut cache), None, "it has to be looked for again");
+        assert_eq!(last(&mut cache), None, "the entry is invalidated");
     }
 }

@@ -223,7 +223,7 @@ impl View for ApplyView<'_> {
     }
 
     fn show(&self, key: &[u8], to: &mut dyn FnMut(&[u8])) -> Result<(), ViewError> {
-        let known = self.cache.borrow_mut().show(key, |value| value.map(&mut *to));
+        let known = self.cache.borrow_mut().lookup(key, |value| value.map(&mut *to));
         if known.is_none() {
             let found = self.view.get(key)?;
             self.cache.borrow_mut().offer(key, found.as_deref());
@@ -247,8 +247,8 @@ impl View for ApplyView<'_> {
         }
         let prefix = &key[..key.len().saturating_sub(NUMBER)];
         let is_after = |last: Option<(&[u8], &[u8])>| last.is_none_or(|(last, _)| key > last);
-        let asked = self.cache.borrow_mut().show_last_if_asked_again(prefix, is_after);
-        let is_new = match asked {
+        let cached = self.cache.borrow_mut().lookup_last_tracking_misses(prefix, is_after);
+        let is_new = match cached {
             Lookup::First => false,
             Lookup::Again => {
                 let mut is_new = true;
@@ -264,7 +264,7 @@ impl View for ApplyView<'_> {
     }
 
     fn show_last_numbered(&self, prefix: &[u8], to: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), ViewError> {
-        let known = self.cache.borrow_mut().show_last(prefix, |last| {
+        let known = self.cache.borrow_mut().lookup_last(prefix, |last| {
             if let Some((key, value)) = last {
                 to(key, value);
             }
@@ -272,14 +272,14 @@ impl View for ApplyView<'_> {
         if known.is_some() {
             return Ok(());
         }
-        let mut is_there = false;
+        let mut exists = false;
         self.view.show_last_numbered(prefix, &mut |key, value| {
-            is_there = true;
-            self.cache.borrow_mut().note_last(prefix, Some((key, value)));
+            exists = true;
+            self.cache.borrow_mut().insert_last(prefix, Some((key, value)));
             to(key, value);
         })?;
-        if !is_there {
-            self.cache.borrow_mut().note_last(prefix, None);
+        if !exists {
+            self.cache.borrow_mut().insert_last(prefix, None);
         }
         Ok(())
     }

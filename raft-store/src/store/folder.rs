@@ -99,14 +99,14 @@ impl OpenError {
 
 /// The directory of an open store, locked exclusively until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Folder {
+pub(crate) struct StoreDir {
     dir: PathBuf,
     /// The cluster version in the `FORMAT` file.
     level: Mutex<Level>,
     _lock: Lock,
 }
 
-impl Folder {
+impl StoreDir {
     /// Creates the directory if necessary, locks it and reads its format. A new store gets format 1.
     pub fn open(dir: &Path) -> Result<Self, OpenError> {
         let lock = lock(dir)?;
@@ -141,7 +141,7 @@ impl Folder {
 
     /// Durably raises the format to `level` if it is lower, after which releases that do not know it refuse the directory. Only the
     /// store's writer calls this.
-    pub fn hold(&self, level: Level) -> io::Result<()> {
+    pub fn raise_format(&self, level: Level) -> io::Result<()> {
         if level > self.level() {
             write_format(&self.dir, &format_of(level))?;
             *self.level.lock() = level;

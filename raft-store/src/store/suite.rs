@@ -265,8 +265,8 @@ fn late_changes_are_durable_and_in_order_after_settle(stage: &mut impl Stage) {
     let late = |number: u32| {
         let order = Arc::clone(&order);
         let changes = move || batch_of(Table::State, &[("last", &number.to_string()), ("a", "late")]);
-        let told = move |result| order.lock().push((number, result));
-        store.submit_late(LateChanges::new(0, changes), Box::new(told));
+        let on_durable = move |result| order.lock().push((number, result));
+        store.submit_late(LateChanges::new(0, changes), Box::new(on_durable));
     };
     (0..3).for_each(late);
     write(stage, &store, batch_of(Table::Log, &[("a", "1")]));
@@ -280,7 +280,7 @@ fn late_changes_are_durable_and_in_order_after_settle(stage: &mut impl Stage) {
     assert_eq!(
         all(&store, Table::State),
         ["a=late", "last=3"],
-        "an orderly end writes them"
+        "a clean shutdown writes them"
     );
 }
 

@@ -124,7 +124,7 @@ async fn apply_gets_backpressure_from_a_stalled_disk_even_with_small_flushes() {
         };
         applied.unwrap();
         bytes += 32 * 15_000;
-        assert!(bytes < 2 * UNFLUSHED_BYTES_MAX, "nothing bounds it");
+        assert!(bytes < 2 * UNFLUSHED_BYTES_MAX, "apply gets no backpressure");
         // Let the flush timer fire.
         tokio::time::advance(Duration::from_secs(1)).await;
         tokio::task::yield_now().await;
@@ -159,22 +159,22 @@ async fn corruption_found_by_apply_is_reported_to_the_store() {
     torn.tear();
     let refused = apply(&mut shard.state_machine, vec![normal(1, 1, put_app("a", 100))]).await;
     assert!(refused.is_err());
-    let told = torn.told.lock().clone().expect("it hears of it");
-    assert_eq!(told.kind, FailureKind::Damaged);
+    let reported = torn.reported.lock().clone().expect("the store gets the failure");
+    assert_eq!(reported.kind, FailureKind::Damaged);
 }
 
 /// An observer that reads the state from within its notification.
 #[derive(Default)]
-struct Reading {
+struct ReadingObserver {
     reader: OnceLock<StateReader>,
-    heard: Mutex<Vec<(u64, Vec<Notice>)>>,
+    notified: Mutex<Vec<(u64, Vec<Notice>)>>,
 }
 
-impl Observer for Reading {
+impl Observer for ReadingObserver {
     fn applied(&self, _: ShardId, index: u64, notices: Vec<Notice>) {
         let reader = self.reader.get().unwrap();
-        assert_eq!(reader.applied_index(), index, "it can be read when it is told");
-        self.heard.lock().push((index, notices));
+        assert_eq!(reader.applied_index(), index, "the entry is readable during the notification");
+        self.notified.lock().push((index, notices));
     }
 
     fn installed(&self, _: ShardId, _: u64) {}
@@ -184,9 +184,9 @@ impl Observer for Reading {
 async fn the_observer_is_notified_in_order_once_entries_are_readable() {
     let dir = TempDir::new().unwrap();
     let node = NodeStore::over(heed(dir.path()), &dir.path().join("spool")).unwrap();
-    let observer = Arc::new(Reading::default());
-    let told: Arc<Reading> = Arc::clone(&observer);
-    let mut shard = node.shard(ShardId(1), Plane::Management, told).await.unwrap();
+    let observer = Arc::new(ReadingObserver::default());
+    let shared: Arc<ReadingObserver> = Arc::clone(&observer);
+    let mut shard = node.shard(ShardId(1), Plane::Management, shared).await.unwrap();
     assert!(observer.reader.set(shard.reader.clone()).is_ok());
 
     let (app, group) = (AppId::new("app").unwrap(), GroupId::new("group").unwrap());
@@ -226,7 +226,7 @@ async fn the_observer_is_notified_in_order_once_entries_are_readable() {
         })
     };
     assert_eq!(
-        *observer.heard.lock(),
+        *observer.notified.lock(),
         [(1, vec![]), (3, vec![outbox(1), outbox(2)])]
     );
     assert!(!shard.reader.scan(&[], &[0xff], 100).unwrap().is_empty());
@@ -253,5 +253,5 @@ async fn an_unknown_command_stops_the_replica_with_a_reason() {
         .shard(crate::support::SHARD, Plane::Meta, Arc::new(Seen::default()))
         .await
         .unwrap();
-    assert_eq!(reopened.reader.applied_index(), 1, "what came before it is kept");
+    assert_eq!(reopened.reader.applied_index(), 1, "the earlier entry is kept");
 }

@@ -41,7 +41,7 @@ async fn write(shard: &mut Shard, numbers: std::ops::RangeInclusive<u64>) {
 }
 
 /// The remaining chunks of a backup.
-async fn taken(copy: &mut StoreCopy) -> Vec<Bytes> {
+async fn read_chunks(copy: &mut StoreCopy) -> Vec<Bytes> {
     let mut chunks = Vec::new();
     while let Some(chunk) = copy.next().await.unwrap() {
         chunks.push(chunk);
@@ -63,8 +63,8 @@ async fn a_backup_during_writes_is_a_consistent_snapshot() {
     let mut chunks = vec![copy.next().await.unwrap().unwrap()];
     // A stalled backup does not block writes.
     write(&mut shard, 401..=500).await;
-    chunks.extend(taken(&mut copy).await);
-    assert!(chunks.len() > 2, "it does not lie in a queue as a whole");
+    chunks.extend(read_chunks(&mut copy).await);
+    assert!(chunks.len() > 2, "the backup is streamed");
 
     let to = dir.path().join("backups/node-1");
     let mut folder = BackupFolder::create(&to).unwrap();
@@ -75,7 +75,7 @@ async fn a_backup_during_writes_is_a_consistent_snapshot() {
     }
     assert!(
         matches!(HeedStore::open(&to, MAP), Err(OpenError::Locked { .. })),
-        "nobody opens what is not finished"
+        "an unfinished backup cannot be opened"
     );
     assert_eq!(folder.finish().unwrap(), Level::FIRST);
 
@@ -85,7 +85,7 @@ async fn a_backup_during_writes_is_a_consistent_snapshot() {
     };
     assert_eq!(replica.check(), Ok(()));
     let last = replica.last().unwrap().index;
-    assert_eq!(last, 400, "what came later is not in it");
+    assert_eq!(last, 400, "later writes are not included");
     let restored = open(&to);
     let restored = opened(&restored).await;
     let applied = restored.reader.applied_index();
@@ -101,7 +101,7 @@ async fn a_backup_preserves_the_format_of_the_store() {
     node.hold(Level::NEWEST).await.unwrap();
     let to = dir.path().join("copy");
     let mut folder = BackupFolder::create(&to).unwrap();
-    for chunk in taken(&mut node.copy().unwrap()).await {
+    for chunk in read_chunks(&mut node.copy().unwrap()).await {
         folder.write(&chunk).unwrap();
     }
     assert_eq!(folder.finish().unwrap(), Level::NEWEST);
@@ -113,7 +113,7 @@ async fn a_truncated_or_corrupt_backup_cannot_be_opened() {
     let dir = TempDir::new().unwrap();
     let node = open(&dir.path().join("node"));
     write(&mut opened(&node).await, 1..=20).await;
-    let stream = taken(&mut node.copy().unwrap()).await.concat();
+    let stream = read_chunks(&mut node.copy().unwrap()).await.concat();
     let mut damaged = stream.clone();
     damaged[stream.len() / 2] ^= 1;
     let bad = [&stream[..0], &stream[..3], &stream[..stream.len() - 1], &damaged];
@@ -133,7 +133,7 @@ async fn an_interrupted_backup_can_be_restarted_in_its_directory() {
     let dir = TempDir::new().unwrap();
     let node = open(&dir.path().join("node"));
     write(&mut opened(&node).await, 1..=20).await;
-    let stream = taken(&mut node.copy().unwrap()).await.concat();
+    let stream = read_chunks(&mut node.copy().unwrap()).await.concat();
     let to = dir.path().join("copy");
     let mut interrupted = BackupFolder::create(&to).unwrap();
     interrupted
@@ -216,7 +216,7 @@ async fn a_merge_has_the_most_advanced_replica_of_each_shard() {
             let part = dir.path().join(format!("{name}-{id}"));
             let mut folder = BackupFolder::create(&part).unwrap();
             folder
-                .write(&taken(&mut node.copy().unwrap().only(id)).await.concat())
+                .write(&read_chunks(&mut node.copy().unwrap().only(id)).await.concat())
                 .unwrap();
             folder.finish().unwrap();
             taken_shards.push(merge.add(&part).unwrap());

@@ -46,9 +46,9 @@ fn lmdb_passes_the_suite() {
 }
 
 /// A store of format 2, whose writes go through the WAL.
-struct Journaled(Lmdb);
+struct WithWal(Lmdb);
 
-impl Stage for Journaled {
+impl Stage for WithWal {
     fn fresh(&mut self) -> Arc<dyn Store> {
         let store = self.0.fresh();
         let mut raised = Batch::new();
@@ -68,7 +68,7 @@ impl Stage for Journaled {
 
 #[test]
 fn lmdb_with_a_wal_passes_the_suite() {
-    suite::run_at_any_level(&mut Journaled(Lmdb {
+    suite::run_at_any_level(&mut WithWal(Lmdb {
         runtime: Builder::new_current_thread().build().unwrap(),
         folder: TempDir::new().unwrap(),
     }));

@@ -18,7 +18,7 @@ use throng_raft_store::sim_disk::Image;
 use throng_raft_store::types::{Entry, LogId, Vote};
 use throng_raft_store::{NodeStore, SimDisk, Table, inspect};
 
-use run::{Change, Recorded, Side};
+use run::{Change, Recorded, History};
 
 /// The expected durable log of a replica after some batches.
 #[derive(Default)]
@@ -32,8 +32,8 @@ struct Model {
 
 impl Model {
     /// Applies a replica's changes up to and including a batch.
-    fn advance(&mut self, side: &Side, batch: u64) {
-        while let Some((_, change)) = side.changes.get(self.changes).filter(|(at, _)| *at <= batch) {
+    fn advance(&mut self, history: &History, batch: u64) {
+        while let Some((_, change)) = history.changes.get(self.changes).filter(|(at, _)| *at <= batch) {
             self.changes += 1;
             match change {
                 Change::Vote(vote) => self.vote = Some(*vote),
@@ -68,7 +68,7 @@ fn a_crash_after_any_batch_recovers_exactly_the_durable_writes() {
 /// Checks that the batches were acknowledged in order, each after the fsync that made it durable.
 fn check_acks(recorded: &Recorded) {
     let mut durable = vec![0];
-    for commit in &recorded.journal {
+    for commit in &recorded.commits {
         durable.push(durable[durable.len() - 1] + commit.len() as u64);
     }
     assert!(recorded.acks.is_sorted());
@@ -81,15 +81,15 @@ fn check_acks(recorded: &Recorded) {
 
 async fn check_points(recorded: &Recorded) -> u64 {
     let mut image = Image::default();
-    let mut models: Vec<Model> = recorded.sides.iter().map(|_| Model::default()).collect();
-    let mut batches = recorded.journal.iter().flatten();
+    let mut models: Vec<Model> = recorded.histories.iter().map(|_| Model::default()).collect();
+    let mut batches = recorded.commits.iter().flatten();
     let mut point = 0;
     loop {
-        for (side, model) in recorded.sides.iter().zip(&mut models) {
-            model.advance(side, point);
-            check_dump(&image, side, model, point);
+        for (history, model) in recorded.histories.iter().zip(&mut models) {
+            model.advance(history, point);
+            check_dump(&image, history, model, point);
         }
-        reopen(&image, &recorded.sides, &models, point).await;
+        reopen(&image, &recorded.histories, &models, point).await;
         let Some(batch) = batches.next() else {
             return point;
         };
@@ -99,8 +99,8 @@ async fn check_points(recorded: &Recorded) -> u64 {
 }
 
 /// Checks the raw disk image, without opening a store.
-fn check_dump(image: &Image, side: &Side, model: &Model, point: u64) {
-    let found = inspect::shard(image, side.id).unwrap();
+fn check_dump(image: &Image, history: &History, model: &Model, point: u64) {
+    let found = inspect::shard(image, history.id).unwrap();
     assert_eq!(found.check(), Ok(()), "after batch {point}");
     let found_ids = found.log.iter().map(|entry| (entry.at.term, entry.at.index));
     let ids = model
@@ -112,17 +112,17 @@ fn check_dump(image: &Image, side: &Side, model: &Model, point: u64) {
     let applied = usize::try_from(found.applied.map_or(0, |at| at.index)).unwrap();
     let state: BTreeMap<Bytes, Bytes> = found.state.into_iter().collect();
     assert!(
-        state == side.states[applied],
+        state == history.states[applied],
         "the state is not that of {applied} after batch {point}"
     );
 }
 
 /// Reopens both replicas as a new process would, compares them with the model, and applies their committed entries.
-async fn reopen(image: &Image, sides: &[Side], models: &[Model], point: u64) {
+async fn reopen(image: &Image, histories: &[History], models: &[Model], point: u64) {
     let disk = SimDisk::with_image(point, image.clone());
     let node = NodeStore::in_memory(disk.store());
-    for (side, model) in sides.iter().zip(models) {
-        let opened = node.shard(side.id, Plane::Meta, Arc::new(Seen::default()));
+    for (history, model) in histories.iter().zip(models) {
+        let opened = node.shard(history.id, Plane::Meta, Arc::new(Seen::default()));
         let mut shard = opened.await.unwrap();
         let state = shard.log.get_log_state().await.unwrap();
         assert_eq!(state.last_purged_log_id, model.purged, "after batch {point}");
@@ -149,20 +149,20 @@ async fn reopen(image: &Image, sides: &[Side], models: &[Model], point: u64) {
         let reached = applied.max(model.committed).map_or(0, |id| id.index);
         assert_eq!(shard.reader.applied_index(), reached, "after batch {point}");
         let reached = usize::try_from(reached).unwrap();
-        assert!(dump(&shard.reader) == side.states[reached], "after batch {point}");
+        assert!(dump(&shard.reader) == history.states[reached], "after batch {point}");
     }
     drop(node);
     disk.closed().await;
-    check_generations(&disk.durable(), sides, point);
+    check_generations(&disk.durable(), histories, point);
 }
 
 /// Checks that no records of an interrupted snapshot install remain.
-fn check_generations(image: &Image, sides: &[Side], point: u64) {
-    for side in sides {
-        let generation = inspect::shard(image, side.id).unwrap().generation;
+fn check_generations(image: &Image, histories: &[History], point: u64) {
+    for history in histories {
+        let generation = inspect::shard(image, history.id).unwrap().generation;
         let stale = image
             .records(Table::State)
-            .filter(|(key, _)| key[..4] == side.id.0.to_be_bytes() && key[4..8] != generation.to_be_bytes());
+            .filter(|(key, _)| key[..4] == history.id.0.to_be_bytes() && key[4..8] != generation.to_be_bytes());
         assert_eq!(stale.count(), 0, "after batch {point}");
     }
 }

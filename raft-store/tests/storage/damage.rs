@@ -43,7 +43,7 @@ async fn fill(dir: &Path, random: &mut StdRng) {
 }
 
 /// Scans all records, and checks that a point lookup finds each of them.
-fn answers(store: &HeedStore) -> Vec<(Table, Bytes, Bytes)> {
+fn read_all(store: &HeedStore) -> Vec<(Table, Bytes, Bytes)> {
     let mut all = Vec::new();
     for table in TABLES {
         let records = store
@@ -64,13 +64,13 @@ async fn a_bit_flip_is_detected_or_harmless() {
     let folder = tempfile::tempdir().unwrap();
     let (whole, flipped) = (folder.path().join("whole"), folder.path().join("flipped"));
     fill(&whole, &mut random).await;
-    let expected = answers(&HeedStore::open_checked(&whole, MAP).unwrap());
+    let expected = read_all(&HeedStore::open_checked(&whole, MAP).unwrap());
     assert!(expected.len() > 4_000, "{}", expected.len());
     let bytes = fs::read(whole.join("data/data.mdb")).unwrap();
     let of_kind = |page: &[u8], kinds: u16| u16::from_ne_bytes([page[10], page[11]]) & kinds != 0;
     // Branch and meta pages are rare, and a flip in them does the most harm, so they get half of the flips.
     let pages = bytes.chunks(4_096).enumerate();
-    let leading: Vec<usize> = pages
+    let inner_pages: Vec<usize> = pages
         .filter(|(_, page)| of_kind(page, 1 | 8))
         .map(|(number, _)| number)
         .collect();
@@ -78,7 +78,7 @@ async fn a_bit_flip_is_detected_or_harmless() {
     for flip in 0..FLIPS {
         let at = match flip % 2 {
             0 => random.random_range(0..bytes.len()),
-            _ => leading[random.random_range(0..leading.len())] * 4_096 + random.random_range(0..4_096),
+            _ => inner_pages[random.random_range(0..inner_pages.len())] * 4_096 + random.random_range(0..4_096),
         };
         let bit = random.random_range(0..8);
         let place = format!("seed {seed}: bit {bit} of byte {at}, page {}", at / 4_096);
@@ -98,7 +98,7 @@ async fn a_bit_flip_is_detected_or_harmless() {
             Err(error) => panic!("{place}: {error}"),
         };
         harmless += 1;
-        assert!(answers(&store) == expected, "{place}");
+        assert!(read_all(&store) == expected, "{place}");
         // A further write may reuse free pages, which would expose a corrupt free list.
         let mut batch = Batch::new();
         let key = Bytes::from_static(b"~");
@@ -107,7 +107,7 @@ async fn a_bit_flip_is_detected_or_harmless() {
         submit_and_wait(&store, batch).await.unwrap();
         drop(store);
         let store = HeedStore::open_checked(&flipped, MAP).unwrap_or_else(|error| panic!("{place}: {error}"));
-        let kept: Vec<_> = answers(&store)
+        let kept: Vec<_> = read_all(&store)
             .into_iter()
             .filter(|(_, key, _)| key != "~")
             .collect();

@@ -1,7 +1,7 @@
 //! Storage tests on real directories and simulated disks. They share one binary, so that it is linked only once.
 #![expect(
     clippy::unwrap_used,
-    reason = "a test that cannot go on fails; helpers are not test functions"
+    reason = "tests fail by panicking, also in their helper functions"
 )]
 
 mod apply;
@@ -12,7 +12,6 @@ mod damage;
 mod digest;
 mod export;
 mod inspect;
-mod journal;
 mod openraft_suite;
 mod raft;
 mod remains;
@@ -21,3 +20,4 @@ mod sim_disk;
 mod snapshot;
 mod store;
 mod support;
+mod wal;

@@ -34,7 +34,7 @@ const WIRE: u16 = 9;
 /// How long one request may take.
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 
-const PATIENCE: Option<Duration> = Some(Duration::from_secs(20));
+const WAIT_TIMEOUT: Option<Duration> = Some(Duration::from_secs(20));
 
 #[derive(Clone, Default)]
 struct Network {
@@ -53,7 +53,7 @@ fn unreachable(reason: &impl ToString) -> Unreachable<TypeConfig> {
 }
 
 /// Encodes and decodes a request.
-fn travelled(body: RaftBody) -> RaftBody {
+fn round_trip(body: RaftBody) -> RaftBody {
     let request = RaftRequest {
         shard: SHARD,
         life: 0,
@@ -71,16 +71,16 @@ impl Link {
             .ok_or_else(|| unreachable(&"down"))
     }
 
-    /// [`Self::ask`] with a timeout, because a crashed node never responds.
+    /// [`Self::exchange`] with a timeout, because a crashed node never responds.
     async fn call(&self, body: RaftBody) -> Result<RaftAnswer, Unreachable<TypeConfig>> {
-        let answer = tokio::time::timeout(CALL_TIMEOUT, self.ask(body)).await;
+        let answer = tokio::time::timeout(CALL_TIMEOUT, self.exchange(body)).await;
         answer.map_err(|error| unreachable(&error))?
     }
 
     /// Calls the target node. Both the request and the response pass through their encodings.
-    async fn ask(&self, body: RaftBody) -> Result<RaftAnswer, Unreachable<TypeConfig>> {
+    async fn exchange(&self, body: RaftBody) -> Result<RaftAnswer, Unreachable<TypeConfig>> {
         let (raft, _) = self.target()?;
-        let answer = match travelled(body) {
+        let answer = match round_trip(body) {
             RaftBody::Vote(request) => raft.vote(request).await.map(RaftAnswer::Vote),
             RaftBody::PreVote(request) => raft.pre_vote(request).await.map(RaftAnswer::Vote),
             RaftBody::Append(request) => raft.append_entries(request).await.map(RaftAnswer::Append),
@@ -147,7 +147,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let announced = snapshot.meta.last_log_id.unwrap().index;
         let (raft, reader) = self.target()?;
-        let RaftBody::SnapshotEnd { vote } = travelled(RaftBody::SnapshotEnd { vote }) else {
+        let RaftBody::SnapshotEnd { vote } = round_trip(RaftBody::SnapshotEnd { vote }) else {
             panic!("the end of a snapshot arrives as one");
         };
         let spooled = snapshot.snapshot.spool().await.map_err(|e| unreachable(&e))?;
@@ -216,20 +216,20 @@ async fn start(node: &NodeStore, id: u64, network: &Network, timing: ShardTiming
 /// Writes through the current leader; returns the command and its index. The command is idempotent, so a retry is harmless.
 async fn write(network: &Network, name: &str, size: usize) -> (Bytes, u64) {
     let command = put_app(name, size);
-    let patience = tokio::time::Instant::now() + PATIENCE.unwrap();
-    let mut ask = 1;
+    let deadline = tokio::time::Instant::now() + WAIT_TIMEOUT.unwrap();
+    let mut target = 1;
     loop {
-        let raft = network.replicas.lock()[&ask].0.clone();
+        let raft = network.replicas.lock()[&target].0.clone();
         match raft.client_write(CommandBytes(command.clone())).await {
             Ok(answer) => {
                 assert_eq!(Reply::decode(&answer.data.0), Ok(Reply::Done));
                 return (command, answer.log_id.index);
             }
             Err(error) => {
-                assert!(tokio::time::Instant::now() < patience, "{error}");
+                assert!(tokio::time::Instant::now() < deadline, "{error}");
                 let forward = error.forward_to_leader().unwrap();
                 match forward.leader_id {
-                    Some(leader) => ask = leader,
+                    Some(leader) => target = leader,
                     // A new leader has no lease yet, or an election is running. Neither offers an event to wait for.
                     None => tokio::time::sleep(Duration::from_millis(20)).await,
                 }
@@ -250,7 +250,7 @@ async fn a_late_learner_catches_up_by_snapshot_during_writes() {
         commands.push(write(&network, &format!("app{}", n % 90), 2_000 + n).await.0);
     }
     let purged = first
-        .wait(PATIENCE)
+        .wait(WAIT_TIMEOUT)
         .metrics(|metrics| metrics.purged.is_some(), "the log was purged")
         .await
         .unwrap();
@@ -278,8 +278,8 @@ async fn a_late_learner_catches_up_by_snapshot_during_writes() {
         (&second, &second_reader),
         (&third, &third_reader),
     ] {
-        raft.wait(PATIENCE)
-            .applied_index_at_least(Some(end), "level")
+        raft.wait(WAIT_TIMEOUT)
+            .applied_index_at_least(Some(end), "caught up")
             .await
             .unwrap();
         let (found, expected) = (dump(reader), model(&commands));
@@ -310,7 +310,7 @@ async fn a_single_replica_loses_nothing_in_restarts_after_snapshots_and_purges()
         if round == 0 {
             raft.initialize(BTreeSet::from([1])).await.unwrap();
         }
-        raft.wait(PATIENCE)
+        raft.wait(WAIT_TIMEOUT)
             .metrics(|metrics| metrics.current_leader == Some(1), "it leads")
             .await
             .unwrap();
@@ -349,7 +349,7 @@ impl Cluster {
 
 /// Retries a write until some node acknowledges it. The commands are idempotent, so one whose ack was lost can be repeated.
 async fn write_through_crashes(network: &Network, command: Bytes) {
-    let patience = tokio::time::Instant::now() + PATIENCE.unwrap();
+    let deadline = tokio::time::Instant::now() + WAIT_TIMEOUT.unwrap();
     for id in (1..=3).cycle() {
         let raft = network.replicas.lock().get(&id).map(|(raft, _)| raft.clone());
         if let Some(raft) = raft
@@ -357,7 +357,7 @@ async fn write_through_crashes(network: &Network, command: Bytes) {
         {
             return;
         }
-        assert!(tokio::time::Instant::now() < patience, "nobody leads");
+        assert!(tokio::time::Instant::now() < deadline, "no leader");
         if id == 3 {
             // Wait for an election or a restart, for which there is no event here.
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -399,8 +399,8 @@ async fn crash_and_write(seed: u64) {
     let replicas = cluster.network.replicas.lock().clone();
     let end = replicas.values().map(|(_, reader)| reader.applied_index()).max();
     for (id, (raft, reader)) in &replicas {
-        raft.wait(PATIENCE)
-            .applied_index_at_least(end, "level")
+        raft.wait(WAIT_TIMEOUT)
+            .applied_index_at_least(end, "caught up")
             .await
             .unwrap();
         assert!(dump(reader) == expected, "node {id} differs, seed {seed}");

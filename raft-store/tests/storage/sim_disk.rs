@@ -39,11 +39,11 @@ fn durable(disk: &SimDisk) -> Vec<u64> {
 
 type Outcomes = Arc<Mutex<Vec<(u64, Result<(), StoreFailure>)>>>;
 
-fn submit(store: &Arc<dyn Store>, number: u64, told: &Outcomes) {
-    let told = Arc::clone(told);
+fn submit(store: &Arc<dyn Store>, number: u64, outcomes: &Outcomes) {
+    let outcomes = Arc::clone(outcomes);
     store.submit(
         batch(number),
-        Box::new(move |result| told.lock().push((number, result))),
+        Box::new(move |result| outcomes.lock().push((number, result))),
     );
 }
 
@@ -56,65 +56,65 @@ async fn a_lingering_batch_shares_the_next_commit_or_is_written_after_a_delay() 
 
     store.submit(batch(1).lingering(), Box::new(|_| {}));
     tokio::time::sleep(LINGER / 2).await;
-    assert_eq!((durable(&disk), commits()), (vec![0], 1), "it waits for company");
+    assert_eq!((durable(&disk), commits()), (vec![0], 1), "it lingers");
     submit_and_wait(&*store, batch(2)).await.unwrap();
     assert_eq!(
         (durable(&disk), commits()),
         (vec![0, 1, 2], 2),
-        "one sync for both"
+        "one fsync for both"
     );
 
     for quiet in [Duration::ZERO, 10 * LINGER] {
         // Also after an idle period, in which the writer parks without a timeout.
         tokio::time::sleep(quiet).await;
-        let asked = Instant::now();
+        let started = Instant::now();
         submit_and_wait(&*store, batch(3).lingering()).await.unwrap();
         assert!(
-            asked.elapsed() < 2 * LINGER,
+            started.elapsed() < 2 * LINGER,
             "{:?} after {quiet:?}",
-            asked.elapsed()
+            started.elapsed()
         );
     }
     drop(store);
     disk.closed().await;
     let store = disk.store();
     store.submit(batch(4).lingering(), Box::new(|_| {}));
-    let asked = Instant::now();
+    let started = Instant::now();
     drop(store);
     disk.closed().await;
     assert_eq!(
         durable(&disk),
         [0, 1, 2, 3, 4],
-        "a store that closes leaves nothing behind"
+        "closing drains the queue"
     );
-    assert!(asked.elapsed() < LINGER / 2, "and waits for nobody");
+    assert!(started.elapsed() < LINGER / 2, "closing does not linger");
 }
 
 /// A disk with batch 0 durable, and batches 1 to 4 in an fsync in progress.
 async fn syncing(seed: u64) -> (SimDisk, Arc<dyn Store>, Outcomes) {
     let disk = SimDisk::new(seed);
-    let (store, told) = (disk.store(), Outcomes::default());
+    let (store, outcomes) = (disk.store(), Outcomes::default());
     submit_and_wait(&*store, batch(0)).await.unwrap();
     for number in 1..=4 {
-        submit(&store, number, &told);
+        submit(&store, number, &outcomes);
     }
     // The writer takes the group and starts its fsync.
     tokio::task::yield_now().await;
-    (disk, store, told)
+    (disk, store, outcomes)
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_during_an_fsync_keeps_a_prefix_of_whole_batches() {
     for kept in 0..=4 {
-        let (disk, store, told) = syncing(7).await;
+        let (disk, store, outcomes) = syncing(7).await;
         assert_eq!(durable(&disk), [0], "nothing is durable before its sync");
         assert_eq!(disk.crash_keeping(kept), Crashed { unsynced: 4, kept });
         assert_eq!(durable(&disk), (0..=kept as u64).collect::<Vec<_>>());
         let reopened = disk.store();
         submit_and_wait(&*reopened, batch(9)).await.unwrap();
         assert!(
-            told.lock().iter().all(|(_, result)| result.is_err()),
-            "nobody hears of it"
+            outcomes.lock().iter().all(|(_, result)| result.is_err()),
+            "no batch is reported durable"
         );
         assert_eq!(
             store.get(Table::State, &[0]).unwrap_err().kind,
@@ -133,10 +133,10 @@ async fn a_crash_during_an_fsync_keeps_a_prefix_of_whole_batches() {
 async fn the_seed_determines_the_crash_outcome_and_every_outcome_occurs() {
     let mut seen = BTreeSet::new();
     for seed in 0..200 {
-        let (disk, _store, _told) = syncing(seed).await;
+        let (disk, _store, _outcomes) = syncing(seed).await;
         let crashed = disk.crash();
         assert_eq!(crashed.unsynced, 4);
-        let (again, _store, _told) = syncing(seed).await;
+        let (again, _store, _outcomes) = syncing(seed).await;
         assert_eq!(again.crash(), crashed, "seed {seed}");
         seen.insert(crashed.kept);
     }
@@ -148,13 +148,13 @@ fn dropping_the_runtime_is_a_crash() {
     let mut kept = BTreeSet::new();
     for seed in 0..100 {
         let host = simulated();
-        let (disk, store, told) = host.block_on(syncing(seed));
+        let (disk, store, outcomes) = host.block_on(syncing(seed));
         for number in 5..8 {
-            submit(&store, number, &told);
+            submit(&store, number, &outcomes);
         }
         drop(host);
         drop(store);
-        assert!(told.lock().iter().all(|(_, result)| result.is_err()));
+        assert!(outcomes.lock().iter().all(|(_, result)| result.is_err()));
         assert_eq!(durable(&disk), [0]);
         let host = simulated();
         host.block_on(async {
@@ -163,7 +163,7 @@ fn dropping_the_runtime_is_a_crash() {
             let found = durable(&disk);
             assert!(
                 found.len() <= 5,
-                "what was only queued never reached the disk: {found:?}"
+                "queued batches never reach the disk: {found:?}"
             );
             submit_and_wait(&*store, batch(9)).await.unwrap();
             kept.insert(found.len());
@@ -218,20 +218,20 @@ async fn a_failed_fsync_is_never_acked_but_may_be_visible_after_a_restart() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_disk_delays_fsyncs_until_its_speed_is_restored() {
     let disk = SimDisk::new(1);
-    let (store, told) = (disk.store(), Outcomes::default());
+    let (store, outcomes) = (disk.store(), Outcomes::default());
     disk.set_slow(Duration::from_secs(5));
     let begun = Instant::now();
     submit_and_wait(&*store, batch(0)).await.unwrap();
     assert!(begun.elapsed() >= Duration::from_secs(5));
     disk.set_slow(Duration::from_secs(3_600));
     let begun = Instant::now();
-    submit(&store, 1, &told);
+    submit(&store, 1, &outcomes);
     tokio::task::yield_now().await;
     assert_eq!(durable(&disk), [0]);
     disk.set_slow(Duration::ZERO);
     submit_and_wait(&*store, Batch::new()).await.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(1));
-    assert_eq!(*told.lock(), [(1, Ok(()))]);
+    assert_eq!(*outcomes.lock(), [(1, Ok(()))]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -264,16 +264,16 @@ async fn no_crash_leaves_an_entry_that_is_newer_than_the_format() {
 async fn commits_of(seed: u64) -> Vec<(Duration, usize)> {
     let disk = SimDisk::new(seed);
     disk.keep_journal();
-    let (store, told) = (disk.store(), Outcomes::default());
+    let (store, outcomes) = (disk.store(), Outcomes::default());
     let begun = Instant::now();
     let mut commits = Vec::new();
     for number in 0..300 {
-        submit(&store, number, &told);
+        submit(&store, number, &outcomes);
         if number % 3 == 0 {
             submit_and_wait(&*store, batch(1_000 + number)).await.unwrap();
-            let journal = disk.journal();
-            commits.push((begun.elapsed(), journal.last().unwrap().len()));
-            assert_eq!(journal.len() as u64, disk.commits());
+            let recorded = disk.journal();
+            commits.push((begun.elapsed(), recorded.last().unwrap().len()));
+            assert_eq!(recorded.len() as u64, disk.commits());
         }
     }
     commits

@@ -269,10 +269,10 @@ fn after_a_failed_commit_nothing_is_reported_durable_and_nothing_is_tried_again(
     let failure = StoreFailure::new(FailureKind::Full, "no space");
     gated.go.send(Err(failure.clone())).unwrap();
     gated.submit(3, 1);
-    let told = gated.writer.failure();
+    let watched = gated.writer.failure();
     let (begun, results) = (gated.begun, gated.results);
     drop(gated.writer);
-    assert_eq!(*told.borrow(), Some(failure));
+    assert_eq!(*watched.borrow(), Some(failure));
     assert!(begun.try_recv().is_err(), "the medium is not touched again");
     let expected = [(0, true), (1, false), (2, false), (3, false)];
     assert_eq!(*results.lock().unwrap(), expected);
@@ -318,7 +318,7 @@ async fn a_full_disk_fails_the_store_and_no_shard_gets_another_ack() {
         .await
         .unwrap();
     let last = first.log.get_log_state().await.unwrap().last_log_id.unwrap();
-    assert_eq!(last.index, acked, "exactly what was acknowledged");
+    assert_eq!(last.index, acked, "exactly the acknowledged entries");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

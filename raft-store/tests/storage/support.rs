@@ -247,7 +247,7 @@ pub struct TornStore {
     inner: Arc<dyn Store>,
     is_torn: AtomicBool,
     /// The failure that the last reader returned to the store.
-    pub told: Mutex<Option<StoreFailure>>,
+    pub reported: Mutex<Option<StoreFailure>>,
 }
 
 impl TornStore {
@@ -255,7 +255,7 @@ impl TornStore {
         Arc::new(Self {
             inner,
             is_torn: AtomicBool::new(false),
-            told: Mutex::default(),
+            reported: Mutex::default(),
         })
     }
 
@@ -292,7 +292,7 @@ impl Store for TornStore {
             return self.inner.read(work);
         }
         let read = work(&Torn);
-        *self.told.lock() = read.clone().err();
+        *self.reported.lock() = read.clone().err();
         read
     }
 

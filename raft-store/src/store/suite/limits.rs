@@ -105,13 +105,13 @@ pub fn an_invalid_key_fails_the_store_until_it_is_reopened(stage: &mut impl Stag
         );
         for batch in [batch_of(Table::State, &[("behind", "1")]), Batch::new()] {
             let refused = stage.run(submit_and_wait(&*store, batch));
-            assert_eq!(refused, Err(failure.clone()), "for good, with the first reason");
+            assert_eq!(refused, Err(failure.clone()), "permanently, with the first reason");
         }
         stage.run(store.room());
         assert_eq!(
             all(&store, Table::State),
             ["before=1"],
-            "what was durable can be read"
+            "durable data stays readable"
         );
         drop(store);
         let store = stage.reopen();
@@ -126,9 +126,9 @@ pub fn reading_an_invalid_key_does_not_fail_the_store(stage: &mut impl Stage) {
     write(stage, &store, batch_of(Table::State, &[("a", "1")]));
     let long = vec![1; KEY_BYTES_MAX + 1];
     assert_eq!(store.get(Table::State, &long), Ok(None));
-    assert!(store.get(Table::State, b"").is_err(), "an empty key is none");
+    assert!(store.get(Table::State, b"").is_err(), "an empty key is invalid");
     assert!(store.scan(Table::State, b"", b"z", ALL).is_err());
-    assert_eq!(*store.failure().borrow(), None, "the store goes on");
+    assert_eq!(*store.failure().borrow(), None, "the store has not failed");
     // Unlike a key, the bound of a range may be longer than the limit.
     assert_eq!(
         store

@@ -38,7 +38,7 @@ pub enum Change {
 }
 
 /// The history of one replica.
-pub struct Side {
+pub struct History {
     pub id: ShardId,
     /// The changes, each with its batch number.
     pub changes: Vec<(u64, Change)>,
@@ -47,9 +47,9 @@ pub struct Side {
 }
 
 pub struct Recorded {
-    pub sides: Vec<Side>,
+    pub histories: Vec<History>,
     /// The batches of each commit.
-    pub journal: Vec<Vec<Batch>>,
+    pub commits: Vec<Vec<Batch>>,
     /// The number of each acknowledged batch, and the number of fsyncs completed at that time.
     pub acks: Vec<(u64, u64)>,
 }
@@ -136,7 +136,7 @@ impl Store for Counting {
 /// A replica that runs the script.
 struct Actor {
     shard: Shard,
-    side: Side,
+    history: History,
     last_batch: Arc<Mutex<Last>>,
     /// The changes, each with the batch that wrote it.
     changes: Vec<(Number, Change)>,
@@ -182,24 +182,24 @@ pub async fn record(seed: u64) -> Recorded {
         actor.vote().await;
     }
     drop(node);
-    let sides: Vec<_> = actors
+    let histories: Vec<_> = actors
         .into_iter()
-        .map(|actor| (actor.side, actor.changes))
+        .map(|actor| (actor.history, actor.changes))
         .collect();
     disk.closed().await;
-    let sides = sides
+    let histories = histories
         .into_iter()
-        .map(|(side, changes)| side.after(changes))
+        .map(|(history, changes)| history.after(changes))
         .collect();
     let acks = acks.lock().clone();
     Recorded {
-        sides,
-        journal: disk.journal(),
+        histories,
+        commits: disk.journal(),
         acks,
     }
 }
 
-impl Side {
+impl History {
     /// Adds the changes in the order in which they reached the disk, where others may overtake a late one.
     fn after(mut self, changes: Vec<(Number, Change)>) -> Self {
         let number = |batch: Number| *batch.get().expect("everything was written");
@@ -215,7 +215,7 @@ impl Actor {
         let opened = node.shard(id, Plane::Meta, Arc::new(Seen::default()));
         Self {
             shard: opened.await.unwrap(),
-            side: Side {
+            history: History {
                 id,
                 changes: Vec::new(),
                 states: vec![BTreeMap::new()],
@@ -315,12 +315,12 @@ impl Actor {
         }
         self.vote().await;
         let keep = random.random_range(self.committed()..self.last());
-        self.truncate_behind(keep).await;
+        self.truncate_to(keep).await;
         let entries = self.fresh(random, 2);
         self.append(entries).await;
     }
 
-    async fn truncate_behind(&mut self, keep: u64) {
+    async fn truncate_to(&mut self, keep: u64) {
         self.log.retain(|entry| entry.log_id.index <= keep);
         let kept = self.log.last().map(|entry| entry.log_id);
         let kept = kept.or_else(|| keep.checked_sub(1).map(|at| self.committed[at as usize].log_id));
@@ -360,7 +360,7 @@ impl Actor {
                 panic!("the script appends commands alone");
             };
             self.view.apply(&command.0).unwrap();
-            self.side.states.push(records(&self.view));
+            self.history.states.push(records(&self.view));
             self.committed.push(entry.clone());
         }
     }
@@ -388,13 +388,13 @@ impl Actor {
     async fn install(&mut self, random: &mut StdRng) {
         self.vote().await;
         if self.last() > self.committed() {
-            self.truncate_behind(self.committed()).await;
+            self.truncate_to(self.committed()).await;
         }
         let more = self.fresh(random, 30);
         self.count_as_committed(&more);
         let disk = SimDisk::new(random.random());
         let donor = NodeStore::in_memory(disk.store());
-        let opened = donor.shard(self.side.id, Plane::Meta, Arc::new(Seen::default()));
+        let opened = donor.shard(self.history.id, Plane::Meta, Arc::new(Seen::default()));
         let mut donor = opened.await.unwrap();
         apply(&mut donor.state_machine, self.committed.clone())
             .await

@@ -122,7 +122,7 @@ async fn writes_that_are_only_in_the_wal_survive_a_kill() {
         }
         missing += usize::from(records(&HeedStore::open(&without, MAP).unwrap()) != expected);
     }
-    assert!(missing > 10, "LMDB had everything but for {missing} times");
+    assert!(missing > 10, "only {missing} kills left writes in the WAL alone");
 }
 
 #[tokio::test]
@@ -165,7 +165,7 @@ async fn a_kill_loses_only_the_most_recent_late_changes() {
         assert!(of(Table::State).eq(of(Table::Log).take(kept)), "{place}");
         lost += usize::from(kept < count);
     }
-    assert!(lost > 10, "only {lost} lives have lost any");
+    assert!(lost > 10, "only {lost} runs lost late changes");
 }
 
 #[tokio::test]
@@ -319,10 +319,10 @@ fn copied(store: &HeedStore, folder: &Path) -> Records {
 fn forged(number: u64) -> Vec<u8> {
     let mut covered = vec![0; 4];
     covered.extend_from_slice(&number.to_be_bytes());
-    let mut round = vec![0; 16];
-    round.extend_from_slice(&crc32fast::hash(&covered).to_be_bytes());
-    round.extend_from_slice(&covered);
-    round.repeat(64)
+    let mut forgery = vec![0; 16];
+    forgery.extend_from_slice(&crc32fast::hash(&covered).to_be_bytes());
+    forgery.extend_from_slice(&covered);
+    forgery.repeat(64)
 }
 
 #[tokio::test]
@@ -330,8 +330,8 @@ async fn user_data_cannot_forge_a_wal_record() {
     let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let store = open(folder.path()).await;
     let (key, mut expected) = (Bytes::from_static(b"500"), Records::new());
-    let rounds: Vec<u8> = (2..60).chain([1 << 60]).flat_map(forged).collect();
-    let value = record::seal(&key, &rounds);
+    let forgeries: Vec<u8> = (2..60).chain([1 << 60]).flat_map(forged).collect();
+    let value = record::seal(&key, &forgeries);
     let mut batch = Batch::new();
     batch.put(Table::Log, key.clone(), value.clone());
     submit_and_wait(&store, batch).await.unwrap();
@@ -355,11 +355,11 @@ async fn a_failed_late_change_fails_the_store_but_allows_a_backup() {
         LateChanges::new(0, || panic!("as planned, on the thread that writes to LMDB")),
         Box::new(|_| {}),
     );
-    let patience = Duration::from_secs(30);
-    let settled = tokio::time::timeout(patience, settle(&store)).await;
+    let limit = Duration::from_secs(30);
+    let settled = tokio::time::timeout(limit, settle(&store)).await;
     assert!(settled.expect("an answer").is_err());
     let mut failure = store.failure();
-    let failed = tokio::time::timeout(patience, failure.wait_for(Option::is_some)).await;
+    let failed = tokio::time::timeout(limit, failure.wait_for(Option::is_some)).await;
     assert!(failed.expect("the store fails").is_ok());
     assert!(copied(&store, folder.path()) == expected);
 }
