@@ -102,11 +102,11 @@ fn verify(recorded: &Recorded, root: &Path) -> Result<()> {
         let found = fs::read(root.join(path)).with_context(|| path.display().to_string())?;
         ensure!(
             found == *bytes,
-            "{}: the record does not lead to what the file holds",
+            "{}: replaying the record does not reproduce the file",
             path.display()
         );
         files += 1;
     }
-    ensure!(files > 0, "the record leads to no file");
+    ensure!(files > 0, "the record creates no file");
     Ok(())
 }

@@ -67,9 +67,9 @@ fn wrong(text: String) -> Violation {
 }
 
 #[derive(Debug)]
-struct Nobody;
+struct NoObserver;
 
-impl Observer for Nobody {
+impl Observer for NoObserver {
     fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
     fn installed(&self, _: ShardId, _: u64) {}
 }
@@ -106,7 +106,7 @@ async fn check_shard(
     let nothing = Owed::default();
     let owed = owing.known(shard.0).unwrap_or(&nothing);
     let mut replica = node
-        .shard(shard, plane, Arc::new(Nobody))
+        .shard(shard, plane, Arc::new(NoObserver))
         .await
         .map_err(|error| unopenable(&error))?;
     let found = Found::read(&mut replica)
@@ -161,7 +161,7 @@ impl Found {
                 if allowed.contains(&found) {
                     return Ok(());
                 }
-                let text = format!("the vote is {found:?}, promised was {:?}", allowed.first());
+                let text = format!("the vote is {found:?}, acknowledged was {:?}", allowed.first());
                 Err(if owed.votes.contains(&found) {
                     lost(text)
                 } else {
@@ -237,7 +237,7 @@ impl Found {
         for (index, term) in owed.acked.range(self.applied + 1..) {
             if terms.get(index) != Some(term) {
                 return Err(lost(format!(
-                    "entry {index} of term {term} was promised; the log ends at {}, the state is of {}",
+                    "entry {index} of term {term} was acknowledged; the log ends at {}, the state is of {}",
                     self.last, self.applied
                 )));
             }
@@ -249,7 +249,7 @@ impl Found {
     fn check_state(&self, shard: ShardId, owed: &Owed, states: &States) -> Result<(), Violation> {
         if self.applied < owed.installed {
             return Err(lost(format!(
-                "a snapshot of {} was promised, the state is of {}",
+                "a snapshot of {} was acknowledged, the state is of {}",
                 owed.installed, self.applied
             )));
         }
@@ -262,7 +262,7 @@ impl Found {
         }
         if states.at(shard.0, self.applied) != Some(self.state) {
             return Err(wrong(format!(
-                "the state is not that of entry {}, which it says it is of",
+                "the state does not match its applied index {}",
                 self.applied
             )));
         }

@@ -136,7 +136,7 @@ fn run_as(args: &PowerCut) -> Result<bool> {
         && !args.lying
     {
         eprintln!(
-            "the record is kept; once more from the first failure: power-cut --record {} --seed {} --points {} --from {}",
+            "the record is kept; to rerun from the first failure: power-cut --record {} --seed {} --points {} --from {}",
             folder.keep().display(),
             args.seed,
             args.points,
@@ -157,12 +157,12 @@ fn scratch(dir: Option<&Path>) -> Result<tempfile::TempDir> {
     let mut builder = tempfile::Builder::new();
     builder.prefix("throng-power-");
     if let Some(dir) = dir {
-        return builder.tempdir_in(dir).context("a folder for the record");
+        return builder.tempdir_in(dir).context("a directory for the record");
     }
     let fast = Path::new(FAST);
     match fast.is_dir().then(|| builder.tempdir_in(fast)) {
         Some(Ok(folder)) => Ok(folder),
-        _ => builder.tempdir().context("a temporary folder"),
+        _ => builder.tempdir().context("a temporary directory"),
     }
 }
 
@@ -175,7 +175,7 @@ fn print(report: &Report, json: bool) -> Result<()> {
     let tally = &report.tally;
     writeln!(
         out,
-        "{} points ({} torn, {} reordered) of {} steps, {} promised entries looked for: {} lost, {} unopenable, {} wrong, {:.1} s",
+        "{} points ({} torn, {} reordered) of {} steps, {} acked entries checked: {} lost, {} unopenable, {} wrong, {:.1} s",
         tally.points,
         tally.torn,
         tally.reordered,

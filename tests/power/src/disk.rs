@@ -138,7 +138,7 @@ impl Disk {
                 pending.push(change);
                 Ok(())
             }
-            _ => anyhow::bail!("inode {inode} is written and is no file"),
+            _ => anyhow::bail!("inode {inode} is written but is not a file"),
         }
     }
 
@@ -161,7 +161,7 @@ impl Disk {
     fn rename(&mut self, from: &str, to: &str) -> Result<()> {
         ensure!(
             Path::new(from).parent() == Path::new(to).parent(),
-            "{from} was moved to another folder, {to}: that is not modelled"
+            "{from} was moved to another directory, {to}: that is not modelled"
         );
         let to = Path::new(to)
             .file_name()
@@ -184,13 +184,13 @@ impl Disk {
         let name = parts.pop().context("a path")?.to_owned();
         for part in parts {
             let Some(Node::Folder { live, .. }) = self.nodes.get(&at) else {
-                anyhow::bail!("{path}: a part of it is no folder");
+                anyhow::bail!("{path}: a component is not a directory");
             };
             at = *live.get(part).with_context(|| format!("{path}: no {part}"))?;
         }
         match self.nodes.get_mut(&at) {
             Some(Node::Folder { live, pending, .. }) => Ok((live, pending, name)),
-            _ => anyhow::bail!("{path}: its parent is no folder"),
+            _ => anyhow::bail!("{path}: its parent is not a directory"),
         }
     }
 
@@ -217,7 +217,7 @@ impl Disk {
     /// Makes a synchronous write durable, but no other write to the file.
     fn sync_write(&mut self, inode: u64, offset: u64, data: &Bytes) -> Result<()> {
         let Some(Node::File { durable, pending }) = self.nodes.get_mut(&inode) else {
-            anyhow::bail!("inode {inode} was written and is no file");
+            anyhow::bail!("inode {inode} was written but is not a file");
         };
         // The write was pushed last. An overlapping pending write could later be replayed over it, so that case is rejected below.
         pending.pop();

@@ -41,9 +41,9 @@ const MAP_BYTES: usize = 1 << 30;
 const NODE: u64 = 1;
 
 #[derive(Debug)]
-struct Nobody;
+struct NoObserver;
 
-impl Observer for Nobody {
+impl Observer for NoObserver {
     fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
     fn installed(&self, _: ShardId, _: u64) {}
 }
@@ -58,34 +58,34 @@ fn open(dir: &Path) -> Result<NodeStore> {
 pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
     let marks = Marks::open(&dir.join("record"))?;
     let twins = open(&dir.join("twin"))?;
-    let mut lives = Vec::new();
+    let mut drivers = Vec::new();
     for (shard, plane) in SHARDS {
-        let other = twins.shard(shard, plane, Arc::new(Nobody)).await?;
-        lives.push(Life::new(shard, plane, other, marks.clone(), seed));
+        let other = twins.shard(shard, plane, Arc::new(NoObserver)).await?;
+        drivers.push(Driver::new(shard, plane, other, marks.clone(), seed));
     }
-    for life in 0..=RESTARTS {
+    for restarts in 0..=RESTARTS {
         let node = open(&dir.join("root").join(STORE))?;
-        if life > 0 {
+        if restarts > 0 {
             // From here on the store has a WAL.
             node.hold(Level::SECOND).await?;
         }
         let mut running = JoinSet::new();
-        for mut life in lives.drain(..) {
-            let replica = node.shard(life.shard, life.plane, Arc::new(Nobody)).await?;
+        for mut driver in drivers.drain(..) {
+            let replica = node.shard(driver.shard, driver.plane, Arc::new(NoObserver)).await?;
             running.spawn(async move {
-                life.live(replica, rounds / (RESTARTS + 1)).await?;
-                anyhow::Ok(life)
+                driver.drive(replica, rounds / (RESTARTS + 1)).await?;
+                anyhow::Ok(driver)
             });
         }
-        while let Some(life) = running.join_next().await {
-            lives.push(life??);
+        while let Some(driver) = running.join_next().await {
+            drivers.push(driver??);
         }
     }
     Ok(())
 }
 
 /// One shard's replica over its restarts.
-struct Life {
+struct Driver {
     shard: ShardId,
     plane: Plane,
     /// Another node's replica of the shard. It catches up before each install, and provides the snapshot.
@@ -102,7 +102,7 @@ struct Life {
     installed_term: u64,
 }
 
-impl Life {
+impl Driver {
     fn new(shard: ShardId, plane: Plane, twin: Shard, marks: Marks, seed: u64) -> Self {
         Self {
             shard,
@@ -119,33 +119,33 @@ impl Life {
         }
     }
 
-    async fn live(&mut self, mut replica: Shard, rounds: u64) -> Result<()> {
+    async fn drive(&mut self, mut replica: Shard, rounds: u64) -> Result<()> {
         let end = replica.log.get_log_state().await?.last_log_id;
         ensure!(
             end.map_or(0, |end| end.index) == self.last && replica.reader.applied_index() == self.applied,
-            "the store was closed in order and opened with less"
+            "the store lost data in a clean restart"
         );
         // A restarted replica raises its term before it takes part again.
         self.vote(&mut replica).await?;
-        let mut flying = JoinSet::new();
+        let mut in_flight = JoinSet::new();
         for _ in 0..rounds {
             match self.random.random_range(0..100) {
                 0..60 => {
                     let entries = self.random.random_range(1..=4);
-                    self.append(&mut replica, entries, &mut flying).await?;
+                    self.append(&mut replica, entries, &mut in_flight).await?;
                 }
                 60..85 => self.apply(&mut replica).await?,
                 85..89 => self.vote(&mut replica).await?,
-                89..93 => self.cut(&mut replica, &mut flying).await?,
+                89..93 => self.truncate(&mut replica, &mut in_flight).await?,
                 93..97 => self.purge(&mut replica).await?,
                 _ => self.install(&mut replica).await?,
             }
-            if flying.len() >= IN_FLIGHT {
-                flying.join_next().await.context("one flies")???;
+            if in_flight.len() >= IN_FLIGHT {
+                in_flight.join_next().await.context("an append is in flight")???;
             }
         }
-        while let Some(landed) = flying.join_next().await {
-            landed??;
+        while let Some(finished) = in_flight.join_next().await {
+            finished??;
         }
         Ok(())
     }
@@ -172,7 +172,7 @@ impl Life {
         &mut self,
         replica: &mut Shard,
         count: usize,
-        flying: &mut JoinSet<Result<()>>,
+        in_flight: &mut JoinSet<Result<()>>,
     ) -> Result<()> {
         let first = self.last + 1;
         let entries = (0..count).map(|_| self.issue()).collect::<Result<Vec<Entry>>>()?;
@@ -187,7 +187,7 @@ impl Life {
                 last: self.last,
             },
         );
-        flying.spawn(async move {
+        in_flight.spawn(async move {
             durable.await.context("the store was closed")??;
             Ok(marks.put(&mark)?)
         });
@@ -237,7 +237,7 @@ impl Life {
     }
 
     /// Truncates the end of the log, as for a new leader, and appends an entry of the new term.
-    async fn cut(&mut self, replica: &mut Shard, flying: &mut JoinSet<Result<()>>) -> Result<()> {
+    async fn truncate(&mut self, replica: &mut Shard, in_flight: &mut JoinSet<Result<()>>) -> Result<()> {
         if self.applied == self.last {
             return Ok(());
         }
@@ -251,7 +251,7 @@ impl Life {
         replica.log.truncate_after(before).await?;
         self.ahead.split_off(&from);
         self.last = from - 1;
-        self.append(replica, 1, flying).await
+        self.append(replica, 1, in_flight).await
     }
 
     /// The term of an entry at or after the last installed snapshot.

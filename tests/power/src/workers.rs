@@ -114,7 +114,7 @@ fn run_part(dir: &Path, mut plan: Plan) -> Result<Tally> {
     while tally.failures.len() < FAILURES_MAX {
         let mut child = start(dir, plan)?;
         let stdout = child.stdout.take().context("stdout")?;
-        let (died_at, done) = hear(BufReader::new(stdout), &mut tally)?;
+        let (died_at, done) = read_output(BufReader::new(stdout), &mut tally)?;
         let status = child.wait().context("waiting for a worker")?;
         if done {
             anyhow::ensure!(status.success(), "a worker ended with {status}");
@@ -151,7 +151,7 @@ fn start(dir: &Path, plan: Plan) -> Result<Child> {
 }
 
 /// Tallies a worker's output. Returns the point that it left unfinished, if any, and whether it completed its part.
-fn hear(lines: impl BufRead, tally: &mut Tally) -> Result<(Option<Failure>, bool)> {
+fn read_output(lines: impl BufRead, tally: &mut Tally) -> Result<(Option<Failure>, bool)> {
     let mut at = None;
     for line in lines.lines() {
         match serde_json::from_str(&line.context("a worker's line")?)? {
@@ -196,14 +196,14 @@ pub fn work(dir: &Path, plan: Plan) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     let mut failures = 0;
     walk(&recorded.steps, recorded.root, plan, |point| {
-        say(&Line::Begin {
+        report(&Line::Begin {
             number: point.number,
             step: point.step,
             fate: format!("{:?}", point.fate),
         })?;
         let violation = runtime.block_on(open(&scratch, &point, &states))?;
         failures += usize::from(violation.is_some());
-        say(&Line::End {
+        report(&Line::End {
             torn: point.image.torn,
             reordered: point.image.reordered,
             acked: point.owing.acked(),
@@ -211,7 +211,7 @@ pub fn work(dir: &Path, plan: Plan) -> Result<()> {
         })?;
         Ok(failures < FAILURES_MAX)
     })?;
-    say(&Line::Done)
+    report(&Line::Done)
 }
 
 async fn open(scratch: &Path, point: &Point<'_>, states: &States) -> Result<Option<Violation>> {
@@ -223,9 +223,9 @@ async fn open(scratch: &Path, point: &Point<'_>, states: &States) -> Result<Opti
     Ok(check::check(scratch, point.owing, states).await.err())
 }
 
-fn say(line: &Line) -> Result<()> {
+fn report(line: &Line) -> Result<()> {
     let mut out = std::io::stdout().lock();
     serde_json::to_writer(&mut out, line)?;
     out.write_all(b"\n")?;
-    out.flush().context("saying it")
+    out.flush().context("writing to stdout")
 }
