@@ -82,7 +82,7 @@ pub struct Timed {
 }
 
 /// The number of retries that are modelled per operation. There is time for only a few.
-const ATTEMPTS_MORE: usize = 2;
+const RETRIES_MAX: usize = 2;
 
 impl Timed {
     /// The possible retries of an operation that took long enough to have been retried. Each may change the membership again at any time
@@ -104,7 +104,7 @@ impl Timed {
             Operation::Kick { outcome, .. } => *outcome = Outcome::Unknown,
             Operation::Send { .. } | Operation::Read { .. } => {}
         }
-        vec![again; ATTEMPTS_MORE]
+        vec![again; RETRIES_MAX]
     }
 }
 

@@ -13,7 +13,7 @@ use crate::search;
 
 /// A user's membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Standing {
+pub(crate) enum Membership {
     Member,
     /// Removed from the group, but the channel may not have the fence yet.
     Leaving,
@@ -24,7 +24,7 @@ pub(crate) enum Standing {
 /// unknown outcome that may still take effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Member {
-    pub standing: Standing,
+    pub membership: Membership,
     pub open_kicks: u32,
     joins: u32,
     leaves: u32,
@@ -36,9 +36,9 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub fn new(standing: Standing) -> Self {
+    pub fn new(membership: Membership) -> Self {
         Self {
-            standing,
+            membership,
             open_kicks: 0,
             joins: 0,
             leaves: 0,
@@ -49,12 +49,12 @@ impl Member {
     }
 
     fn admitted(self) -> bool {
-        self.standing != Standing::Out
+        self.membership != Membership::Out
     }
 
     /// A moment outside the group explains the refusals of all requests in flight.
     fn explain_refusals(mut self) -> Self {
-        if self.standing != Standing::Member {
+        if self.membership != Membership::Member {
             self.explained = self.requested;
         }
         self
@@ -67,10 +67,10 @@ impl Member {
 
     /// The state after a change; `None` if the change is impossible in this state.
     fn after(self, change: Change) -> Option<Self> {
-        let standing = match (change, self.standing) {
-            (Change::Join, _) => Standing::Member,
-            (Change::Leave | Change::KickBegins, Standing::Member) => Standing::Leaving,
-            (Change::KickEnds, Standing::Leaving) => Standing::Out,
+        let membership = match (change, self.membership) {
+            (Change::Join, _) => Membership::Member,
+            (Change::Leave | Change::KickBegins, Membership::Member) => Membership::Leaving,
+            (Change::KickEnds, Membership::Leaving) => Membership::Out,
             (_, same) => same,
         };
         let open_kicks = match change {
@@ -79,7 +79,7 @@ impl Member {
             Change::Join | Change::Leave => self.open_kicks,
         };
         let changed = Self {
-            standing,
+            membership,
             open_kicks,
             ..self
         };
@@ -110,7 +110,7 @@ impl Member {
 
     /// Whether this state subsumes the other: it explains every future that the other explains.
     fn covers(self, other: Self) -> bool {
-        self.standing == other.standing
+        self.membership == other.membership
             && self.open_kicks >= other.open_kicks
             && self.joins >= other.joins
             && self.leaves >= other.leaves
@@ -177,13 +177,13 @@ pub(crate) struct Channel {
 }
 
 /// The possible states of a user whose initial membership is unknown.
-fn anywhere() -> BTreeSet<Member> {
-    [Standing::Member, Standing::Out].map(Member::new).into()
+fn unknown_states() -> BTreeSet<Member> {
+    [Membership::Member, Membership::Out].map(Member::new).into()
 }
 
 impl Channel {
     fn of(&self, user: User) -> BTreeSet<Member> {
-        self.members.get(&user).map_or_else(anywhere, closure)
+        self.members.get(&user).map_or_else(unknown_states, closure)
     }
 
     fn with(&self, user: User, members: BTreeSet<Member>) -> Option<Self> {

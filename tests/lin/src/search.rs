@@ -9,7 +9,7 @@ use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action, History};
 
 use crate::history::{ChannelHistory, Entry, Operation, Outcome, Timed, User};
-use crate::model::{Change, Channel, Member, Model, Standing, Step};
+use crate::model::{Change, Channel, Member, Model, Membership, Step};
 
 /// The budget of a search. A linearizable history usually needs a few steps per operation; some millions of steps take seconds.
 pub const STEPS_MAX: u64 = 3_000_000;
@@ -66,7 +66,7 @@ pub fn check_within(history: &ChannelHistory, steps: u64) -> Verdict {
         Err(text) => return Verdict::Violated(text),
     };
     if timed.is_empty() {
-        return Verdict::Unknown("nothing was asked of the channel".to_owned());
+        return Verdict::Unknown("the history has no operations".to_owned());
     }
     let operations = timed.len();
     let actions = actions(history, timed);
@@ -75,7 +75,7 @@ pub fn check_within(history: &ChannelHistory, steps: u64) -> Verdict {
     let search = || WGLChecker::<Model>::is_linearizable(History::from_actions(actions));
     match panic::catch_unwind(AssertUnwindSafe(search)) {
         Ok(true) => Verdict::Linearizable,
-        Ok(false) => Verdict::Violated(stuck(history, operations)),
+        Ok(false) => Verdict::Violated(describe_violation(history, operations)),
         Err(reason) if reason.is::<OutOfSteps>() => Verdict::Unknown(format!(
             "no order of {operations} operations was found within {steps} steps, and none was excluded"
         )),
@@ -83,14 +83,14 @@ pub fn check_within(history: &ChannelHistory, steps: u64) -> Verdict {
     }
 }
 
-fn stuck(history: &ChannelHistory, operations: usize) -> String {
+fn describe_violation(history: &ChannelHistory, operations: usize) -> String {
     let reached = FURTHEST.get();
     let next = usize::try_from(reached)
         .ok()
         .and_then(|place| history.log.get(place));
     format!(
         "no order of the {operations} operations explains all answers; the longest that explains some reaches entry \
-         {reached} of {}, behind which comes {next:?}",
+         {reached} of {}, which is followed by {next:?}",
         history.log.len()
     )
 }
@@ -100,11 +100,11 @@ type Actions = Vec<(usize, Action<(Arc<Channel>, Step)>)>;
 
 /// The calls and responses in time order. At equal times calls come first, so intervals that touch count as overlapping.
 fn actions(history: &ChannelHistory, timed: Vec<Interval>) -> Actions {
-    let standing = |member: bool| if member { Standing::Member } else { Standing::Out };
+    let membership = |member: bool| if member { Membership::Member } else { Membership::Out };
     let members = history
         .members
         .iter()
-        .map(|(user, member)| (*user, BTreeSet::from([Member::new(standing(*member))])));
+        .map(|(user, member)| (*user, BTreeSet::from([Member::new(membership(*member))])));
     let beginning = Arc::new(Channel {
         head: 0,
         members: Arc::new(members.collect()),
@@ -185,7 +185,7 @@ impl<'a> Translation<'a> {
         for (bounds, (entry, seq)) in self.stored.iter().zip(self.history.log.iter().zip(1..)) {
             if bounds.from == u64::MAX {
                 return Err(format!(
-                    "nobody whose send was not refused sent entry {seq}, {entry:?}"
+                    "entry {seq} was never sent, or its send was refused: {entry:?}"
                 ));
             }
         }
@@ -247,13 +247,13 @@ impl<'a> Translation<'a> {
     fn drop_implied(&mut self) {
         let all = &self.intervals;
         let is_implied = |(at, one): (usize, &Interval)| {
-            let says_less = |(place, other): (usize, &Interval)| {
+            let implies_it = |(place, other): (usize, &Interval)| {
                 let lies_within = one.start <= other.start && other.end <= one.end;
                 // Of reads with identical intervals, the first is kept.
                 let is_other = place < at || (one.start, one.end) != (other.start, other.end);
                 one.step == other.step && lies_within && is_other
             };
-            matches!(one.step, Step::Read { .. }) && all.iter().enumerate().any(says_less)
+            matches!(one.step, Step::Read { .. }) && all.iter().enumerate().any(implies_it)
         };
         let mut implied = all
             .iter()

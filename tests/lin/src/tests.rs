@@ -47,7 +47,7 @@ fn join(start: u64, end: u64, user: User, outcome: Outcome<()>) -> Timed {
     }
 }
 
-fn judged(log: &[Entry], operations: Vec<Timed>) -> Verdict {
+fn verdict(log: &[Entry], operations: Vec<Timed>) -> Verdict {
     check(&ChannelHistory {
         log: log.to_vec(),
         members: BTreeMap::from([(ANN, true), (BOB, true)]),
@@ -56,7 +56,7 @@ fn judged(log: &[Entry], operations: Vec<Timed>) -> Verdict {
 }
 
 fn is_violated(log: &[Entry], operations: Vec<Timed>) -> bool {
-    matches!(judged(log, operations), Verdict::Violated(_))
+    matches!(verdict(log, operations), Verdict::Violated(_))
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn overlapping_sends_are_stored_in_either_order() {
         send(5, 12, log[0], Outcome::Done(1)),
         read(20, 21, 2, &[(1, log[0]), (2, log[1])]),
     ];
-    assert_eq!(judged(&log, sends), Verdict::Linearizable);
+    assert_eq!(verdict(&log, sends), Verdict::Linearizable);
 }
 
 #[test]
@@ -134,8 +134,8 @@ fn a_lost_acked_message_is_a_violation() {
         ]
     };
     assert!(is_violated(&log, sends(Outcome::Done(2))));
-    assert_eq!(judged(&log, sends(Outcome::Unknown)), Verdict::Linearizable);
-    assert_eq!(judged(&log, sends(Outcome::Refused)), Verdict::Linearizable);
+    assert_eq!(verdict(&log, sends(Outcome::Unknown)), Verdict::Linearizable);
+    assert_eq!(verdict(&log, sends(Outcome::Refused)), Verdict::Linearizable);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_stale_read_is_a_violation_unless_it_overlaps_the_send() {
     let log = [entry(ANN, 1)];
     let history = |start| vec![send(0, 4, log[0], Outcome::Done(1)), read(start, 6, 0, &[])];
     assert!(is_violated(&log, history(5)));
-    assert_eq!(judged(&log, history(4)), Verdict::Linearizable);
+    assert_eq!(verdict(&log, history(4)), Verdict::Linearizable);
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn reads_are_monotonic() {
             read(30, 40, second, &[]),
         ]
     };
-    assert_eq!(judged(&log, history(0, 1)), Verdict::Linearizable);
+    assert_eq!(verdict(&log, history(0, 1)), Verdict::Linearizable);
     assert!(is_violated(&log, history(1, 0)));
 }
 
@@ -164,7 +164,7 @@ fn reads_are_monotonic() {
 fn a_read_of_a_wrong_entry_is_a_violation() {
     let log = [entry(ANN, 1)];
     let shows = |shown| vec![send(0, 4, log[0], Outcome::Done(1)), read(5, 6, 1, &[(1, shown)])];
-    assert_eq!(judged(&log, shows(log[0])), Verdict::Linearizable);
+    assert_eq!(verdict(&log, shows(log[0])), Verdict::Linearizable);
     assert!(is_violated(&log, shows(Entry { body: 9, ..log[0] })));
 }
 
@@ -184,7 +184,7 @@ fn a_retried_send_gets_its_original_seq() {
             send(9, 12, log[0], Outcome::Done(seq)),
         ]
     };
-    assert_eq!(judged(&log, again(1)), Verdict::Linearizable);
+    assert_eq!(verdict(&log, again(1)), Verdict::Linearizable);
     assert!(is_violated(&log, again(2)));
 }
 
@@ -216,7 +216,7 @@ fn an_accepted_send_after_a_completed_kick_is_a_violation() {
         (11, Outcome::Refused),
     ];
     for (start, outcome) in fine {
-        assert_eq!(judged(&log, history(start, outcome)), Verdict::Linearizable);
+        assert_eq!(verdict(&log, history(start, outcome)), Verdict::Linearizable);
     }
 }
 
@@ -235,7 +235,7 @@ fn a_member_may_be_refused_only_after_the_first_step_of_a_kick() {
         send(30, 40, log[0], Outcome::Done(1)),
         refused(110, 120),
     ];
-    assert_eq!(judged(&log, between), Verdict::Linearizable);
+    assert_eq!(verdict(&log, between), Verdict::Linearizable);
 }
 
 #[test]
@@ -248,17 +248,17 @@ fn rejoining_restores_the_membership() {
     let acked = send(40, 50, log[0], Outcome::Done(1));
     let refused = send(40, 50, entry(ANN, 1), Outcome::NotMember);
     assert_eq!(
-        judged(&log, history(Outcome::Done(()), acked.clone())),
+        verdict(&log, history(Outcome::Done(()), acked.clone())),
         Verdict::Linearizable
     );
     assert_eq!(
-        judged(&log, history(Outcome::Unknown, acked.clone())),
+        verdict(&log, history(Outcome::Unknown, acked.clone())),
         Verdict::Linearizable
     );
     assert!(is_violated(&log, history(Outcome::Refused, acked)));
     assert!(is_violated(&[], history(Outcome::Done(()), refused.clone())));
     assert_eq!(
-        judged(&[], history(Outcome::Unknown, refused)),
+        verdict(&[], history(Outcome::Unknown, refused)),
         Verdict::Linearizable
     );
 }
@@ -271,7 +271,7 @@ fn a_retried_membership_change_may_take_effect_after_its_response() {
     let once = vec![kicked.clone(), joined, refused.clone()];
     assert!(is_violated(&[], once.clone()));
     let twice = once.into_iter().chain(kicked.again()).collect();
-    assert_eq!(judged(&[], twice), Verdict::Linearizable);
+    assert_eq!(verdict(&[], twice), Verdict::Linearizable);
     let none = [
         refused,
         read(0, 1, 0, &[]),
@@ -287,7 +287,7 @@ fn a_retried_membership_change_may_take_effect_after_its_response() {
 fn a_kicked_user_cannot_read() {
     let history = |start| vec![kick(0, 10, BOB, Outcome::Done(true)), read(start, 20, 0, &[])];
     assert!(is_violated(&[], history(11)));
-    assert_eq!(judged(&[], history(9)), Verdict::Linearizable);
+    assert_eq!(verdict(&[], history(9)), Verdict::Linearizable);
 }
 
 #[test]
