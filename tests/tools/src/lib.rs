@@ -110,11 +110,11 @@ mod tests {
                 command.env("CI", "true");
             }
             let output = command.output().unwrap();
-            let told = String::from_utf8(output.stderr).unwrap();
-            (output.status.success(), told)
+            let notice = String::from_utf8(output.stderr).unwrap();
+            (output.status.success(), notice)
         };
-        let told = "\nLEFT OUT tests::a_test_that_needs_a_tool: sh is not installed\n";
-        assert_eq!(run(false), (true, told.to_owned()));
+        let notice = "\nLEFT OUT tests::a_test_that_needs_a_tool: sh is not installed\n";
+        assert_eq!(run(false), (true, notice.to_owned()));
         assert!(!run(true).0);
     }
 }
