@@ -123,10 +123,10 @@ pub async fn breaking(server: SocketAddr, after: u64) -> Result<SocketAddr> {
     tokio::spawn(async move {
         while let Ok((link, _)) = listener.accept().await {
             tokio::spawn(async move {
-                let (mut asked, mut answers) = link.into_split();
-                let (answered, mut asks) = TcpStream::connect(server).await?.into_split();
-                tokio::spawn(async move { copy(&mut asked, &mut asks).await });
-                copy(&mut answered.take(after), &mut answers).await
+                let (mut from_client, mut to_client) = link.into_split();
+                let (from_server, mut to_server) = TcpStream::connect(server).await?.into_split();
+                tokio::spawn(async move { copy(&mut from_client, &mut to_server).await });
+                copy(&mut from_server.take(after), &mut to_client).await
             });
         }
     });
