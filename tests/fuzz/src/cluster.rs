@@ -21,15 +21,15 @@ pub fn run(data: &[u8]) {
         return;
     };
     match which % 10 {
-        0 => again::<Request>(bytes),
-        1 => again::<Answer>(bytes),
-        2 => again::<FeedRequest>(bytes),
-        3 => again::<FeedEvent>(bytes),
-        4 => again::<ClusterHello>(bytes),
-        5 => again::<Grant>(bytes),
+        0 => round_trip::<Request>(bytes),
+        1 => round_trip::<Answer>(bytes),
+        2 => round_trip::<FeedRequest>(bytes),
+        3 => round_trip::<FeedEvent>(bytes),
+        4 => round_trip::<ClusterHello>(bytes),
+        5 => round_trip::<Grant>(bytes),
         6 => grant(bytes),
-        7 => again::<PresenceRequest>(bytes),
-        8 => again::<PresenceEvent>(bytes),
+        7 => round_trip::<PresenceRequest>(bytes),
+        8 => round_trip::<PresenceEvent>(bytes),
         _ => map(bytes),
     }
 }
@@ -53,15 +53,15 @@ fn map(bytes: &[u8]) {
     if let Ok(map) = decode::<Map>(bytes).map(|read| read.0) {
         let written = encode(&written::<encoding::ClusterMap, _>(&map));
         assert_eq!(decode::<Map>(&written).map(|read| read.0), Ok(map));
-        assert!(written.len() <= bytes.len(), "ours is the shortest form");
+        assert!(written.len() <= bytes.len(), "our encoding is the shortest");
     }
 }
 
-fn again<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) {
+fn round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) {
     let Ok(value) = decode::<T>(bytes) else {
         return;
     };
     let written = encode(&value);
     assert_eq!(decode::<T>(&written).as_ref(), Ok(&value));
-    assert!(written.len() <= bytes.len(), "ours is the shortest form");
+    assert!(written.len() <= bytes.len(), "our encoding is the shortest");
 }

@@ -12,10 +12,10 @@ pub fn run(data: &[u8]) {
         return;
     };
     let whole = read(&[stream]);
-    let chunks = cut(seed, stream);
+    let chunks = split(seed, stream);
     let pieces = read(&chunks);
-    assert_eq!(whole, pieces, "a stream means the same in any number of pieces");
-    written_again(stream, &whole.0);
+    assert_eq!(whole, pieces, "the result is independent of the chunking");
+    check_canonical(stream, &whole.0);
 }
 
 /// The frames of a stream that arrives in chunks, and the error that ends it.
@@ -28,11 +28,11 @@ fn read(chunks: &[&[u8]]) -> (Vec<Frame>, Option<FrameError>) {
             match frame::decode(&mut buffer) {
                 Ok(Some(frame)) => {
                     assert!(frame.payload.len() <= FRAME_BYTES_MAX);
-                    assert!(buffer.len() < before, "a frame takes bytes");
+                    assert!(buffer.len() < before, "a frame consumes bytes");
                     frames.push(frame);
                 }
                 Ok(None) => {
-                    assert_eq!(buffer.len(), before, "nothing is taken before a frame is whole");
+                    assert_eq!(buffer.len(), before, "an incomplete frame consumes no bytes");
                     assert!(buffer.len() < HEADER_BYTES_MAX + FRAME_BYTES_MAX);
                     // The received bytes are buffered anyway; the capacity reserved beyond them must be bounded.
                     assert!(buffer.capacity() <= 2 * (before + HEADER_BYTES_MAX + FRAME_BYTES_MAX));
@@ -46,16 +46,16 @@ fn read(chunks: &[&[u8]]) -> (Vec<Frame>, Option<FrameError>) {
 }
 
 /// Re-encoding the frames reproduces the input: the encoding is canonical.
-fn written_again(stream: &[u8], frames: &[Frame]) {
+fn check_canonical(stream: &[u8], frames: &[Frame]) {
     let again: BytesMut = frames
         .iter()
         .flat_map(|frame| frame::encode(frame.kind, &frame.payload))
         .collect();
-    assert!(stream.starts_with(&again), "a frame has one form");
+    assert!(stream.starts_with(&again), "the encoding is canonical");
 }
 
 /// Splits a stream into single bytes, short chunks or long ones, depending on the seed.
-fn cut(seed: u8, stream: &[u8]) -> Vec<&[u8]> {
+fn split(seed: u8, stream: &[u8]) -> Vec<&[u8]> {
     let (mut rest, mut state, mut chunks) = (stream, u32::from(seed) + 1, Vec::new());
     while !rest.is_empty() {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);

@@ -5,7 +5,7 @@
 
 #![expect(
     clippy::unwrap_used,
-    reason = "a target says that a promise is broken by panicking"
+    reason = "a target reports a violation by panicking"
 )]
 
 pub mod base64;

@@ -29,7 +29,7 @@ pub fn run(data: &[u8]) {
     let took = cpu_nanos() - before;
     assert!(took < CPU_NANOS_MAX, "decoding took {took} ns");
     match decoded {
-        Ok(Some(message)) => again(&message),
+        Ok(Some(message)) => round_trip(&message),
         Ok(None) => assert!(
             kind < 128 && Message::kind_name(kind).is_none(),
             "a known or critical type is not skipped"
@@ -46,13 +46,13 @@ pub fn run(data: &[u8]) {
     }
 }
 
-fn again(message: &Message) {
+fn round_trip(message: &Message) {
     let bytes = message.encode();
     let frame = frame::decode(&mut BytesMut::from(&bytes[..]))
-        .expect("what is written is framed")
-        .expect("and whole");
-    let read = Message::decode(&frame).expect("and decodes");
-    assert_eq!(read.as_ref(), Some(message), "as the same message");
+        .expect("an encoded message is a valid frame")
+        .expect("the frame is complete");
+    let read = Message::decode(&frame).expect("the frame decodes");
+    assert_eq!(read.as_ref(), Some(message), "the message survives a round trip");
 }
 
 fn cpu_nanos() -> i64 {

@@ -20,19 +20,19 @@ const WIRE: u16 = 9;
 
 /// Runs the target.
 pub fn run(data: &[u8]) {
-    let Some((&what, bytes)) = data.split_first() else {
+    let Some((&kind, bytes)) = data.split_first() else {
         return;
     };
-    match what % 8 {
+    match kind % 8 {
         0 => sealed(bytes),
-        1 => logged(bytes),
-        2 => asked(bytes),
-        3 => answered(bytes),
+        1 => log_entry(bytes),
+        2 => raft_request(bytes),
+        3 => raft_answer(bytes),
         4 => command(bytes),
         5 => stored(bytes),
         6 => replicas(Plane::Management, bytes),
         _ => replicas(
-            if what & 8 == 0 {
+            if kind & 8 == 0 {
                 Plane::Message
             } else {
                 Plane::Meta
@@ -49,27 +49,27 @@ fn sealed(bytes: &[u8]) {
     };
     let (key, bytes) = rest.split_at(usize::from(length).min(rest.len()));
     if let Ok(payload) = record::open(Table::State, key, &Bytes::copy_from_slice(bytes)) {
-        assert_eq!(record::seal(key, &payload), bytes, "a record has one form");
+        assert_eq!(record::seal(key, &payload), bytes, "the framing is canonical");
     }
     let whole = record::seal(key, bytes);
     assert_eq!(record::open(Table::Log, key, &whole).as_deref(), Ok(bytes));
 }
 
-fn logged(bytes: &[u8]) {
+fn log_entry(bytes: &[u8]) {
     if let Ok(read) = entry::decode(Bytes::copy_from_slice(bytes)) {
         assert_eq!(entry::decode(entry::encode(&read)), Ok(read));
     }
 }
 
-fn asked(bytes: &[u8]) {
+fn raft_request(bytes: &[u8]) {
     if let Ok(read) = RaftRequest::decode(bytes) {
         let written = read.encode();
-        let again = RaftRequest::decode(&written).expect("what is written decodes");
+        let again = RaftRequest::decode(&written).expect("an encoded value decodes");
         assert_eq!(again.encode(), written);
     }
 }
 
-fn answered(bytes: &[u8]) {
+fn raft_answer(bytes: &[u8]) {
     if let Ok(read) = RaftAnswer::decode(bytes) {
         assert_eq!(RaftAnswer::decode(&read.encode(WIRE)), Ok(read));
     }
@@ -90,41 +90,41 @@ fn stored(bytes: &[u8]) {
         return;
     };
     match which % 28 {
-        0 => again::<state::MapRecord>(bytes),
-        1 => again::<state::ClusterKeyRecord>(bytes),
-        2 => again::<state::AppRecord>(bytes),
-        3 => again::<state::LeaseHeadRecord>(bytes),
-        4 => again::<state::LeaseRecord>(bytes),
-        5 => again::<state::NumberStockRecord>(bytes),
-        6 => again::<state::UserRecord>(bytes),
-        7 => again::<state::GroupRecord>(bytes),
-        8 => again::<state::MemberRecord>(bytes),
-        9 => again::<state::ChannelRecord>(bytes),
-        10 => again::<state::TailRecord>(bytes),
-        11 => again::<state::EntryRecord>(bytes),
-        12 => again::<state::SentRecord>(bytes),
-        13 => again::<state::OutgoingRecord>(bytes),
-        14 => again::<state::LogRecord>(bytes),
-        15 => again::<state::ChannelCounterRecord>(bytes),
-        16 => again::<state::LedgerRecord>(bytes),
-        17 => again::<state::GroupShardRecord>(bytes),
-        18 => again::<state::FencesRecord>(bytes),
-        19 => again::<state::FenceRecord>(bytes),
-        20 => again::<state::FencedUserRecord>(bytes),
-        21 => again::<state::OutboxRecord>(bytes),
-        22 => again::<state::ExpansionRecord>(bytes),
-        23 => again::<state::Touched>(bytes),
-        24 => again::<state::ChangedRecord>(bytes),
-        25 => again::<state::RoleRecord>(bytes),
-        26 => again::<state::MemberRolesRecord>(bytes),
-        _ => again::<state::InboxRecord>(bytes),
+        0 => round_trip::<state::MapRecord>(bytes),
+        1 => round_trip::<state::ClusterKeyRecord>(bytes),
+        2 => round_trip::<state::AppRecord>(bytes),
+        3 => round_trip::<state::LeaseHeadRecord>(bytes),
+        4 => round_trip::<state::LeaseRecord>(bytes),
+        5 => round_trip::<state::NumberStockRecord>(bytes),
+        6 => round_trip::<state::UserRecord>(bytes),
+        7 => round_trip::<state::GroupRecord>(bytes),
+        8 => round_trip::<state::MemberRecord>(bytes),
+        9 => round_trip::<state::ChannelRecord>(bytes),
+        10 => round_trip::<state::TailRecord>(bytes),
+        11 => round_trip::<state::EntryRecord>(bytes),
+        12 => round_trip::<state::SentRecord>(bytes),
+        13 => round_trip::<state::OutgoingRecord>(bytes),
+        14 => round_trip::<state::LogRecord>(bytes),
+        15 => round_trip::<state::ChannelCounterRecord>(bytes),
+        16 => round_trip::<state::LedgerRecord>(bytes),
+        17 => round_trip::<state::GroupShardRecord>(bytes),
+        18 => round_trip::<state::FencesRecord>(bytes),
+        19 => round_trip::<state::FenceRecord>(bytes),
+        20 => round_trip::<state::FencedUserRecord>(bytes),
+        21 => round_trip::<state::OutboxRecord>(bytes),
+        22 => round_trip::<state::ExpansionRecord>(bytes),
+        23 => round_trip::<state::Touched>(bytes),
+        24 => round_trip::<state::ChangedRecord>(bytes),
+        25 => round_trip::<state::RoleRecord>(bytes),
+        26 => round_trip::<state::MemberRolesRecord>(bytes),
+        _ => round_trip::<state::InboxRecord>(bytes),
     }
 }
 
-fn again<R: Record + PartialEq + Debug>(bytes: &[u8]) {
+fn round_trip<R: Record + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(read) = R::decode(b"key", bytes) {
         assert_eq!(
-            R::decode(b"key", &read.encode(Level::NEWEST)).expect("what is written decodes"),
+            R::decode(b"key", &read.encode(Level::NEWEST)).expect("an encoded value decodes"),
             read
         );
     }

@@ -43,7 +43,7 @@ pub fn is_accepted(data: &[u8]) -> bool {
         return false;
     };
     if mode % 4 == 0 {
-        return judged(text);
+        return check_token(text);
     }
     let (header, claims) = text.split_once('\n').unwrap_or((text, "{}"));
     let signed = [header, claims]
@@ -54,13 +54,13 @@ pub fn is_accepted(data: &[u8]) -> bool {
         2 => sign(&signed, b"another secret of thirty-two bytes"),
         _ => String::new(),
     };
-    let accepted = judged(&format!("{signed}.{signature}"));
+    let accepted = check_token(&format!("{signed}.{signature}"));
     assert!(!accepted || mode % 4 == 1, "accepted without the app's signature");
     accepted
 }
 
 /// Returns whether a token is accepted, and asserts that an accepted one is valid.
-fn judged(token: &str) -> bool {
+fn check_token(token: &str) -> bool {
     let verified = verify(token, NOW_S * 1_000 + 999, keys_of);
     let Ok(verified) = verified else {
         return false;
@@ -75,20 +75,20 @@ fn judged(token: &str) -> bool {
     assert_eq!(claims.sub, verified.user.as_str());
     let now_s = NOW_S as f64 + 0.999;
     assert!(claims.exp > now_s, "expired");
-    assert!(claims.iat <= now_s + LEEWAY_S, "of the future");
+    assert!(claims.iat <= now_s + LEEWAY_S, "issued in the future");
     assert!(
         claims.nbf.is_none_or(|nbf| nbf <= now_s + LEEWAY_S),
-        "not good yet"
+        "not valid yet"
     );
     assert!(
         claims.exp - claims.iat <= LIFETIME_MAX_S + ROUNDING_S,
-        "lives too long"
+        "the lifetime is too long"
     );
     assert!(
         (verified.expires_ms as f64 / 1_000.0 - claims.exp).abs() < ROUNDING_S,
-        "ends at another time"
+        "the expiry differs from the claim"
     );
-    assert!(header.crit.is_none(), "it demands what nobody knows");
+    assert!(header.crit.is_none(), "accepted with a `crit` header");
     true
 }
 

@@ -14,23 +14,23 @@ const PAGE: usize = 5;
 
 /// The injected outcome of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Luck {
-    Good,
+enum Outcome {
+    Success,
     /// Refused with a retryable error.
     Retry,
     /// A send is stored, but the core's reply is lost, so the client gets a retryable error.
     Lost,
     /// Refused with a fatal error.
-    Never,
+    Fatal,
 }
 
-impl Luck {
+impl Outcome {
     fn of(luck: u8) -> Self {
         match luck % 16 {
             1 => Self::Retry,
             2 => Self::Lost,
-            3 => Self::Never,
-            _ => Self::Good,
+            3 => Self::Fatal,
+            _ => Self::Success,
         }
     }
 }
@@ -47,7 +47,7 @@ pub struct Edge {
     pub control: VecDeque<Bytes>,
     /// Frames in flight on the delivery lanes.
     pub lanes: [VecDeque<Bytes>; 2],
-    pub judging: bool,
+    pub is_verifying: bool,
     /// The close code, once the state machine has closed the connection.
     pub closed: Option<Code>,
 }
@@ -60,7 +60,7 @@ impl Edge {
             cursors: BTreeMap::new(),
             control: VecDeque::new(),
             lanes: Default::default(),
-            judging: false,
+            is_verifying: false,
             closed: None,
         }
     }
@@ -71,28 +71,28 @@ impl Edge {
             assert!(self.closed.is_none(), "an event after the end: {event:?}");
             match event {
                 ServerEvent::Authenticate { .. } => {
-                    assert!(!self.judging, "two tokens are judged");
-                    self.judging = true;
+                    assert!(!self.is_verifying, "two tokens are being verified");
+                    self.is_verifying = true;
                 }
                 ServerEvent::Request(request) => {
                     let id = request.request();
                     assert!(id != 0 && self.waiting.iter().all(|other| other.request() != id));
                     if honest {
-                        self.one_send_each(&request);
+                        self.check_one_send_per_channel(&request);
                     }
                     self.waiting.push(request);
                 }
                 ServerEvent::ClientAck(_) => {}
                 ServerEvent::Close { code, reason } => {
-                    let innocent = [
+                    let benign = [
                         Code::Timeout,
                         Code::TokenExpired,
                         Code::Draining,
                         Code::Unavailable,
                     ];
                     assert!(
-                        !honest || innocent.contains(&code),
-                        "the client is accused: {reason}"
+                        !honest || benign.contains(&code),
+                        "an honest client is blamed: {reason}"
                     );
                     self.closed = Some(code);
                 }
@@ -111,7 +111,7 @@ impl Edge {
     }
 
     /// Asserts that the client has at most one send per channel in flight.
-    fn one_send_each(&self, request: &ServerRequest) {
+    fn check_one_send_per_channel(&self, request: &ServerRequest) {
         let ServerRequest::Send(send) = request else {
             return;
         };
@@ -122,8 +122,8 @@ impl Edge {
         assert!(other.is_none(), "two sends of one channel are in flight");
     }
 
-    pub fn judge(&mut self, now_ms: u64, good: bool) {
-        if std::mem::take(&mut self.judging) {
+    pub fn verify_token(&mut self, now_ms: u64, good: bool) {
+        if std::mem::take(&mut self.is_verifying) {
             match good {
                 true => self.machine.authenticated(now_ms, welcome(now_ms)),
                 false => self.machine.refuse(Code::Unavailable, "later"),
@@ -140,33 +140,33 @@ impl Edge {
         let id = request.request();
         if let ServerRequest::Resume(resume) = request {
             for (place, luck) in resume.places.iter().zip(luck..=u8::MAX) {
-                let begun = self.begin(cluster, id, place, Luck::of(luck));
-                self.say(id, begun);
+                let begun = self.begin(cluster, id, place, Outcome::of(luck));
+                self.reply(id, begun);
             }
             return self.machine.respond(&Done { request: id }.into());
         }
-        let answer = self.carry_out(cluster, request, Luck::of(luck));
-        self.say(id, answer);
+        let answer = self.execute(cluster, request, Outcome::of(luck));
+        self.reply(id, answer);
     }
 
-    fn say(&mut self, request: u64, answer: Result<Message, Code>) {
+    fn reply(&mut self, request: u64, answer: Result<Message, Code>) {
         match answer {
             Ok(message) => self.machine.respond(&message),
             Err(code) => self.machine.error(request, code, "so it is", 0),
         }
     }
 
-    fn carry_out(
+    fn execute(
         &mut self,
         cluster: &mut Cluster,
         request: ServerRequest,
-        luck: Luck,
+        luck: Outcome,
     ) -> Result<Message, Code> {
         let id = request.request();
         match (luck, &request) {
-            (Luck::Retry, _) => return Err(Code::Unavailable),
-            (Luck::Never, ServerRequest::Unsubscribe(_)) => {}
-            (Luck::Never, _) => return Err(Code::NotMember),
+            (Outcome::Retry, _) => return Err(Code::Unavailable),
+            (Outcome::Fatal, ServerRequest::Unsubscribe(_)) => {}
+            (Outcome::Fatal, _) => return Err(Code::NotMember),
             _ => {}
         }
         match request {
@@ -174,7 +174,7 @@ impl Edge {
                 let channel = of_name(&send.channel).ok_or(Code::ChannelUnknown)?;
                 let (seq, repeat) = cluster.store(channel, send.client_message_id.0);
                 match luck {
-                    Luck::Lost => Err(Code::Unavailable),
+                    Outcome::Lost => Err(Code::Unavailable),
                     _ => Ok(ack(id, channel, seq, repeat).into()),
                 }
             }
@@ -207,12 +207,12 @@ impl Edge {
         }
     }
 
-    fn begin(&mut self, cluster: &Cluster, id: u64, place: &Place, luck: Luck) -> Result<Message, Code> {
+    fn begin(&mut self, cluster: &Cluster, id: u64, place: &Place, luck: Outcome) -> Result<Message, Code> {
         let channel = of_name(&place.channel).ok_or(Code::ChannelUnknown)?;
         match luck {
-            Luck::Retry | Luck::Lost => Err(Code::Unavailable),
-            Luck::Never => Err(Code::NotMember),
-            Luck::Good => self.subscribe(cluster, id, channel, cluster.begin(channel, place.position)),
+            Outcome::Retry | Outcome::Lost => Err(Code::Unavailable),
+            Outcome::Fatal => Err(Code::NotMember),
+            Outcome::Success => self.subscribe(cluster, id, channel, cluster.begin(channel, place.position)),
         }
     }
 

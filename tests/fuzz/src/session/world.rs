@@ -78,9 +78,9 @@ impl World {
 
     pub fn run(&mut self, operation: Operation) {
         match operation {
-            Operation::Send { channel, bytes } => self.send(ours(channel), bytes),
-            Operation::Subscribe { channel, from } => self.subscribe(ours(channel), from),
-            Operation::Unsubscribe(channel) => self.unsubscribe(ours(channel)),
+            Operation::Send { channel, bytes } => self.send(channel_index(channel), bytes),
+            Operation::Subscribe { channel, from } => self.subscribe(channel_index(channel), from),
+            Operation::Unsubscribe(channel) => self.unsubscribe(channel_index(channel)),
             Operation::Member(joins) => {
                 let op = match joins {
                     true => self.client.join(self.now_ms, group()),
@@ -92,7 +92,7 @@ impl World {
                 channel,
                 anchor,
                 before,
-            } => self.page(ours(channel), anchor, before),
+            } => self.page(channel_index(channel), anchor, before),
             Operation::Pause(paused) => {
                 self.paused = paused;
                 self.client.set_paused(paused);
@@ -102,7 +102,7 @@ impl World {
             Operation::ToEdge(count) => (0..=count).for_each(|_| self.edge_reads()),
             Operation::ToClient(count) => (0..=count).for_each(|_| self.client_reads_next()),
             Operation::Delivery(lane) => self.delivery(usize::from(lane & 1)),
-            Operation::Append(channel) => self.cluster.append_others(ours(channel)),
+            Operation::Append(channel) => self.cluster.append_others(channel_index(channel)),
             Operation::Tick(ms) => self.tick(u64::from(ms)),
             other => self.at_edge(other),
         }
@@ -116,9 +116,9 @@ impl World {
         match operation {
             Operation::Answer { which, luck } => edge.answer(&mut self.cluster, which, luck),
             Operation::Deliver { channel, count, luck } => {
-                edge.deliver(&self.cluster, ours(channel), count % 8, luck);
+                edge.deliver(&self.cluster, channel_index(channel), count % 8, luck);
             }
-            Operation::Judge(good) => edge.judge(now_ms, good),
+            Operation::Judge(good) => edge.verify_token(now_ms, good),
             Operation::Drain(ms) => edge.machine.drain(now_ms, u32::from(ms), "stopping", Vec::new()),
             Operation::Begun => edge.machine.frame_begun(now_ms),
             Operation::Forge {
@@ -195,7 +195,7 @@ impl World {
     fn unsubscribe(&mut self, channel: usize) {
         let op = self.client.unsubscribe(self.now_ms, group(), name(channel));
         if op.is_ok() {
-            assert!(self.held[channel].is_some(), "given up without being held");
+            assert!(self.held[channel].is_some(), "unsubscribed without a subscription");
             self.held[channel] = None;
         }
         self.command(op.ok(), Purpose::Other);
@@ -280,14 +280,14 @@ impl World {
         let due = self.client.poll_timeout();
         assert!(
             due.is_none_or(|(at_ms, _)| at_ms > now_ms),
-            "the client is never done: {due:?}"
+            "the client's timer stays due: {due:?}"
         );
         if let Some(edge) = &mut self.edge {
             edge.machine.handle_timeout(now_ms);
             let due = edge.machine.poll_timeout();
             assert!(
                 due.is_none_or(|(at_ms, _)| at_ms > now_ms),
-                "the edge is never done: {due:?}"
+                "the edge's timer stays due: {due:?}"
             );
         }
     }
@@ -339,11 +339,11 @@ impl World {
             ClientEvent::TokenNeeded { .. } => self.client.authenticate("token".to_owned()),
             ClientEvent::Answered { op, outcome } => self.answered(op, outcome),
             ClientEvent::Entries(batch) if !self.hostile => {
-                let channel = of_number(batch.number).expect("one of ours");
+                let channel = of_number(batch.number).expect("a channel of the model");
                 let held = self.held[channel]
                     .flatten()
                     .expect("entries of a subscription that has begun");
-                assert_eq!(batch.prev.0, held, "entries go on where the last ones ended");
+                assert_eq!(batch.prev.0, held, "batches are contiguous");
                 for (entry, seq) in batch.entries.iter().zip(held + 1..) {
                     assert_eq!(entry.seq.0, seq, "every entry once, in order");
                     assert_eq!(
@@ -355,7 +355,7 @@ impl World {
                 self.held[channel] = Some(Some(held + batch.entries.len() as u64));
             }
             ClientEvent::Skipped { channel, skip, .. } if !self.hostile => {
-                let channel = super::model::of_name(&channel).expect("one of ours");
+                let channel = super::model::of_name(&channel).expect("a channel of the model");
                 assert!(self.allows_skip[channel], "skipped without consent");
                 assert_eq!(
                     self.held[channel],
@@ -372,11 +372,11 @@ impl World {
             }
             ClientEvent::Reset { .. } => assert!(self.hostile, "no log is rebuilt here"),
             ClientEvent::Disconnect(reason) => {
-                let accused = matches!(
+                let is_blamed = matches!(
                     reason,
                     DisconnectReason::Protocol { .. } | DisconnectReason::Refused(_)
                 );
-                assert!(self.hostile || !accused, "the edge is accused: {reason}");
+                assert!(self.hostile || !is_blamed, "an honest edge is blamed: {reason}");
                 self.disconnect();
             }
             _ => {}
@@ -390,11 +390,11 @@ impl World {
                 assert_eq!(
                     self.cluster.logs[channel][ack.seq.0 as usize - 1],
                     id,
-                    "acked and not there"
+                    "an acked message is not in the log"
                 );
             }
             (Purpose::Subscribe(channel), Ok(Answer::Subscribed(begun))) => {
-                assert_eq!(self.held[channel], Some(None), "answered without being asked");
+                assert_eq!(self.held[channel], Some(None), "a response without a request");
                 self.held[channel] = Some(Some(begun.position.seq.0));
             }
             // The application has unsubscribed, and may have subscribed again since.
@@ -471,6 +471,6 @@ impl World {
     }
 }
 
-fn ours(channel: u8) -> usize {
+fn channel_index(channel: u8) -> usize {
     usize::from(channel) % CHANNELS
 }

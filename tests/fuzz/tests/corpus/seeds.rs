@@ -495,8 +495,8 @@ fn records() -> Vec<Seed> {
     };
     let (commands, messages) = (encoded(commands()), encoded(message_commands()));
     let mut seeds: Vec<Seed> = Vec::new();
-    let mut seed = |name: &str, what: u8, bytes: &[u8]| {
-        seeds.push((format!("{name}-{what}"), [&[what], bytes].concat()));
+    let mut seed = |name: &str, tag: u8, bytes: &[u8]| {
+        seeds.push((format!("{name}-{tag}"), [&[tag], bytes].concat()));
     };
     let sealed = record::seal(b"key", b"payload");
     seed("record", 0, &[&[3], &b"key"[..], &sealed].concat());
@@ -506,8 +506,8 @@ fn records() -> Vec<Seed> {
     }
     for line in [RAFT_WIRE_1, RAFT_WIRE_9].into_iter().flat_map(str::lines) {
         let (name, hex) = line.split_once(' ').unwrap();
-        let what = if name.starts_with("request/") { 2 } else { 3 };
-        seed(&name.replace('/', "-"), what, &unhex(hex));
+        let tag = if name.starts_with("request/") { 2 } else { 3 };
+        seed(&name.replace('/', "-"), tag, &unhex(hex));
     }
     for (place, command) in commands.iter().enumerate() {
         seed(&format!("command-{place}"), 4, command);
