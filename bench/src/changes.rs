@@ -87,7 +87,7 @@ pub async fn run(args: ChangesArgs) -> Result<Outcome> {
     let cluster = args.program.start(&[])?;
     let factory = cluster.factory(1)?;
     let client = factory.client("owner").await?;
-    let (full, empty) = (place(&client, "full").await?, place(&client, "empty").await?);
+    let (full, empty) = (create_target(&client, "full").await?, create_target(&client, "empty").await?);
     Operator::of(cluster.dir())?
         .fill(&full.group, args.members)
         .await?;
@@ -120,7 +120,7 @@ pub async fn run(args: ChangesArgs) -> Result<Outcome> {
 }
 
 /// Creates a group with one channel and one message.
-async fn place(client: &Client, name: &str) -> Result<BenchChannel> {
+async fn create_target(client: &Client, name: &str) -> Result<BenchChannel> {
     let (group, channel) = (GroupId::new(name)?, ChannelId::new("general")?);
     client.create_group(&group).await?;
     client.create_channel(&group, &channel).await?;
@@ -137,13 +137,13 @@ async fn place(client: &Client, name: &str) -> Result<BenchChannel> {
 }
 
 /// Sends `count` quotes of the channel's first message, and checks that all are stored.
-async fn quote(factory: &Factory, place: &BenchChannel, count: u64) -> Result<()> {
+async fn quote(factory: &Factory, target: &BenchChannel, count: u64) -> Result<()> {
     let mut quoting = tokio::task::JoinSet::new();
-    let before = head(place).await?;
+    let before = head(target).await?;
     for quoter in 0..QUOTERS {
         let client = factory.client(&format!("quoter-{quoter}")).await?;
-        client.join(&place.group).await?;
-        let (group, channel, message) = (place.group.clone(), place.channel.clone(), place.message);
+        client.join(&target.group).await?;
+        let (group, channel, message) = (target.group.clone(), target.channel.clone(), target.message);
         let share = count / QUOTERS + u64::from(quoter < count % QUOTERS);
         quoting.spawn(async move {
             for _ in 0..share {
@@ -157,7 +157,7 @@ async fn quote(factory: &Factory, place: &BenchChannel, count: u64) -> Result<()
     while let Some(sent) = quoting.join_next().await {
         sent??;
     }
-    let stored = head(place).await?.0 - before.0;
+    let stored = head(target).await?.0 - before.0;
     ensure!(
         stored == count,
         "{count} quotes were acked and {stored} are stored"
@@ -165,29 +165,29 @@ async fn quote(factory: &Factory, place: &BenchChannel, count: u64) -> Result<()
     Ok(())
 }
 
-async fn head(place: &BenchChannel) -> Result<Seq> {
-    let page = place
+async fn head(target: &BenchChannel) -> Result<Seq> {
+    let page = target
         .client
-        .history(&place.group, &place.channel, Seq(0), Direction::Before, 1);
+        .history(&target.group, &target.channel, Seq(0), Direction::Before, 1);
     Ok(page.await?.head)
 }
 
-async fn mention(place: &BenchChannel) -> Result<()> {
+async fn mention(target: &BenchChannel) -> Result<()> {
     let all = Mentions {
         all: true,
         ..Mentions::default()
     };
     let draft = Draft::from("to everybody").mentioning(all);
-    place.client.send(&place.group, &place.channel, draft).await?;
+    target.client.send(&target.group, &target.channel, draft).await?;
     Ok(())
 }
 
-async fn modify(place: &BenchChannel) -> Result<()> {
-    ensure!(place.message.epoch != Epoch(0), "there is a message to modify");
+async fn modify(target: &BenchChannel) -> Result<()> {
+    ensure!(target.message.epoch != Epoch(0), "there is a message to modify");
     let body = Bytes::from_static(b"better");
-    let modified = place
+    let modified = target
         .client
-        .modify(&place.group, &place.channel, place.message, body);
+        .modify(&target.group, &target.channel, target.message, body);
     modified.await?;
     Ok(())
 }
@@ -201,40 +201,40 @@ async fn compare(
 ) -> Result<Comparison> {
     let (mut of_full, mut of_empty) = (Vec::new(), Vec::new());
     // Warm-up, so that one-time allocations are not measured.
-    for place in [full, empty] {
-        half(Duration::from_secs(1), cluster, place, &one).await?;
+    for target in [full, empty] {
+        measure_half(Duration::from_secs(1), cluster, target, &one).await?;
     }
     for round in 0..args.rounds {
         let length = Duration::from_secs(args.seconds);
         if round % 2 == 0 {
-            of_full.push(half(length, cluster, full, &one).await?);
-            of_empty.push(half(length, cluster, empty, &one).await?);
+            of_full.push(measure_half(length, cluster, full, &one).await?);
+            of_empty.push(measure_half(length, cluster, empty, &one).await?);
         } else {
-            of_empty.push(half(length, cluster, empty, &one).await?);
-            of_full.push(half(length, cluster, full, &one).await?);
+            of_empty.push(measure_half(length, cluster, empty, &one).await?);
+            of_full.push(measure_half(length, cluster, full, &one).await?);
         }
     }
     let ratios = of_full.iter().zip(&of_empty);
     let ratios = ratios.map(|(full, empty)| full.cpu_ms / empty.cpu_ms).collect();
     Ok(Comparison {
-        full: middle(&of_full),
-        empty: middle(&of_empty),
+        full: median_cost(&of_full),
+        empty: median_cost(&of_empty),
         ratio: spread(ratios).median,
     })
 }
 
 /// Repeats `one` sequentially for `length`, and returns its mean cost.
-async fn half(
+async fn measure_half(
     length: Duration,
     cluster: &Cluster,
-    place: &BenchChannel,
+    target: &BenchChannel,
     one: &impl AsyncFn(&BenchChannel) -> Result<()>,
 ) -> Result<Cost> {
     let pids = cluster.pids()?.all();
     let (before, began) = (machine::cpu_s(&pids)?, Instant::now());
     let mut count = 0_u32;
     while began.elapsed() < length {
-        one(place).await?;
+        one(target).await?;
         count += 1;
     }
     let each = 1_000.0 / f64::from(count);
@@ -244,7 +244,7 @@ async fn half(
     })
 }
 
-fn middle(costs: &[Cost]) -> Cost {
+fn median_cost(costs: &[Cost]) -> Cost {
     Cost {
         cpu_ms: spread(costs.iter().map(|cost| cost.cpu_ms).collect()).median,
         answer_ms: spread(costs.iter().map(|cost| cost.answer_ms).collect()).median,
@@ -285,7 +285,7 @@ mod tests {
             cpu_ms,
             answer_ms: 10.0 * cpu_ms,
         });
-        let middle = middle(&costs);
-        assert_eq!((middle.cpu_ms, middle.answer_ms), (2.0, 20.0));
+        let median_cost = median_cost(&costs);
+        assert_eq!((median_cost.cpu_ms, median_cost.answer_ms), (2.0, 20.0));
     }
 }

@@ -18,7 +18,7 @@ use crate::fanout::machine;
 use crate::fanout::systems::Kind;
 
 /// How long a cluster may take to start or to stop, also with large stores, and a node to restart.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const LIFECYCLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a cluster that is no longer needed may drain before it is killed.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(15);
@@ -97,7 +97,7 @@ impl Cluster {
 
     /// Stops all nodes, which flush their stores.
     pub fn stop(&mut self) -> Result<()> {
-        self.up.close(PATIENCE).map(drop).context("stopping the cluster")
+        self.up.close(LIFECYCLE_TIMEOUT).map(drop).context("stopping the cluster")
     }
 
     /// Starts a stopped cluster again, without further flags.
@@ -145,7 +145,7 @@ impl Cluster {
     /// Kills a node, and waits until its next process is ready.
     pub async fn restart(&self, id: &str) -> Result<()> {
         let killed = self.kill(id)?;
-        poll(PATIENCE, RESTART_POLL, async || {
+        poll(LIFECYCLE_TIMEOUT, RESTART_POLL, async || {
             let node = self.node(id)?;
             ensure!(node.pid()? != killed, "{id} does not restart");
             let (status, text) = observe::get(node.observe()?, "/readyz").await?;
@@ -202,7 +202,7 @@ fn up_command(ctl: &Ctl) -> Command {
 fn launch(command: &mut Command, temp: &TempDir) -> Result<Running> {
     let log = temp.path().join("log");
     let mut up = Running::start(command.stderr(log_file(&log)?))?;
-    let served = up.wait_for_line(SERVES, PATIENCE);
+    let served = up.wait_for_line(SERVES, LIFECYCLE_TIMEOUT);
     served.with_context(|| {
         format!(
             "`throng up`: {}",

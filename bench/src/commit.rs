@@ -1,10 +1,10 @@
 //! `throng-bench commit`: write throughput in acked messages/s, interleaved with a baseline of file appends with one fsync each.
 //!
 //! The ratio shows the gain from group commit: one client is bound by round trips and fsyncs, while many share them. `--dedupe-keys`
-//! measures the cost of many stored idempotency keys ([`known`]), and `--versus` compares with etcd or older builds ([`versus`]).
+//! measures the cost of many stored idempotency keys ([`dedupe_keys`]), and `--versus` compares with etcd or older builds ([`versus`]).
 
 mod etcd;
-mod known;
+mod dedupe_keys;
 mod load;
 mod versus;
 
@@ -129,7 +129,7 @@ pub async fn run(args: CommitArgs) -> Result<Outcome> {
     }
     let clients = args.senders()?;
     if let Some(keys) = args.dedupe_keys {
-        return known::run(&args, clients, keys).await;
+        return dedupe_keys::run(&args, clients, keys).await;
     }
     let began = Instant::now();
     let (cluster, token) = (args.cluster.clone(), args.token.clone());
@@ -220,8 +220,8 @@ async fn send(load: &Load, args: &CommitArgs) -> Result<u64> {
 }
 
 /// The baseline: appends to a file with an fdatasync after each write, and returns the appends per second.
-fn synced_appends(args: &CommitArgs, folder: &Path) -> Result<f64> {
-    let path = folder.join("bench.tmp");
+fn synced_appends(args: &CommitArgs, dir: &Path) -> Result<f64> {
+    let path = dir.join("bench.tmp");
     let mut file = File::create(&path).context("creating the baseline's file")?;
     let body = vec![b'x'; args.size];
     let (began, length) = (Instant::now(), Duration::from_secs(args.seconds));

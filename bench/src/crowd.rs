@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use member::Member;
 use throng_client::{ChannelId, GroupId};
 
-use crate::fanout::load::in_turns;
+use crate::fanout::load::run_bounded;
 use crate::fanout::load::throng::Factory;
 
 /// The prefix of the group names.
@@ -30,27 +30,27 @@ pub fn on_own_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
 /// Members that connect between two rounds of keep-alive pings.
 const CHUNK: usize = 200;
 /// Members that connect between two progress messages.
-const TOLD_EVERY: usize = 10_000;
+const PROGRESS_EVERY: usize = 10_000;
 /// The ping interval of a connected member while others still connect: well below an edge's idle timeout.
 const PING_EVERY: Duration = Duration::from_secs(20);
 
 /// Connects members until there are `count`. Meanwhile those already connected are kept alive by staggered pings.
-async fn gather<F>(crowd: &mut Vec<Member>, count: usize, mut connect: impl FnMut(usize) -> F) -> Result<()>
+async fn connect_members<F>(crowd: &mut Vec<Member>, count: usize, mut connect: impl FnMut(usize) -> F) -> Result<()>
 where
     F: Future<Output = Result<Member>> + Send + 'static,
 {
-    let (mut looked, mut turn) = (Instant::now(), 0);
+    let (mut last_ping, mut turn) = (Instant::now(), 0);
     while crowd.len() < count {
         let begin = crowd.len();
-        let more = in_turns(CHUNK.min(count - begin), |number| connect(begin + number)).await?;
+        let more = run_bounded(CHUNK.min(count - begin), |number| connect(begin + number)).await?;
         crowd.extend(more);
-        let share = looked.elapsed().div_duration_f64(PING_EVERY).min(1.0);
-        looked = Instant::now();
+        let share = last_ping.elapsed().div_duration_f64(PING_EVERY).min(1.0);
+        last_ping = Instant::now();
         for _ in 0..(crowd.len() as f64 * share).ceil() as usize {
             turn = (turn + 1) % crowd.len();
             crowd[turn].ping().await?;
         }
-        if crowd.len().is_multiple_of(TOLD_EVERY) {
+        if crowd.len().is_multiple_of(PROGRESS_EVERY) {
             eprintln!("{} connected", crowd.len());
         }
     }
@@ -61,7 +61,7 @@ where
 async fn groups(factory: &Factory, count: usize) -> Result<Vec<String>> {
     let owner = factory.client("owner").await?;
     let names: Vec<String> = (0..count).map(|number| format!("{GROUP}-{number}")).collect();
-    in_turns(count, |number| {
+    run_bounded(count, |number| {
         let (owner, name) = (owner.clone(), names[number].clone());
         async move {
             let (group, channel) = (GroupId::new(&name)?, ChannelId::new(CHANNEL)?);

@@ -87,7 +87,7 @@ pub fn run(args: &FanoutArgs) -> Result<Outcome> {
     }
     let (mut samples, mut void_runs) = (Vec::new(), 0);
     for round in 0..args.rounds as usize {
-        for turn in turns(round, systems.len()) {
+        for turn in round_order(round, systems.len()) {
             let (system, program) = &systems[turn];
             let run = || measure(*system, program, &scenario, round, &halves);
             let sample = undisturbed(run, args.foreign_max, &mut void_runs)?;
@@ -105,8 +105,8 @@ pub fn run(args: &FanoutArgs) -> Result<Outcome> {
         wall_s: began.elapsed().as_secs_f64(),
         ..Report::new(&scenario, &kinds, &samples)
     };
-    if let Some(folder) = &args.out {
-        keep(folder, &scenario, &report, &samples)?;
+    if let Some(dir) = &args.out {
+        write_results(dir, &scenario, &report, &samples)?;
     }
     Outcome::new(&report, Findings::of(&report.failures))
 }
@@ -125,7 +125,7 @@ impl FanoutArgs {
 }
 
 /// The order of the subjects in a round. It alternates (A B … B A), so that drift over time affects all subjects equally.
-pub fn turns(round: usize, count: usize) -> impl Iterator<Item = usize> {
+pub fn round_order(round: usize, count: usize) -> impl Iterator<Item = usize> {
     (0..count).map(move |place| {
         if round.is_multiple_of(2) {
             place
@@ -264,12 +264,12 @@ fn step<T: DeserializeOwned>(load: &mut Running, command: &str) -> Result<T> {
     serde_json::from_str(&line).with_context(|| format!("the load printed `{line}`"))
 }
 
-fn keep(folder: &Path, scenario: &Scenario, report: &Report, samples: &[Sample]) -> Result<()> {
-    std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
+fn write_results(dir: &Path, scenario: &Scenario, report: &Report, samples: &[Sample]) -> Result<()> {
+    std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     let whole = serde_json::json!({ "report": report, "samples": samples });
     let (raw, page) = (
-        folder.join(format!("{}.json", scenario.name())),
-        folder.join(format!("{}.html", scenario.name())),
+        dir.join(format!("{}.json", scenario.name())),
+        dir.join(format!("{}.html", scenario.name())),
     );
     std::fs::write(&raw, serde_json::to_vec_pretty(&whole)?)
         .with_context(|| format!("writing {}", raw.display()))?;

@@ -3,7 +3,7 @@
 //! The points are measured in turns. A model with four coefficients is fitted to all but one, must predict the held-out one, and is
 //! projected to one and ten million clients. Comparisons with peers are the job of `fanout`.
 
-mod law;
+mod model;
 mod plot;
 
 use std::fmt;
@@ -13,7 +13,7 @@ use std::str::FromStr;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::Serialize;
 
-use self::law::{Law, Load, Projection};
+use self::model::{Model, Load, Projection};
 use crate::cluster::Program;
 use crate::fanout::machine::Halves;
 use crate::fanout::report::{Report, Row, Sample};
@@ -140,7 +140,7 @@ struct Measured {
 struct Growth {
     points: Vec<Measured>,
     held_out: Measured,
-    law: Law,
+    law: Model,
     /// The relative error for the held-out point: measured ÷ predicted − 1.
     held_out_error: f64,
     /// Among the single-group points, the CPU time per delivery of the largest audience relative to the smallest.
@@ -159,7 +159,7 @@ pub fn run(args: &GrowthArgs) -> Result<Outcome> {
     let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); points.len()];
     let mut void_runs = 0;
     for round in 0..args.rounds as usize {
-        for turn in crate::fanout::turns(round, points.len()) {
+        for turn in crate::fanout::round_order(round, points.len()) {
             let scenario = points[turn].scenario(args.size as usize, args.seconds);
             let run = || crate::fanout::measure(Kind::Throng, &program, &scenario, round, &halves);
             let sample = crate::fanout::undisturbed(run, args.foreign_max, &mut void_runs)?;
@@ -174,17 +174,17 @@ pub fn run(args: &GrowthArgs) -> Result<Outcome> {
             samples[turn].push(sample);
         }
     }
-    let growth = judge(args, &points, &samples)?;
-    if let Some(folder) = &args.out {
-        std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
+    let growth = evaluate(args, &points, &samples)?;
+    if let Some(dir) = &args.out {
+        std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
         let whole = serde_json::json!({ "growth": growth, "samples": samples });
-        std::fs::write(folder.join("growth.json"), serde_json::to_vec_pretty(&whole)?)?;
-        std::fs::write(folder.join("growth.html"), plot::page(&growth))?;
+        std::fs::write(dir.join("growth.json"), serde_json::to_vec_pretty(&whole)?)?;
+        std::fs::write(dir.join("growth.html"), plot::page(&growth))?;
     }
     Outcome::new(&growth, Findings::of(&growth.failures))
 }
 
-fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result<Growth> {
+fn evaluate(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result<Growth> {
     let mut failures = Vec::new();
     let mut measured = Vec::new();
     for (&point, samples) in points.iter().zip(samples) {
@@ -213,7 +213,7 @@ fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result
         .filter(|one| one.load_share <= LOAD_SHARE_MAX)
         .map(|one| (one.load, one.busy_cpus))
         .collect();
-    let law = Law::fit(&known).context("the points are too similar to fit the model")?;
+    let law = Model::fit(&known).context("the points are too similar to fit the model")?;
     let predicted = |one: Measured| Measured {
         predicted_cpus: law.cpus(&one.load),
         ..one
@@ -320,7 +320,7 @@ impl fmt::Display for Growth {
              the edges, {:.0} GiB, {:.3} MB/s of core egress",
                 one.messages_per_s,
                 one.edges,
-                law::EDGE_CONNECTIONS,
+                model::EDGE_CONNECTIONS,
                 one.edge_cpus,
                 one.gib,
                 one.core_egress_bytes_per_s / 1e6
@@ -365,7 +365,7 @@ mod tests {
         };
         let mut samples: Vec<Vec<Sample>> = points.iter().map(|point| vec![run(point)]).collect();
         samples[0][0].seen.expected = 1;
-        let failures = judge(&args, &points, &samples).unwrap().failures.join("\n");
+        let failures = evaluate(&args, &points, &samples).unwrap().failures.join("\n");
         assert!(failures.contains("0 of 1 deliveries"), "{failures}");
         assert!(
             !failures.contains("peer") && !failures.contains("to publish"),

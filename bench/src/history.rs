@@ -4,7 +4,7 @@
 //! message and scrolls back. The edges serve the same reads in alternating order, and the core's idle CPU time is subtracted. Before that,
 //! all readers open a cold channel at once. Afterwards, the caching edge is killed to test its disk cache.
 
-mod places;
+mod corpus;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -20,11 +20,11 @@ use throng_harness::cluster_file::Node;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use self::places::{Place, Places};
+use self::corpus::{Place, Corpus};
 use crate::cluster::{Cluster, Program};
-use crate::fanout::load::in_turns;
+use crate::fanout::load::run_bounded;
 use crate::fanout::load::throng::Factory;
-use crate::fanout::{machine, turns};
+use crate::fanout::{machine, round_order};
 use crate::report::{Findings, Outcome};
 
 /// The thresholds for the four ratios of [`Report`].
@@ -115,26 +115,26 @@ struct PageBytes {
 
 pub async fn run(args: HistoryArgs) -> Result<Outcome> {
     let began = Instant::now();
-    let places = Arc::new(match &args.trace {
-        Some(trace) => Places::of_trace(trace, args.messages as usize)?,
-        None => Places::made_up(args.messages as usize),
+    let corpus = Arc::new(match &args.trace {
+        Some(trace) => Corpus::of_trace(trace, args.messages as usize)?,
+        None => Corpus::synthetic(args.messages as usize),
     });
     let cluster = args.program.start(&["--edges", "2"])?;
     let factory = Arc::new(cluster.factory(2 * args.clients as usize)?);
-    let [keeps, keeps_nothing] = [0, 1].map(|index| cluster.edges[index].clone());
+    let [cached, uncached] = [0, 1].map(|index| cluster.edges[index].clone());
     let on_disk = format!(
         "folder = {:?}\ndisk_bytes = 268435456\n",
         cluster.dir().join("pages")
     );
-    configure(&cluster, &keeps, &on_disk).await?;
-    configure(&cluster, &keeps_nothing, "memory_bytes = 0\n").await?;
+    configure(&cluster, &cached, &on_disk).await?;
+    configure(&cluster, &uncached, "memory_bytes = 0\n").await?;
     let cores = cluster.pids()?.cores;
     let group = GroupId::new("community")?;
     let cold = ChannelId::new("nobody-has-read-it")?;
-    write(&factory, &group, &places, &cold).await?;
+    write(&factory, &group, &corpus, &cold).await?;
     let crowds = [
-        crowd(&factory, &group, keeps, args.clients).await?,
-        crowd(&factory, &group, keeps_nothing, args.clients).await?,
+        crowd(&factory, &group, cached, args.clients).await?,
+        crowd(&factory, &group, uncached, args.clients).await?,
     ];
 
     let core_reads_per_page = open_at_once(&crowds[0], &cluster, &group, &cold).await?;
@@ -144,8 +144,8 @@ pub async fn run(args: HistoryArgs) -> Result<Outcome> {
 
     let (mut readings, mut bytes, mut core_bytes) = ([Reading::default(); 2], 0, 0);
     for round in 0..args.rounds {
-        for turn in turns(round as usize, 2) {
-            let drawn = places.draw(
+        for turn in round_order(round as usize, 2) {
+            let drawn = corpus.draw(
                 &mut StdRng::seed_from_u64(args.seed + u64::from(round)),
                 args.clients as usize,
             );
@@ -161,12 +161,12 @@ pub async fn run(args: HistoryArgs) -> Result<Outcome> {
             }
         }
     }
-    let disk_ratio_after_restart = restart(&cluster, &crowds[0], &group, &places, &args).await?;
+    let disk_ratio_after_restart = restart(&cluster, &crowds[0], &group, &corpus, &args).await?;
     let [with_cache, without] = readings;
     let report = Report {
         clients: args.clients,
-        channels: places.channels(),
-        messages: places.len(),
+        channels: corpus.channels(),
+        messages: corpus.len(),
         with_cache,
         without,
         edge_bytes_ratio: 1.0 - core_bytes as f64 / bytes as f64,
@@ -201,24 +201,24 @@ async fn page_bytes(edge: &Node) -> Result<PageBytes> {
 async fn write(
     factory: &Arc<Factory>,
     group: &GroupId,
-    places: &Arc<Places>,
+    corpus: &Arc<Corpus>,
     cold: &ChannelId,
 ) -> Result<()> {
     let owner = factory.client("owner").await?;
     owner.create_group(group).await?;
     owner.create_channel(group, cold).await?;
-    for channel in places.names() {
+    for channel in corpus.names() {
         owner.create_channel(group, channel).await?;
     }
     owner.close().await;
     let mut writing = JoinSet::new();
     for writer in 0..WRITERS {
-        let (factory, places) = (Arc::clone(factory), Arc::clone(places));
+        let (factory, corpus) = (Arc::clone(factory), Arc::clone(corpus));
         let (group, cold) = (group.clone(), cold.clone());
         writing.spawn(async move {
             let client = factory.client(&format!("writer-{writer}")).await?;
             client.join(&group).await?;
-            for (channel, bytes) in places.messages().skip(writer).step_by(WRITERS) {
+            for (channel, bytes) in corpus.messages().skip(writer).step_by(WRITERS) {
                 client.send(&group, channel, "x".repeat(bytes)).await?;
             }
             for _ in (writer..COLD).step_by(WRITERS) {
@@ -236,7 +236,7 @@ async fn write(
 
 /// Connects `count` members to an edge.
 async fn crowd(factory: &Arc<Factory>, group: &GroupId, edge: Node, count: u32) -> Result<Crowd> {
-    let clients = in_turns(count as usize, |number| {
+    let clients = run_bounded(count as usize, |number| {
         let (factory, group, addr) = (Arc::clone(factory), group.clone(), edge.addr.clone());
         async move {
             let client = factory.client_at(&format!("reader-{number}"), addr).await?;
@@ -276,11 +276,11 @@ async fn open_at_once(crowd: &Crowd, cluster: &Cluster, group: &GroupId, cold: &
 async fn read(
     clients: &[Client],
     group: &GroupId,
-    places: Vec<Place>,
+    starts: Vec<Place>,
     pages: u32,
 ) -> Result<(Vec<f64>, u64)> {
     let mut reading = JoinSet::new();
-    for (client, place) in clients.iter().zip(places) {
+    for (client, place) in clients.iter().zip(starts) {
         let (client, group) = (client.clone(), group.clone());
         reading.spawn(async move {
             let (mut took, mut entries) = (Vec::new(), 0);
@@ -323,11 +323,11 @@ async fn restart(
     cluster: &Cluster,
     crowd: &Crowd,
     group: &GroupId,
-    places: &Places,
+    corpus: &Corpus,
     args: &HistoryArgs,
 ) -> Result<f64> {
     cluster.restart(&crowd.edge.id).await?;
-    let drawn = places.draw(&mut StdRng::seed_from_u64(args.seed), args.clients as usize);
+    let drawn = corpus.draw(&mut StdRng::seed_from_u64(args.seed), args.clients as usize);
     read(&crowd.clients, group, drawn, args.pages)
         .await
         .context("after a restart")?;

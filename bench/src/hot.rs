@@ -18,7 +18,7 @@ use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::message::SubscribeOptions;
 
 use crate::cluster::Cluster;
-use crate::fanout::load::in_turns;
+use crate::fanout::load::run_bounded;
 use crate::fanout::load::throng::Factory;
 use crate::fanout::load::wire::{self, Place, Sink};
 
@@ -63,7 +63,7 @@ impl Stage {
         options: Option<SubscribeOptions>,
     ) -> Result<Vec<wire::Client>> {
         eprintln!("connecting {} x {role}", sinks.len());
-        in_turns(sinks.len(), |number| {
+        run_bounded(sinks.len(), |number| {
             let (factory, place) = (Arc::clone(&self.factory), self.place.clone());
             let sink = Arc::clone(&sinks[number]);
             async move { factory.wire_client(role, number, place, options, sink).await }

@@ -70,6 +70,6 @@ pub async fn run(mut args: InboxArgs) -> Result<Outcome> {
     }
     // Last, because a feed outlives its subscription.
     report.latency = groups::latency(&stage, args.messages).await?;
-    report.judge();
+    report.evaluate();
     Outcome::new(&report, Findings::of(&report.broken))
 }

@@ -181,7 +181,7 @@ fn decode(rounds: u64) -> Result<()> {
 }
 
 /// The entry of a round.
-fn said(round: u64, sender: &UserId) -> Entry {
+fn feed_entry(round: u64, sender: &UserId) -> Entry {
     Entry {
         seq: Seq(round),
         ts: Ts(round),
@@ -232,7 +232,7 @@ fn fanout(rounds: u64) -> Result<()> {
     let (mut due, mut copies) = (Vec::new(), Copies::own());
     for round in 1..=rounds {
         effects.clear();
-        channel.on_batch(epoch, Seq(round - 1), &[said(round, &sender)], &mut effects);
+        channel.on_batch(epoch, Seq(round - 1), &[feed_entry(round, &sender)], &mut effects);
         let Some(Effect::News { worker }) = effects.first().copied() else {
             anyhow::bail!("the worker was not notified: {effects:?}");
         };
@@ -270,8 +270,8 @@ fn ping(rounds: u64) -> Result<()> {
         opens: Vec::new(),
         capabilities: false,
     };
-    hear(&mut session, &Message::from(hello).encode())?;
-    hear(&mut session, &Message::from(authenticate).encode())?;
+    receive(&mut session, &Message::from(hello).encode())?;
+    receive(&mut session, &Message::from(authenticate).encode())?;
     session.authenticated(
         0,
         Welcome {
@@ -289,13 +289,13 @@ fn ping(rounds: u64) -> Result<()> {
     );
     while session.poll_transmit().is_some() {}
     for round in 0..rounds {
-        hear(&mut session, &Message::from(Ping { nonce: round }).encode())?;
+        receive(&mut session, &Message::from(Ping { nonce: round }).encode())?;
         anyhow::ensure!(session.poll_transmit().is_some(), "a ping is answered");
     }
     Ok(())
 }
 
-fn hear(session: &mut ServerSession, frame: &Bytes) -> Result<()> {
+fn receive(session: &mut ServerSession, frame: &Bytes) -> Result<()> {
     let mut stream = BytesMut::from(&frame[..]);
     if let Some(frame) = frame::decode(&mut stream)? {
         session.handle_frame(0, &frame);

@@ -14,7 +14,7 @@ use throng_protocol::message::Message;
 use tokio::task::JoinSet;
 
 use crate::cluster::Program;
-use crate::fanout::load::in_turns;
+use crate::fanout::load::run_bounded;
 use crate::fanout::load::throng::Factory;
 use crate::report::{Findings, Outcome};
 
@@ -183,7 +183,7 @@ fn group(number: u32) -> Result<GroupId> {
 /// Creates the groups and their channels.
 async fn fill(factory: &Factory, args: &ListArgs) -> Result<Vec<(GroupId, ChannelId)>> {
     let client = factory.client("owner").await?;
-    let making = in_turns(args.groups as usize, |number| {
+    let making = run_bounded(args.groups as usize, |number| {
         let (client, channels) = (client.clone(), args.channels);
         async move {
             let (group, mut made) = (group(number.try_into()?)?, Vec::new());

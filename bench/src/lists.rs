@@ -77,7 +77,7 @@ pub fn run(args: &ListsArgs) -> Result<Outcome> {
         }
         report.baseline = Some(Baseline::new(played, error));
     }
-    report.judge(args);
+    report.evaluate(args);
     Outcome::new(&report, report.findings.clone())
 }
 

@@ -67,7 +67,7 @@ pub fn run(args: &MembersArgs) -> Result<Outcome> {
         let measured = on_own_runtime(measure_baseline(old.binary.path(), names, &mut report.stages));
         measured.context("measuring the baseline")?;
     }
-    report.judge();
+    report.evaluate();
     Outcome::new(&report, Findings::of(&report.broken))
 }
 

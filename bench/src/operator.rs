@@ -17,7 +17,7 @@ use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 /// The timeout of a request to one node.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request is retried in search of the leader.
-const PATIENCE: Duration = Duration::from_secs(30);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Numbers from here on are never issued to users.
 const FIRST_NUMBER: u64 = 1 << 50;
 
@@ -41,8 +41,8 @@ pub struct Operator {
 
 impl Operator {
     /// Reads the addresses and certificates from the cluster's directory.
-    pub fn of(folder: &Path) -> Result<Self> {
-        let file = ClusterFile::read(folder)?;
+    pub fn of(dir: &Path) -> Result<Self> {
+        let file = ClusterFile::read(dir)?;
         let [ca, cert, key] = ["ca.pem", "admin.pem", "admin.key"].map(|name| file.tls.join(name));
         let tls = ClusterTls::load(&ca, &cert, &key, &file.cluster)?;
         let endpoint = ClusterEndpoint::bind(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), &tls)?;
@@ -105,7 +105,7 @@ impl Operator {
 
     /// Tries the nodes in turn until the leader of the request's shard replies.
     async fn ask(&self, request: &Request) -> Result<Reply> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + LEADER_TIMEOUT;
         let mut last = String::new();
         while Instant::now() < until {
             for (id, addr) in &self.nodes {

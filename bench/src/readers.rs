@@ -14,7 +14,7 @@ use throng_harness::cluster_file::Node;
 use tokio::task::JoinSet;
 
 use crate::cluster::Program;
-use crate::fanout::load::in_turns;
+use crate::fanout::load::run_bounded;
 use crate::fanout::load::throng::Factory;
 use crate::fanout::load::wire::Place;
 use crate::report::{Findings, Outcome};
@@ -103,7 +103,7 @@ async fn connect(
     readers: u32,
     messages: u32,
 ) -> Result<JoinSet<Result<u64>>> {
-    let subscribed = in_turns(readers as usize, |number| {
+    let subscribed = run_bounded(readers as usize, |number| {
         let (factory, place) = (Arc::clone(factory), place.clone());
         async move {
             let client = factory.client(&format!("reader-{number}")).await?;

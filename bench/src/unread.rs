@@ -4,11 +4,11 @@
 //! function as a node. Network, Raft log and quorum are left out, since their cost does not depend on a channel's length. The run also
 //! compares the writes per message in a group of two and in one of a million.
 
-mod asking;
+mod queries;
 mod groups;
 mod replica;
 mod size;
-mod talk;
+mod generator;
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ use throng_protocol::placement::Plane;
 use throng_raft_store::{NodeStore, StoreOptions};
 use throng_state::query;
 
-use asking::{Answers, Asked, Cost, Read};
+use queries::{QueryStats, QueryTarget, Cost, Read};
 use groups::{BEGIN_MS, CREATOR, Groups};
 use replica::Replica;
 use size::{BySize, GroupSize, Written};
-use talk::Talk;
+use generator::Generator;
 
 use crate::report::{Findings, Outcome};
 
@@ -43,7 +43,7 @@ const SENDERS: u64 = 1_000;
 /// Entries per apply batch, as on a replica that is catching up.
 const BATCH: usize = 10_000;
 /// Batches between two progress messages.
-const TOLD_EVERY: u64 = 100;
+const PROGRESS_EVERY: u64 = 100;
 /// The message shards: one for both channels, and one for each group of the size comparison.
 const SHARDS: [ShardId; 3] = [ShardId(101), ShardId(102), ShardId(103)];
 
@@ -94,8 +94,8 @@ struct Report {
 
 pub async fn run(args: UnreadArgs) -> Result<Outcome> {
     let began = Instant::now();
-    let folder = tempfile::tempdir().context("creating a directory")?;
-    let node = NodeStore::open(&folder.path().join("store"), &StoreOptions::default())?;
+    let dir = tempfile::tempdir().context("creating a directory")?;
+    let node = NodeStore::open(&dir.path().join("store"), &StoreOptions::default())?;
     let mut groups = Groups::begin(&node).await?;
     let group_size = size::measure(&node, &mut groups, [SHARDS[1], SHARDS[2]], args.members).await?;
     eprintln!(
@@ -123,11 +123,11 @@ pub async fn run(args: UnreadArgs) -> Result<Outcome> {
     let large = many.run(&mut groups, &group, &mut shard).await?;
     let fill_s = filling.elapsed().as_secs_f64();
     eprintln!("{} messages after {fill_s:.0} s more", args.messages);
-    let channels = [small, large].map(|talk| Asked {
-        channel: talk.channel,
-        epoch: talk.epoch,
-        claims: talk.reader(),
-        recount: talk.recount(),
+    let channels = [small, large].map(|generator| QueryTarget {
+        channel: generator.channel,
+        epoch: generator.epoch,
+        claims: generator.reader(),
+        recount: generator.recount(),
     });
     let [read, joined] = ask(&args, &shard, &channels)?;
     let answers = || read.iter().chain(&joined);
@@ -139,7 +139,7 @@ pub async fn run(args: UnreadArgs) -> Result<Outcome> {
         joined: Comparison::of(&joined),
         records_ratio_max: RECORDS_RATIO_MAX,
         p50_us_max: P50_US_MAX,
-        checked: answers().map(Answers::count).sum(),
+        checked: answers().map(QueryStats::count).sum(),
         wrong: answers().map(|answers| answers.wrong).sum(),
         group_size,
         wall_s: began.elapsed().as_secs_f64(),
@@ -158,38 +158,38 @@ struct Filling {
 
 impl Filling {
     /// Creates the channel, applies generated entries until it has `messages` messages, and waits until they are on disk.
-    async fn run(&self, groups: &mut Groups, group: &GroupId, shard: &mut Replica) -> Result<Talk> {
+    async fn run(&self, groups: &mut Groups, group: &GroupId, shard: &mut Replica) -> Result<Generator> {
         let channel = groups.create_channel(group, self.name, shard).await?;
         let numbers = (CREATOR.0..=SENDERS).map(UserNumber);
         let grants = numbers.map(|number| groups.grant(group, number));
         let grants: Arc<[_]> = grants.collect::<Result<_>>()?;
         let ends = query::channel_head(shard.reader(), channel)?;
         let ends = ends.context("the channel was not opened")?;
-        let mut talk = Talk::begin(self.seed, channel, ends.epoch, grants, self.begin_ms);
+        let mut generator = Generator::begin(self.seed, channel, ends.epoch, grants, self.begin_ms);
         let mut batches = 0_u64;
-        while talk.messages() < self.messages {
-            let more = || (talk.messages() < self.messages).then(|| talk.next());
+        while generator.messages() < self.messages {
+            let more = || (generator.messages() < self.messages).then(|| generator.next());
             shard.apply(std::iter::from_fn(more).take(BATCH)).await?;
             batches += 1;
-            if batches.is_multiple_of(TOLD_EVERY) {
-                eprintln!("{} messages", talk.messages());
+            if batches.is_multiple_of(PROGRESS_EVERY) {
+                eprintln!("{} messages", generator.messages());
             }
         }
         shard.settle().await?;
         let head = query::channel_head(shard.reader(), channel)?.map_or(0, |ends| ends.head.0);
-        let entries = talk.entries();
+        let entries = generator.entries();
         // A command that is refused leaves no entry.
         ensure!(
             head == entries,
             "{entries} entries were applied and {head} are in the log"
         );
-        Ok(talk)
+        Ok(generator)
     }
 }
 
 /// Queries both channels alternately. The result is indexed by the kind of query, and then by channel, the small one first.
-fn ask(args: &UnreadArgs, shard: &Replica, channels: &[Asked; 2]) -> Result<[[Answers; 2]; 2]> {
-    let none = || Ok::<_, anyhow::Error>([Answers::new()?, Answers::new()?]);
+fn ask(args: &UnreadArgs, shard: &Replica, channels: &[QueryTarget; 2]) -> Result<[[QueryStats; 2]; 2]> {
+    let none = || Ok::<_, anyhow::Error>([QueryStats::new()?, QueryStats::new()?]);
     let mut answers = [none()?, none()?];
     let mut random = StdRng::seed_from_u64(args.seed);
     for round in 0..args.asks {
@@ -204,7 +204,7 @@ fn ask(args: &UnreadArgs, shard: &Replica, channels: &[Asked; 2]) -> Result<[[An
 }
 
 impl Comparison {
-    fn of([small, large]: &[Answers; 2]) -> Self {
+    fn of([small, large]: &[QueryStats; 2]) -> Self {
         let (small, large) = (small.cost(), large.cost());
         Self {
             small,

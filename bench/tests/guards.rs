@@ -75,10 +75,10 @@ fn the_hot_kernels_stay_within_their_recorded_instruction_counts() {
         ));
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let (mut found, mut risen) = (BTreeMap::new(), Vec::new());
     for (kernel, before) in &stored.kernels {
-        let of = |rounds| instructions(kernel, rounds, &folder.path().join(kernel));
+        let of = |rounds| instructions(kernel, rounds, &dir.path().join(kernel));
         let [short, long] = ROUNDS.map(of);
         let now = (long - short) as f64 / (ROUNDS[1] - ROUNDS[0]) as f64;
         if now > before * (1.0 + RISE_MAX) {
@@ -101,8 +101,8 @@ fn every_kernel_has_a_recorded_count_and_an_unknown_one_is_rejected() {
         .output()
         .unwrap();
     assert_eq!(run.status.code(), Some(2));
-    let said = String::from_utf8_lossy(&run.stderr).into_owned();
-    let (_, known) = said.split_once("[possible values: ").unwrap();
+    let stderr = String::from_utf8_lossy(&run.stderr).into_owned();
+    let (_, known) = stderr.split_once("[possible values: ").unwrap();
     let (known, _) = known.split_once(']').unwrap();
     let mut known: Vec<&str> = known.split(", ").collect();
     known.sort_unstable();

@@ -30,16 +30,16 @@ pub struct Cluster {
     members: Vec<Running>,
     clients: Vec<SocketAddr>,
     ca: PathBuf,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Cluster {
     /// Starts the members, without waiting until they are available.
     pub fn start(program: &Path) -> Result<Self> {
-        let folder = tempfile::tempdir().context("creating a directory")?;
-        let leaf = DevCa::open(&folder.path().join("tls"))?.server("etcd", &[])?;
-        let places = free_ports(2 * MEMBERS)?;
-        let (peers, clients) = places.split_at(MEMBERS);
+        let dir = tempfile::tempdir().context("creating a directory")?;
+        let leaf = DevCa::open(&dir.path().join("tls"))?.server("etcd", &[])?;
+        let addrs = free_ports(2 * MEMBERS)?;
+        let (peers, clients) = addrs.split_at(MEMBERS);
         let all: Vec<String> = peers
             .iter()
             .enumerate()
@@ -49,10 +49,10 @@ impl Cluster {
             members: Vec::new(),
             clients: clients.to_vec(),
             ca: leaf.ca.clone(),
-            _folder: folder,
+            _dir: dir,
         };
         for (number, (peer, client)) in peers.iter().zip(clients).enumerate() {
-            let data = cluster._folder.path().join(format!("m{number}"));
+            let data = cluster._dir.path().join(format!("m{number}"));
             let mut command = member(program, &leaf, *peer, *client);
             command
                 .args([
@@ -74,15 +74,15 @@ impl Cluster {
 
     /// Waits until all members are available, and returns `count` writers that share one connection to each.
     pub async fn writers(&self, count: usize, body: &Bytes) -> Result<Vec<Putter>> {
-        let (tls, mut ways) = (Tls::new(&self.ca)?.speaking(b"h2"), Vec::new());
+        let (tls, mut conns) = (Tls::new(&self.ca)?.with_alpn(b"h2"), Vec::new());
         for addr in &self.clients {
-            let open = async || timeout(ANSWER_TIMEOUT, Way::open(&tls, *addr)).await?;
-            let way = poll(START_TIMEOUT, Duration::from_millis(100), open).await;
-            ways.push(way.context("etcd does not answer")?);
+            let open = async || timeout(ANSWER_TIMEOUT, Connection::open(&tls, *addr)).await?;
+            let conn = poll(START_TIMEOUT, Duration::from_millis(100), open).await;
+            conns.push(conn.context("etcd does not answer")?);
         }
-        let (ways, turns) = (Arc::new(ways), Arc::new(AtomicU64::new(0)));
+        let (conns, turns) = (Arc::new(conns), Arc::new(AtomicU64::new(0)));
         let putter = |_| Putter {
-            ways: Arc::clone(&ways),
+            conns: Arc::clone(&conns),
             turns: Arc::clone(&turns),
             body: body.clone(),
         };
@@ -123,12 +123,12 @@ fn member(program: &Path, leaf: &LeafFiles, peer: SocketAddr, client: SocketAddr
 const SMALL_FRAMES_BYTES: usize = 1024 * 1024;
 
 /// A connection to one member.
-struct Way {
+struct Connection {
     requests: SendRequest<Bytes>,
     put: String,
 }
 
-impl Way {
+impl Connection {
     async fn open(tls: &Tls, addr: SocketAddr) -> Result<Self> {
         let stream = tls.over(Tls::tcp(addr).await?).await?;
         let (requests, connection) = Builder::new()
@@ -136,13 +136,13 @@ impl Way {
             .handshake(stream)
             .await?;
         tokio::spawn(connection);
-        let way = Self {
+        let conn = Self {
             requests,
             put: format!("https://{addr}/etcdserverpb.KV/Put"),
         };
         // Fails until the members have elected a leader.
-        way.call(frame(b"first", b"")).await?;
-        Ok(way)
+        conn.call(frame(b"first", b"")).await?;
+        Ok(conn)
     }
 
     async fn call(&self, message: Bytes) -> Result<()> {
@@ -173,7 +173,7 @@ impl Way {
 /// Puts a new key each time.
 #[derive(Clone)]
 pub struct Putter {
-    ways: Arc<Vec<Way>>,
+    conns: Arc<Vec<Connection>>,
     turns: Arc<AtomicU64>,
     body: Bytes,
 }
@@ -181,8 +181,8 @@ pub struct Putter {
 impl Writer for Putter {
     async fn write(&mut self) -> Result<()> {
         let turn = self.turns.fetch_add(1, Ordering::Relaxed);
-        let way = &self.ways[usize::try_from(turn)? % self.ways.len()];
-        way.call(frame(format!("bench/{turn}").as_bytes(), &self.body))
+        let conn = &self.conns[usize::try_from(turn)? % self.conns.len()];
+        conn.call(frame(format!("bench/{turn}").as_bytes(), &self.body))
             .await
     }
 }

@@ -18,8 +18,8 @@ use super::load::drive;
 use super::{CommitArgs, Load, connect, etcd};
 use crate::cluster::{Cluster, Pids};
 use crate::fanout::report::Skipped;
-use crate::fanout::systems::found;
-use crate::fanout::turns;
+use crate::fanout::systems::find_binary;
+use crate::fanout::round_order;
 use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Load before each measurement, to warm up caches and connections.
@@ -116,7 +116,7 @@ pub async fn run(args: &CommitArgs) -> Result<Outcome> {
     let (mut systems, mut skipped) = (vec![System::start(OURS, &ours, args).await?], Vec::new());
     for peer in &args.versus {
         let name = peer.to_string();
-        match (peer, found("etcd")) {
+        match (peer, find_binary("etcd")) {
             (Peer::Etcd, Err(reason)) => skipped.push(Skipped { system: name, reason }),
             _ => systems.push(System::start(&name, peer, args).await?),
         }
@@ -124,10 +124,10 @@ pub async fn run(args: &CommitArgs) -> Result<Outcome> {
     let names: Vec<String> = systems.iter().map(|system| system.name.clone()).collect();
     let mut samples = Vec::new();
     for round in 0..args.rounds {
-        for place in 0..args.clients.len() {
-            for turn in turns(round, systems.len()) {
+        for index in 0..args.clients.len() {
+            for turn in round_order(round, systems.len()) {
                 let system = &mut systems[turn];
-                let sample = system.measure(place, args).await;
+                let sample = system.measure(index, args).await;
                 samples.push(sample.with_context(|| format!("with {}", system.name))?);
             }
         }
@@ -153,10 +153,10 @@ struct System {
     name: String,
     /// The members of etcd count as core nodes.
     pids: Pids,
-    of: Of,
+    backend: Backend,
 }
 
-enum Of {
+enum Backend {
     Throng {
         _cluster: Box<Cluster>,
         /// One load for each value of `--clients`.
@@ -177,12 +177,12 @@ impl System {
             Peer::Etcd => Self::start_etcd(args).await,
             Peer::Build(program) => Self::start_throng(program, args).await,
         };
-        let (pids, of) = started.with_context(|| format!("starting {name}"))?;
+        let (pids, backend) = started.with_context(|| format!("starting {name}"))?;
         let name = name.to_owned();
-        Ok(Self { name, pids, of })
+        Ok(Self { name, pids, backend })
     }
 
-    async fn start_throng(program: &Path, args: &CommitArgs) -> Result<(Pids, Of)> {
+    async fn start_throng(program: &Path, args: &CommitArgs) -> Result<(Pids, Backend)> {
         let cluster = Box::new(Cluster::start(program, &[])?);
         let token = cluster.factory(1)?.token("bench")?;
         let mut loads = Vec::new();
@@ -190,44 +190,44 @@ impl System {
             loads.push(connect(cluster.dir(), &token, *clients).await?);
         }
         let pids = cluster.pids()?;
-        let of = Of::Throng {
+        let backend = Backend::Throng {
             _cluster: cluster,
             loads,
             acked: 0,
         };
-        Ok((pids, of))
+        Ok((pids, backend))
     }
 
-    async fn start_etcd(args: &CommitArgs) -> Result<(Pids, Of)> {
-        let cluster = etcd::Cluster::start(&found("etcd").map_err(anyhow::Error::msg)?)?;
+    async fn start_etcd(args: &CommitArgs) -> Result<(Pids, Backend)> {
+        let cluster = etcd::Cluster::start(&find_binary("etcd").map_err(anyhow::Error::msg)?)?;
         let body = Bytes::from(vec![b'x'; args.size]);
         let mut writers = Vec::new();
         for clients in &args.clients {
             writers.push(cluster.writers(*clients, &body).await?);
         }
         let (edges, cores) = (Vec::new(), cluster.pids());
-        let of = Of::Etcd {
+        let backend = Backend::Etcd {
             _cluster: cluster,
             writers,
         };
-        Ok((Pids { edges, cores }, of))
+        Ok((Pids { edges, cores }, backend))
     }
 
     /// Takes one sample with the number of writers at this index of `--clients`.
-    async fn measure(&mut self, place: usize, args: &CommitArgs) -> Result<Sample> {
+    async fn measure(&mut self, index: usize, args: &CommitArgs) -> Result<Sample> {
         let time = Duration::from_secs(args.seconds);
         let before = self.pids.cpu_s()?;
-        let (warm_up, begun, sent) = match &mut self.of {
-            Of::Throng { loads, acked, .. } => {
-                let senders = || loads[place].senders(args.size);
+        let (warm_up, begun, sent) = match &mut self.backend {
+            Backend::Throng { loads, acked, .. } => {
+                let senders = || loads[index].senders(args.size);
                 let warm_up = drive(senders(), WARM_UP).await?;
                 let (begun, sent) = (Instant::now(), drive(senders(), time).await?);
                 *acked += warm_up.acked + sent.acked;
                 (warm_up, begun, sent)
             }
-            Of::Etcd { writers, .. } => {
-                let warm_up = drive(writers[place].clone(), WARM_UP).await?;
-                let (begun, sent) = (Instant::now(), drive(writers[place].clone(), time).await?);
+            Backend::Etcd { writers, .. } => {
+                let warm_up = drive(writers[index].clone(), WARM_UP).await?;
+                let (begun, sent) = (Instant::now(), drive(writers[index].clone(), time).await?);
                 (warm_up, begun, sent)
             }
         };
@@ -236,16 +236,16 @@ impl System {
         sleep(WRITES_LATER).await;
         let after = self.pids.cpu_s()?;
         let [edges_s, cores_s, load_s] = [0, 1, 2].map(|part| after[part] - before[part]);
-        let a_message = |seconds: f64| seconds * 1e6 / (warm_up.acked + sent.acked) as f64;
+        let per_message = |seconds: f64| seconds * 1e6 / (warm_up.acked + sent.acked) as f64;
         let sample = Sample {
             system: self.name.clone(),
-            clients: args.clients[place],
+            clients: args.clients[index],
             acked_per_s: sent.acked as f64 / took.as_secs_f64(),
             p50_ms: sent.latency_us.value_at_quantile(0.5) as f64 / 1e3,
             p99_ms: sent.latency_us.value_at_quantile(0.99) as f64 / 1e3,
-            servers_us: a_message(edges_s + cores_s),
-            edge_us: a_message(edges_s),
-            load_us: a_message(load_s),
+            servers_us: per_message(edges_s + cores_s),
+            edge_us: per_message(edges_s),
+            load_us: per_message(load_s),
         };
         eprintln!(
             "{}, {} writers: {:.0} acks/s, p50 {:.2} ms, {:.0} us of server CPU time",
@@ -256,16 +256,16 @@ impl System {
 
     /// Stops the system. For throng, it first checks that exactly the acked messages are stored.
     async fn end(self) -> Result<()> {
-        if let Of::Throng { loads, acked, .. } = &self.of {
-            let mut there = 0;
+        if let Backend::Throng { loads, acked, .. } = &self.backend {
+            let mut stored = 0;
             for load in loads {
-                there += load.stored().await?;
+                stored += load.stored().await?;
                 load.close().await;
             }
             let name = &self.name;
             ensure!(
-                there == *acked,
-                "{name}: {acked} messages were acked and {there} are stored"
+                stored == *acked,
+                "{name}: {acked} messages were acked and {stored} are stored"
             );
         }
         Ok(())

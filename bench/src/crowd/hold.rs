@@ -10,14 +10,14 @@ use serde::Serialize;
 use throng_protocol::limits::PING_INTERVAL_MS;
 use throng_protocol::session::client::ACK_DELAY_MS;
 
-use super::member::{Heard, Member};
-use super::{gather, groups};
+use super::member::{Stats, Member};
+use super::{connect_members, groups};
 use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
 use crate::report::{Findings, Outcome};
 
 /// The interval at which the load checks for due work.
-const LOOK: Duration = Duration::from_millis(10);
+const TICK: Duration = Duration::from_millis(10);
 /// How long acks and deliveries may take after the last message.
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -69,14 +69,14 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
     let (count, members) = (args.connections as usize, args.members as usize);
     let factory = Arc::new(cluster.factory(count)?);
     let names = Arc::new(groups(&factory, count.div_ceil(members)).await?);
-    let heard = Heard::new(names.len())?;
+    let stats = Stats::new(names.len())?;
     let began = Instant::now();
     let mut crowd = Vec::with_capacity(count);
-    gather(&mut crowd, count, |number| {
-        let (factory, names, heard) = (factory.clone(), names.clone(), heard.clone());
+    connect_members(&mut crowd, count, |number| {
+        let (factory, names, stats) = (factory.clone(), names.clone(), stats.clone());
         async move {
             let group = number / members;
-            Member::connect(&factory, number, &names[group..=group], group, &heard).await
+            Member::connect(&factory, number, &names[group..=group], group, &stats).await
         }
     })
     .await?;
@@ -84,25 +84,25 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
     eprintln!("{count} connected after {connected_s:.0} s");
     let Pids { edges, cores } = cluster.pids()?;
     let before = (machine::cpu_s(&edges)?, machine::cpu_s(&cores)?);
-    let sent = load(&args, &mut crowd, &heard).await?;
+    let sent = load(&args, &mut crowd, &stats).await?;
     let size_of = |group: usize| members.min(count - group * members) as u64;
     let expected = || -> u64 {
-        let groups = heard.acked.iter().enumerate();
+        let groups = stats.acked.iter().enumerate();
         groups
             .map(|(group, acked)| acked.load(Ordering::Relaxed) * size_of(group))
             .sum()
     };
-    let delivered = || heard.delivered.load(Ordering::Relaxed);
+    let delivered = || stats.delivered.load(Ordering::Relaxed);
     let until = Instant::now() + GRACE;
-    while Instant::now() < until && (heard.acked() < sent || delivered() < expected()) {
-        tokio::time::sleep(LOOK).await;
+    while Instant::now() < until && (stats.acked() < sent || delivered() < expected()) {
+        tokio::time::sleep(TICK).await;
     }
-    let late = heard.late_us.lock().clone();
+    let late = stats.late_us.lock().clone();
     let ms = |quantile| late.value_at_quantile(quantile) as f64 / 1_000.0;
-    let (acked, refused) = (heard.acked(), heard.refused.load(Ordering::Relaxed));
+    let (acked, refused) = (stats.acked(), stats.refused.load(Ordering::Relaxed));
     let report = Report {
         connections: count,
-        live: crowd.iter().filter(|member| member.lives()).count(),
+        live: crowd.iter().filter(|member| member.is_open()).count(),
         groups: names.len(),
         minutes: args.minutes,
         connected_s,
@@ -112,8 +112,8 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
         expected: expected(),
         delivered: delivered(),
         lost: sent.saturating_sub(acked + refused) + expected().saturating_sub(delivered()),
-        duplicated: heard.repeated.load(Ordering::Relaxed),
-        reordered: heard.gaps.load(Ordering::Relaxed),
+        duplicated: stats.repeated.load(Ordering::Relaxed),
+        reordered: stats.gaps.load(Ordering::Relaxed),
         delivery_p50_ms: ms(0.5),
         delivery_p99_ms: ms(0.99),
         edge_rss_bytes: machine::rss(&edges)?,
@@ -131,7 +131,7 @@ pub async fn run(args: HoldArgs) -> Result<Outcome> {
 }
 
 /// An open loop that sends, pings and acks on a fixed schedule. Returns the number of messages sent.
-async fn load(args: &HoldArgs, crowd: &mut [Member], heard: &Heard) -> Result<u64> {
+async fn load(args: &HoldArgs, crowd: &mut [Member], stats: &Stats) -> Result<u64> {
     let count = crowd.len() as u64;
     let minute = Duration::from_secs(60);
     let of_a_minute = |number: u64| minute.mul_f64(number as f64 / count as f64);
@@ -139,12 +139,12 @@ async fn load(args: &HoldArgs, crowd: &mut [Member], heard: &Heard) -> Result<u6
     let total = count * u64::from(args.minutes);
     let began = Instant::now();
     let (mut sent, mut pinged, mut acks) = (0, 0_u32, Vec::new());
-    let mut looks = tokio::time::interval(LOOK);
+    let mut ticks = tokio::time::interval(TICK);
     loop {
-        looks.tick().await;
+        ticks.tick().await;
         while sent < total && began + of_a_minute(sent) <= Instant::now() {
             let now_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
-            let body = heard.body(began + of_a_minute(sent), args.size as usize);
+            let body = stats.body(began + of_a_minute(sent), args.size as usize);
             let member = &mut crowd[usize::try_from(sent % count)?];
             member.send(sent, u64::try_from(now_ms)?, body).await?;
             sent += 1;
@@ -153,10 +153,10 @@ async fn load(args: &HoldArgs, crowd: &mut [Member], heard: &Heard) -> Result<u6
             crowd[pinged as usize % crowd.len()].ping().await?;
             pinged += 1;
         }
-        acks.append(&mut heard.unacked.lock());
+        acks.append(&mut stats.unacked.lock());
         let due = Instant::now();
         let is_due =
-            |(since, _): &(Instant, usize)| due - *since >= Duration::from_millis(ACK_DELAY_MS) - 5 * LOOK;
+            |(since, _): &(Instant, usize)| due - *since >= Duration::from_millis(ACK_DELAY_MS) - 5 * TICK;
         let first = acks.partition_point(is_due);
         for (_, number) in acks.drain(..first) {
             crowd[number].ack().await?;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde::Serialize;
 
-use super::member::{Heard, Member};
-use super::{gather, groups};
+use super::member::{Stats, Member};
+use super::{connect_members, groups};
 use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
 use crate::report::{Findings, Outcome};
@@ -63,12 +63,12 @@ pub async fn run(args: IdleArgs) -> Result<Outcome> {
     let most = sizes.last().copied().unwrap_or_default();
     let factory = std::sync::Arc::new(cluster.factory(most)?);
     let names = std::sync::Arc::new(groups(&factory, args.groups as usize).await?);
-    let heard = Heard::new(1)?;
+    let stats = Stats::new(1)?;
     let (mut crowd, mut rows): (Vec<Member>, Vec<Row>) = (Vec::new(), Vec::new());
     for size in sizes {
-        gather(&mut crowd, size, |number| {
-            let (factory, names, heard) = (factory.clone(), names.clone(), heard.clone());
-            async move { Member::connect(&factory, number, &names, 0, &heard).await }
+        connect_members(&mut crowd, size, |number| {
+            let (factory, names, stats) = (factory.clone(), names.clone(), stats.clone());
+            async move { Member::connect(&factory, number, &names, 0, &stats).await }
         })
         .await?;
         tokio::time::sleep(REST).await;
@@ -76,7 +76,7 @@ pub async fn run(args: IdleArgs) -> Result<Outcome> {
             member.ping().await?;
         }
         tokio::time::sleep(REST).await;
-        ensure!(crowd.iter().all(Member::lives), "a connection was closed");
+        ensure!(crowd.iter().all(Member::is_open), "a connection was closed");
         let Pids { edges, cores } = cluster.pids()?;
         rows.push(Row {
             connections: size,

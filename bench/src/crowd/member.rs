@@ -21,11 +21,11 @@ use crate::fanout::load::wire::Control;
 const READ_BYTES: usize = 4 * 1024;
 
 /// Only this many refusals are printed.
-const REFUSALS_TOLD: u64 = 5;
+const REFUSALS_PRINTED: u64 = 5;
 
 /// Statistics of the frames that all members have received.
 #[derive(Debug)]
-pub struct Heard {
+pub struct Stats {
     began: Instant,
     /// Acked messages, by group.
     pub acked: Vec<AtomicU64>,
@@ -41,7 +41,7 @@ pub struct Heard {
     pub late_us: Mutex<Histogram<u64>>,
 }
 
-impl Heard {
+impl Stats {
     pub fn new(groups: usize) -> Result<Arc<Self>> {
         Ok(Arc::new(Self {
             began: Instant::now(),
@@ -74,7 +74,7 @@ impl Heard {
 
     /// Counts a refusal. Only the first few are printed, since there may be tens of thousands.
     fn refused(&self, error: &Error) {
-        if self.refused.fetch_add(1, Ordering::Relaxed) < REFUSALS_TOLD {
+        if self.refused.fetch_add(1, Ordering::Relaxed) < REFUSALS_PRINTED {
             eprintln!("refused: {error:?}");
         }
     }
@@ -100,7 +100,7 @@ pub struct Member {
     writer: FrameWriter,
     group: GroupId,
     channel: ChannelNumber,
-    place: Arc<Mutex<ChannelProgress>>,
+    progress: Arc<Mutex<ChannelProgress>>,
     requests: u64,
 }
 
@@ -111,30 +111,30 @@ impl Member {
         number: usize,
         groups: &[String],
         first: usize,
-        heard: &Arc<Heard>,
+        stats: &Arc<Stats>,
     ) -> Result<Self> {
         let token = factory.token(&format!("member-{number}"))?;
         let (link, mut control) = Control::open(factory.endpoint(number), factory.edge()?, token).await?;
-        let mut places = Vec::new();
+        let mut subscribed = Vec::new();
         for group in groups {
-            places.push(
+            subscribed.push(
                 control
                     .enter(&GroupId::new(group)?, &ChannelId::new(CHANNEL)?)
                     .await?,
             );
         }
-        let &(channel, position) = places.first().context("a member needs at least one group")?;
-        let place = Arc::new(Mutex::new(ChannelProgress {
+        let &(channel, position) = subscribed.first().context("a member needs at least one group")?;
+        let progress = Arc::new(Mutex::new(ChannelProgress {
             position,
             listed: false,
         }));
         let (writer, reader) = control.split();
-        tokio::spawn(answers(reader, Arc::clone(heard), first));
+        tokio::spawn(read_responses(reader, Arc::clone(stats), first));
         let lanes = Lanes {
             number,
             channel,
-            place: Arc::clone(&place),
-            heard: Arc::clone(heard),
+            progress: Arc::clone(&progress),
+            stats: Arc::clone(stats),
         };
         tokio::spawn(read(Arc::clone(&link), Arc::new(lanes)));
         Ok(Self {
@@ -142,19 +142,19 @@ impl Member {
             writer,
             group: GroupId::new(&groups[0])?,
             channel,
-            place,
+            progress,
             // Above the request ids used for joining and subscribing.
             requests: 1_000,
         })
     }
 
     /// Whether the connection is still open.
-    pub fn lives(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         self.link.ended().is_none()
     }
 
     pub async fn ping(&mut self) -> Result<()> {
-        self.say(Ping { nonce: 0 }).await
+        self.write_message(Ping { nonce: 0 }).await
     }
 
     pub async fn send(&mut self, number: u64, now_ms: u64, body: Bytes) -> Result<()> {
@@ -171,34 +171,34 @@ impl Member {
             push_text: String::new(),
             silent: false,
         };
-        self.say(send).await
+        self.write_message(send).await
     }
 
     /// Acks all entries received so far.
     pub async fn ack(&mut self) -> Result<()> {
         let position = {
-            let mut place = self.place.lock();
-            place.listed = false;
-            place.position
+            let mut progress = self.progress.lock();
+            progress.listed = false;
+            progress.position
         };
         let channel = self.channel;
-        self.say(ClientAck { channel, position }).await
+        self.write_message(ClientAck { channel, position }).await
     }
 
-    async fn say(&mut self, message: impl Into<Message>) -> Result<()> {
+    async fn write_message(&mut self, message: impl Into<Message>) -> Result<()> {
         let message = message.into().encode();
         self.writer.write_one(message).await.context("writing")
     }
 }
 
 /// Counts the acks and refusals on the control stream until it ends.
-async fn answers(mut reader: FrameReader, heard: Arc<Heard>, group: usize) {
+async fn read_responses(mut reader: FrameReader, stats: Arc<Stats>, group: usize) {
     while let Ok(Some(frame)) = reader.next().await {
         match Message::decode(&frame) {
             Ok(Some(Message::Ack(_))) => {
-                heard.acked[group].fetch_add(1, Ordering::Relaxed);
+                stats.acked[group].fetch_add(1, Ordering::Relaxed);
             }
-            Ok(Some(Message::Error(error))) => heard.refused(&error),
+            Ok(Some(Message::Error(error))) => stats.refused(&error),
             _ => {}
         }
     }
@@ -208,8 +208,8 @@ async fn answers(mut reader: FrameReader, heard: Arc<Heard>, group: usize) {
 struct Lanes {
     number: usize,
     channel: ChannelNumber,
-    place: Arc<Mutex<ChannelProgress>>,
-    heard: Arc<Heard>,
+    progress: Arc<Mutex<ChannelProgress>>,
+    stats: Arc<Stats>,
 }
 
 async fn read(link: Arc<dyn Link>, lanes: Arc<Lanes>) {
@@ -243,28 +243,28 @@ impl Lanes {
         if deliver.channel != self.channel {
             return;
         }
-        let mut place = self.place.lock();
+        let mut progress = self.progress.lock();
         let mut previous = deliver.prev;
         for entry in &deliver.entries {
-            self.judge(&mut place.position, previous, entry.seq, &entry.body);
+            self.check_entry(&mut progress.position, previous, entry.seq, &entry.body);
             previous = entry.seq;
         }
-        place.position.epoch = deliver.epoch;
-        if !std::mem::replace(&mut place.listed, true) {
-            self.heard.unacked.lock().push((Instant::now(), self.number));
+        progress.position.epoch = deliver.epoch;
+        if !std::mem::replace(&mut progress.listed, true) {
+            self.stats.unacked.lock().push((Instant::now(), self.number));
         }
     }
 
-    fn judge(&self, position: &mut Position, previous: Seq, seq: Seq, body: &[u8]) {
+    fn check_entry(&self, position: &mut Position, previous: Seq, seq: Seq, body: &[u8]) {
         if seq <= position.seq {
-            self.heard.repeated.fetch_add(1, Ordering::Relaxed);
+            self.stats.repeated.fetch_add(1, Ordering::Relaxed);
             return;
         }
         if previous != position.seq {
-            self.heard.gaps.fetch_add(1, Ordering::Relaxed);
+            self.stats.gaps.fetch_add(1, Ordering::Relaxed);
         }
         position.seq = seq;
-        self.heard.arrived(body);
+        self.stats.arrived(body);
     }
 }
 
@@ -279,14 +279,14 @@ mod tests {
         Lanes {
             number: 7,
             channel: ChannelNumber(1),
-            place: Arc::new(Mutex::new(ChannelProgress {
+            progress: Arc::new(Mutex::new(ChannelProgress {
                 position: Position {
                     epoch: Epoch(1),
                     seq: Seq(10),
                 },
                 listed: false,
             })),
-            heard: Heard::new(1).unwrap(),
+            stats: Stats::new(1).unwrap(),
         }
     }
 
@@ -318,9 +318,9 @@ mod tests {
     }
 
     fn counts(lanes: &Lanes) -> (u64, u64, u64) {
-        let heard = &lanes.heard;
+        let stats = &lanes.stats;
         let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        (of(&heard.delivered), of(&heard.repeated), of(&heard.gaps))
+        (of(&stats.delivered), of(&stats.repeated), of(&stats.gaps))
     }
 
     #[test]
@@ -329,8 +329,8 @@ mod tests {
         lanes.received(&deliver(10, &[11, 12]));
         lanes.received(&deliver(12, &[13]));
         assert_eq!(counts(&lanes), (3, 0, 0));
-        assert_eq!(lanes.heard.unacked.lock().len(), 1);
-        assert_eq!(lanes.place.lock().position.seq, Seq(13));
+        assert_eq!(lanes.stats.unacked.lock().len(), 1);
+        assert_eq!(lanes.progress.lock().position.seq, Seq(13));
     }
 
     #[test]

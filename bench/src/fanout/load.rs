@@ -103,18 +103,18 @@ pub fn run(args: &LoadArgs) -> Result<()> {
         let meter = Meter::new(order.scenario)?;
         let connected = tokio::time::timeout(READY_TIMEOUT, ready(&order, &meter)).await;
         let mut publishers = connected.context("timed out while connecting and warming up")??;
-        say("ready")?;
+        print_line("ready")?;
         await_command("go")?;
         let sent_s = offer(&order.scenario, &meter, &mut publishers).await?;
         // The report counts the deliveries that are missing after this.
         let _ = tokio::time::timeout(GRACE, meter.complete()).await;
-        say(&serde_json::to_string(&Seen {
+        print_line(&serde_json::to_string(&Seen {
             sent_s,
             ..meter.seen()
         })?)?;
         await_command("probe")?;
         let publisher = publishers.first_mut().context("there is no publisher")?;
-        say(&serde_json::to_string(&probe(&meter, publisher).await?)?)
+        print_line(&serde_json::to_string(&probe(&meter, publisher).await?)?)
     })
 }
 
@@ -138,7 +138,7 @@ async fn probe(meter: &Meter, publisher: &mut Publisher) -> Result<f64> {
     held.context("the message after a quiet second was not delivered")
 }
 
-fn say(line: &str) -> Result<()> {
+fn print_line(line: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}")
         .and_then(|()| out.flush())
@@ -201,7 +201,7 @@ async fn offer(scenario: &Scenario, meter: &Meter, publishers: &mut [Publisher])
 }
 
 /// Runs `connect` for `0..count` with at most [`CONNECTING_MAX`] in flight, and returns the results in index order.
-pub async fn in_turns<T, F>(count: usize, mut connect: impl FnMut(usize) -> F) -> Result<Vec<T>>
+pub async fn run_bounded<T, F>(count: usize, mut connect: impl FnMut(usize) -> F) -> Result<Vec<T>>
 where
     T: Send + 'static,
     F: Future<Output = Result<T>> + Send + 'static,
@@ -229,7 +229,7 @@ mod tests {
 
     #[tokio::test]
     async fn results_are_in_index_order_although_later_ones_finish_first() {
-        let made = in_turns(100, |number| async move {
+        let made = run_bounded(100, |number| async move {
             for _ in number..100 {
                 tokio::task::yield_now().await;
             }

@@ -188,20 +188,20 @@ impl Meter {
 
     /// Waits until this many warm-up messages have reached all their subscribers.
     pub async fn warmed(&self, messages: u32) {
-        let owed = self.scenario.audience() as u64 * u64::from(messages);
-        self.reached(|counts| counts.warm >= owed).await;
+        let expected = self.scenario.audience() as u64 * u64::from(messages);
+        self.reached(|counts| counts.warm >= expected).await;
     }
 
     /// Waits until the expected number of deliveries has arrived.
     pub async fn complete(&self) {
-        let owed = self.scenario.expected();
-        self.reached(|counts| counts.delivered >= owed).await;
+        let expected = self.scenario.expected();
+        self.reached(|counts| counts.delivered >= expected).await;
     }
 
     /// Waits until the acked probe has reached all subscribers, and returns the milliseconds from its ack to its first delivery.
     pub async fn probe_held_ms(&self) -> f64 {
-        let owed = self.scenario.audience() as u64;
-        self.reached(|counts| counts.probe.count >= owed).await;
+        let expected = self.scenario.audience() as u64;
+        self.reached(|counts| counts.probe.count >= expected).await;
         self.counts.lock().probe.held_ms().unwrap_or_default()
     }
 

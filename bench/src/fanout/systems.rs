@@ -21,7 +21,7 @@ use crate::cluster::{Cluster, Pids};
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The interval between checks of whether a server listens.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A system under comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,20 +80,20 @@ impl Kind {
             Self::Throng if throng.is_file() => Ok(throng.to_owned()),
             Self::Throng => Err(format!("there is no {}; build it first", throng.display())),
             Self::Quinn | Self::QuinnFewAcks => std::env::current_exe().map_err(|error| error.to_string()),
-            Self::MosquittoQos0 | Self::MosquittoQos1 => found("mosquitto"),
-            Self::Nats => found("nats-server"),
-            Self::Centrifugo => found("centrifugo"),
+            Self::MosquittoQos0 | Self::MosquittoQos1 => find_binary("mosquitto"),
+            Self::Nats => find_binary("nats-server"),
+            Self::Centrifugo => find_binary("centrifugo"),
         }
     }
 }
 
 /// Searches for a binary in `PATH`, `/usr/sbin` (Debian's daemons) and `~/go/bin`.
-pub fn found(name: &str) -> Result<PathBuf, String> {
+pub fn find_binary(name: &str) -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
+    let dirs = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
     let go = std::env::home_dir().map(|home| home.join("go/bin"));
-    let mut places = folders.chain(go).map(|folder| folder.join(name));
-    places
+    let mut paths = dirs.chain(go).map(|dir| dir.join(name));
+    paths
         .find(|place| place.is_file())
         .ok_or_else(|| format!("{name} is not installed"))
 }
@@ -140,7 +140,7 @@ impl Server {
                 "{kind} does not start: {}",
                 std::fs::read_to_string(&log).unwrap_or_default()
             );
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(Self::Peer {
             process,
@@ -174,12 +174,12 @@ impl Server {
 fn command(
     kind: Kind,
     program: &Path,
-    folder: &Path,
+    dir: &Path,
     addr: SocketAddr,
     leaf: &LeafFiles,
 ) -> Result<(Command, Target)> {
     let configured = |template: &str, extension: &str| {
-        let path = folder.join(format!("server.{extension}"));
+        let path = dir.join(format!("server.{extension}"));
         let filled = template
             .replace("{port}", &addr.port().to_string())
             .replace("{cert}", &leaf.cert.display().to_string())
@@ -239,6 +239,6 @@ mod tests {
     fn the_error_for_a_missing_binary_names_it() {
         let reason = Kind::Throng.program(Path::new("/nowhere/throng")).unwrap_err();
         assert!(reason.contains("/nowhere/throng"));
-        assert!(found("no-such-server").unwrap_err().contains("no-such-server"));
+        assert!(find_binary("no-such-server").unwrap_err().contains("no-such-server"));
     }
 }

@@ -12,7 +12,7 @@ use throng_protocol::message::Message;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::report::{Connected, NewDevice};
-use super::stage::{BODY, PATIENCE, Stage, await_entry, next_entry};
+use super::stage::{BODY, WAIT_TIMEOUT, Stage, await_entry, next_entry};
 
 /// Concurrent calls of the Server API.
 const CALLS_MAX: usize = 64;
@@ -107,7 +107,7 @@ impl<'a> Seller<'a> {
         let (mut seen, began) = (BTreeMap::<GroupId, BTreeSet<u64>>::new(), Instant::now());
         loop {
             let wait = if report.lost > 0 {
-                PATIENCE
+                WAIT_TIMEOUT
             } else {
                 SAMPLE_INTERVAL
             };

@@ -11,7 +11,7 @@ use throng_protocol::placement::Plane;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::report::{CappedGroup, Latency, Percentiles, Writes};
-use super::stage::{BODY, CHANNEL, PATIENCE, Stage, await_entry};
+use super::stage::{BODY, CHANNEL, WAIT_TIMEOUT, Stage, await_entry};
 
 /// The messages of a burst, which are sent at once.
 const BURST: u32 = 100;
@@ -161,7 +161,7 @@ pub async fn latency(stage: &Stage, samples: u32) -> Result<Latency> {
                     .map(|()| of_inbox.push(began.elapsed()))
             },
             async {
-                let delivery = timeout(PATIENCE, subscription.recv()).await.ok().flatten();
+                let delivery = timeout(WAIT_TIMEOUT, subscription.recv()).await.ok().flatten();
                 of_subscription.push(began.elapsed());
                 delivery.context("a message does not reach a subscription")
             },

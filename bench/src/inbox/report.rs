@@ -175,7 +175,7 @@ impl CappedGroup {
 
 impl Report {
     /// Fills in `return_ratio` and `broken`.
-    pub fn judge(&mut self) {
+    pub fn evaluate(&mut self) {
         let mut require = |holds: bool, failure: String| self.broken.extend((!holds).then_some(failure));
         for seller in &self.chats {
             let Chats {
@@ -339,7 +339,7 @@ mod tests {
         (report.latency.subscriptions, report.latency.feeds) = (1, 1);
         report.chats[0].list_return.bytes = 100;
         change(&mut report);
-        report.judge();
+        report.evaluate();
         report.broken.len()
     }
 

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::chats::{Chat, Seller};
 use super::report::Cost;
-use super::stage::{PATIENCE, Stage};
+use super::stage::{WAIT_TIMEOUT, Stage};
 use crate::lists::meter::Meter;
 
 /// A connection that is silent for this long has finished its handshake and its MTU probes. Each probe follows the ack of the previous
@@ -79,7 +79,7 @@ pub async fn measure(
 async fn catch_up(inbox: &mut Inbox) -> Result<(Vec<GroupId>, InboxCursor)> {
     let mut groups = Vec::new();
     loop {
-        match timeout(PATIENCE, inbox.next())
+        match timeout(WAIT_TIMEOUT, inbox.next())
             .await
             .context("an inbox yields no cursor")??
         {

@@ -20,7 +20,7 @@ pub const CHANNEL: &str = "chat";
 pub const BODY: &str = "a line of chat that has a typical length";
 
 /// The longest wait for a delivery or a reference.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 const POLL: Duration = Duration::from_millis(10);
 
@@ -71,7 +71,7 @@ impl Stage {
 
     /// Waits until all references are stored, the journals are trimmed, and every replica has applied that.
     pub async fn settle(&self) -> Result<()> {
-        let (nodes, deadline) = (Nodes(&self.cluster), Instant::now() + PATIENCE);
+        let (nodes, deadline) = (Nodes(&self.cluster), Instant::now() + WAIT_TIMEOUT);
         nodes.settled_entries().await?;
         while self.cluster.core_total(JOURNAL_SHARDS).await? > 0 {
             ensure!(
@@ -103,6 +103,6 @@ pub async fn next_entry(inbox: &mut Inbox) -> Result<(GroupId, Entry)> {
 
 /// Waits for the entry of a message that was just sent.
 pub async fn await_entry(inbox: &mut Inbox) -> Result<()> {
-    let entry = timeout(PATIENCE, next_entry(inbox)).await;
+    let entry = timeout(WAIT_TIMEOUT, next_entry(inbox)).await;
     entry.context("a message does not reach an inbox")?.map(drop)
 }

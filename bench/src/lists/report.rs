@@ -90,15 +90,15 @@ impl Report {
     }
 
     /// Applies the thresholds to this build.
-    pub fn judge(&mut self, args: &ListsArgs) {
+    pub fn evaluate(&mut self, args: &ListsArgs) {
         let findings = &mut self.findings;
-        self.scenes.iter().for_each(|scene| scene.judge(args, findings));
+        self.scenes.iter().for_each(|scene| scene.evaluate(args, findings));
         self.bytes_ratio = bytes_ratio(&self.scenes);
         if let Some(ratio) = self.bytes_ratio {
             findings.at_most("busy: bytes relative to calm", ratio, BYTES_RATIO_MAX);
         }
         let Some(budget) = &self.budget else { return };
-        judge_lists("budget", &budget.behind, &budget.unequal, findings);
+        check_lists("budget", &budget.behind, &budget.unequal, findings);
         let budget::Bounds { at_least, at_most } = budget.peak;
         findings.at_most("budget: requests in one second", at_least as f64, PEAK_MAX as f64);
         findings.require(
@@ -115,9 +115,9 @@ impl Report {
 }
 
 impl SceneReport {
-    fn judge(&self, args: &ListsArgs, findings: &mut Findings) {
+    fn evaluate(&self, args: &ListsArgs, findings: &mut Findings) {
         let name = |figure: &str| format!("{}: {figure}", self.scene);
-        judge_lists(&self.scene.to_string(), &self.behind, &self.unequal, findings);
+        check_lists(&self.scene.to_string(), &self.behind, &self.unequal, findings);
         findings.at_most(
             &name("requests per client"),
             self.requests_per_client,
@@ -140,7 +140,7 @@ impl SceneReport {
     }
 }
 
-fn judge_lists(scene: &str, behind: &Wrong, unequal: &Wrong, findings: &mut Findings) {
+fn check_lists(scene: &str, behind: &Wrong, unequal: &Wrong, findings: &mut Findings) {
     for (wrong, fault) in [
         (behind, "do not show the events"),
         (unequal, "differ from a fresh one"),

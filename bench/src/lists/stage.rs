@@ -16,7 +16,7 @@ use super::meter::Meter;
 use super::requests::Requests;
 use super::scenes::Scene;
 use crate::cluster::Cluster;
-use crate::fanout::load::in_turns;
+use crate::fanout::load::run_bounded;
 use crate::operator::{Operator, Shards};
 
 pub const GROUP: &str = "town";
@@ -83,7 +83,7 @@ impl Stage {
             old_messages.push(send(&owner, &group, &channel, OutgoingMessage::new(BODY)).await?);
         }
         let meter = Meter::start(factory.edge()?.parse()?).await?;
-        let mut members = in_turns(clients - 1, |number| {
+        let mut members = run_bounded(clients - 1, |number| {
             let factory = Arc::clone(&factory);
             async move { Member::follow(factory.client(&client_name(number)).await?).await }
         })

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::names::Names;
 use super::{CHANNEL, GROUP, mention_all};
 use crate::cluster::Cluster;
-use crate::fanout::load::in_turns;
+use crate::fanout::load::run_bounded;
 use crate::fanout::load::wire::{self, Place, Sink};
 use crate::push::received::Received;
 
@@ -105,7 +105,7 @@ async fn connect(cluster: &Cluster, users: &[String]) -> Result<Vec<(wire::Clien
         group: GroupId::new(GROUP)?,
         channel: ChannelId::new(CHANNEL)?,
     };
-    in_turns(users.len(), |number| {
+    run_bounded(users.len(), |number| {
         let (factory, place, user) = (Arc::clone(&factory), place.clone(), users[number].clone());
         async move {
             let (counter, entries) = watch::channel(0);

@@ -49,7 +49,7 @@ pub struct Stage {
 
 impl Report {
     /// Fills `broken` and `not_judged`.
-    pub fn judge(&mut self) {
+    pub fn evaluate(&mut self) {
         let (delivery, mut findings) = (&self.delivery, Findings::default());
         findings.check(self.exact, "the group's members differ from the input");
         findings.check(
@@ -67,7 +67,7 @@ impl Report {
             );
             findings.at_most(&name, records.large as f64, max as f64);
         }
-        self.stages.iter().for_each(|stage| stage.judge(&mut findings));
+        self.stages.iter().for_each(|stage| stage.evaluate(&mut findings));
         if let [million, end] = self.stages.as_slice() {
             let max = MEMORY_RATIO_MAX * million.anonymous_bytes as f64;
             findings.at_most("bytes of anonymous memory", end.anonymous_bytes as f64, max);
@@ -98,7 +98,7 @@ impl Stage {
             .map(|baseline_s| baseline_s / self.import_s)
     }
 
-    fn judge(&self, findings: &mut Findings) {
+    fn evaluate(&self, findings: &mut Findings) {
         let name = |figure: &str| format!("{} members: {figure}", self.members);
         findings.at_most(
             &name("Raft entries each"),
@@ -207,7 +207,7 @@ mod tests {
             not_judged: Vec::new(),
         };
         change(&mut report);
-        report.judge();
+        report.evaluate();
         report.broken.len()
     }
 

@@ -48,7 +48,7 @@ pub struct Node {
     core: CoreNode,
     store: Arc<CountingStore>,
     management_shards: usize,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 /// A running engine.
@@ -63,15 +63,15 @@ pub struct Running {
 impl Node {
     /// Starts a node with the default shards in a temporary directory.
     pub async fn start() -> Result<Self> {
-        let folder = tempfile::tempdir().context("creating a directory")?;
-        let ca = DevCa::open(&folder.path().join("ca"))?;
+        let dir = tempfile::tempdir().context("creating a directory")?;
+        let ca = DevCa::open(&dir.path().join("ca"))?;
         let (endpoint, tls) = bind(&ca, PeerId::Core(ID))?;
         let config = CoreConfig {
             id: ID,
             cluster: CLUSTER.to_owned(),
             listen: endpoint.local_addr()?,
             advertise: None,
-            data: folder.path().to_owned(),
+            data: dir.path().to_owned(),
             observe: None,
             tls,
             peers: Vec::new(),
@@ -87,11 +87,11 @@ impl Node {
         };
         let shards = config.initial_map().shards.into_iter();
         let management_shards = shards.filter(|shard| shard.plane == Plane::Management).count();
-        let store = HeedStore::open(&folder.path().join("store"), MAP_BYTES)?;
+        let store = HeedStore::open(&dir.path().join("store"), MAP_BYTES)?;
         let store = Arc::new(CountingStore::new(store));
         let parts = CoreParts {
             clock: Arc::new(SystemClock),
-            store: NodeStore::over(store.clone(), &folder.path().join("spool"))?,
+            store: NodeStore::over(store.clone(), &dir.path().join("spool"))?,
             endpoint,
             observe: None,
             sweep_every: SWEEP_INTERVAL,
@@ -101,7 +101,7 @@ impl Node {
             core: CoreNode::start_on(config, parts).await?,
             store,
             management_shards,
-            _folder: folder,
+            _dir: dir,
         };
         node.core.ready().await;
         node.create_app(&ca).await?;

@@ -58,9 +58,9 @@ impl Groups {
             };
             self.management.apply([Command::Management(join)]).await?;
         }
-        let there = query::group_info(self.management.reader(), &app, &group)?;
-        let there = there.map_or(0, |info| info.members);
-        ensure!(there == members, "{name} has {there} members and not {members}");
+        let actual = query::group_info(self.management.reader(), &app, &group)?;
+        let actual = actual.map_or(0, |info| info.members);
+        ensure!(actual == members, "{name} has {actual} members and not {members}");
         Ok(group)
     }
 
@@ -82,21 +82,21 @@ impl Groups {
             configured: GroupLimits::default(),
         };
         self.management.apply([Command::Management(create)]).await?;
-        let mut told = query::outbox_pending(self.management.reader(), shard.number(), 0, 1)?;
-        let told = told.pop().context("the channel was not created")?;
-        let Delivery::OpenChannel { info, .. } = &told.delivery else {
-            bail!("{:?} is not about a new channel", told.delivery);
+        let mut record = query::outbox_pending(self.management.reader(), shard.number(), 0, 1)?;
+        let record = record.pop().context("the channel was not created")?;
+        let Delivery::OpenChannel { info, .. } = &record.delivery else {
+            bail!("{:?} is not about a new channel", record.delivery);
         };
         let number = info.number;
         let deliver = MessageCommand::Deliver {
             source: MANAGEMENT,
-            number: told.number,
-            delivery: told.delivery,
+            number: record.number,
+            delivery: record.delivery,
         };
         shard.apply([Command::Message(deliver)]).await?;
         let acked = ManagementCommand::OutboxAcked {
             target: shard.number(),
-            through: told.number,
+            through: record.number,
         };
         self.management.apply([Command::Management(acked)]).await?;
         Ok(number)

@@ -27,9 +27,9 @@ pub struct Replica {
 
 /// An observer that ignores all notifications.
 #[derive(Debug)]
-struct Nobody;
+struct NoopObserver;
 
-impl Observer for Nobody {
+impl Observer for NoopObserver {
     fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
     fn installed(&self, _: ShardId, _: u64) {}
 }
@@ -37,7 +37,7 @@ impl Observer for Nobody {
 impl Replica {
     /// Opens an empty shard and raises it to [`LEVEL`].
     pub async fn begin(node: &NodeStore, shard: ShardId, plane: Plane) -> Result<Self> {
-        let shard = node.shard(shard, plane, Arc::new(Nobody)).await?;
+        let shard = node.shard(shard, plane, Arc::new(NoopObserver)).await?;
         let mut replica = Self { shard, last: 0 };
         let level = LEVEL.number();
         replica.apply([Command::Raise { level }]).await?;

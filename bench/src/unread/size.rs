@@ -71,7 +71,7 @@ impl GroupSize {
 }
 
 /// A channel on a shard of its own.
-struct Alone {
+struct SoloChannel {
     replica: Replica,
     channel: ChannelNumber,
     creator: GrantClaims,
@@ -86,8 +86,8 @@ pub async fn measure(
     many: u64,
 ) -> Result<GroupSize> {
     // The names have equal lengths, because commands and records contain them.
-    let mut few = Alone::begin(node, groups, shards[0], "few-members", FEW).await?;
-    let mut all = Alone::begin(node, groups, shards[1], "all-members", many).await?;
+    let mut few = SoloChannel::begin(node, groups, shards[0], "few-members", FEW).await?;
+    let mut all = SoloChannel::begin(node, groups, shards[1], "all-members", many).await?;
     Ok(GroupSize {
         few: FEW,
         many,
@@ -102,7 +102,7 @@ pub async fn measure(
     })
 }
 
-impl Alone {
+impl SoloChannel {
     async fn begin(
         node: &NodeStore,
         groups: &mut Groups,

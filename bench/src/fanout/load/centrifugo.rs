@@ -10,7 +10,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::tls::{Stream, Tls};
-use super::{TOPIC, in_turns};
+use super::{TOPIC, run_bounded};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
@@ -40,7 +40,7 @@ impl Publisher {
         let mut request = BytesMut::new();
         put_bytes(&mut request, 1, TOPIC.as_bytes());
         put_bytes(&mut request, 2, body);
-        self.0.answer_what_came().await?;
+        self.0.drain_pending().await?;
         self.0.command(PUBLISH, &request).await
     }
 }
@@ -53,19 +53,19 @@ pub async fn connect(
     meter: &Arc<Meter>,
 ) -> Result<Vec<Publisher>> {
     let tls = Tls::new(ca)?;
-    in_turns(scenario.subscribers, |_| {
+    run_bounded(scenario.subscribers, |_| {
         let (tls, meter) = (tls.clone(), meter.clone());
         async move {
             let mut client = Connection::open(&tls, addr).await?;
             let mut request = BytesMut::new();
             put_bytes(&mut request, 1, TOPIC.as_bytes());
-            client.ask(SUBSCRIBE, &request).await?;
-            tokio::spawn(client.take(meter));
+            client.call(SUBSCRIBE, &request).await?;
+            tokio::spawn(client.receive(meter));
             Ok(())
         }
     })
     .await?;
-    in_turns(scenario.publishers, |_| {
+    run_bounded(scenario.publishers, |_| {
         let tls = tls.clone();
         async move { Ok(Publisher(Connection::open(&tls, addr).await?)) }
     })
@@ -102,16 +102,16 @@ impl Connection {
             buffer: BytesMut::with_capacity(4_096),
             commands: 0,
         };
-        connection.ask(CONNECT, &[]).await?;
+        connection.call(CONNECT, &[]).await?;
         Ok(connection)
     }
 
     /// Sends a command and waits for its reply.
-    async fn ask(&mut self, kind: u32, request: &[u8]) -> Result<()> {
+    async fn call(&mut self, kind: u32, request: &[u8]) -> Result<()> {
         self.command(kind, request).await?;
         let number = self.commands;
         loop {
-            for reply in self.hear().await? {
+            for reply in self.read_replies().await? {
                 match reply {
                     Reply::Refused(id, text) if id == number => bail!("the server refuses: {text}"),
                     Reply::Done(id) if id == number => return Ok(()),
@@ -130,11 +130,11 @@ impl Connection {
         let mut delimited = BytesMut::new();
         put_number(&mut delimited, command.len() as u64);
         delimited.extend_from_slice(&command);
-        self.say(BINARY, &delimited).await
+        self.write_frame(BINARY, &delimited).await
     }
 
     /// Handles the frames that have already arrived, without waiting: answers pings, and fails if a publication was refused.
-    async fn answer_what_came(&mut self) -> Result<()> {
+    async fn drain_pending(&mut self) -> Result<()> {
         loop {
             let read = tokio::time::timeout(Duration::ZERO, self.stream.read_buf(&mut self.buffer)).await;
             while let Some(frame) = frame(&mut self.buffer) {
@@ -152,9 +152,9 @@ impl Connection {
     }
 
     /// Reads publications until the connection ends.
-    async fn take(mut self, meter: Arc<Meter>) -> Result<()> {
+    async fn receive(mut self, meter: Arc<Meter>) -> Result<()> {
         loop {
-            for reply in self.hear().await? {
+            for reply in self.read_replies().await? {
                 if let Reply::Publication(body) = reply {
                     meter.received(&body);
                 }
@@ -163,13 +163,13 @@ impl Connection {
     }
 
     /// Writes a WebSocket frame, masked as required of clients.
-    async fn say(&mut self, kind: u8, payload: &[u8]) -> Result<()> {
+    async fn write_frame(&mut self, kind: u8, payload: &[u8]) -> Result<()> {
         self.stream.write_all(&framed(kind, payload)).await?;
         self.stream.flush().await.context("writing to the server")
     }
 
     /// Reads the next frame and returns its replies.
-    async fn hear(&mut self) -> Result<Vec<Reply>> {
+    async fn read_replies(&mut self) -> Result<Vec<Reply>> {
         loop {
             if let Some(frame) = frame(&mut self.buffer) {
                 return self.replies_of(frame).await;
@@ -185,12 +185,12 @@ impl Connection {
             BINARY => {
                 let found = replies(&payload)?;
                 if found.contains(&Reply::Ping) {
-                    self.say(BINARY, &[0]).await?;
+                    self.write_frame(BINARY, &[0]).await?;
                 }
                 Ok(found)
             }
             PING => {
-                self.say(PONG, &payload).await?;
+                self.write_frame(PONG, &payload).await?;
                 Ok(Vec::new())
             }
             PONG => Ok(Vec::new()),

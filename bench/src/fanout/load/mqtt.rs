@@ -9,7 +9,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 
 use super::tls::{Stream, Tls};
-use super::{TOPIC, in_turns};
+use super::{TOPIC, run_bounded};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
@@ -45,17 +45,17 @@ pub async fn connect(
     meter: &Arc<Meter>,
 ) -> Result<Vec<Publisher>> {
     let tls = Tls::new(ca)?;
-    in_turns(scenario.subscribers, |number| {
+    run_bounded(scenario.subscribers, |number| {
         let (tls, meter) = (tls.clone(), meter.clone());
         async move {
             let mut client = Broker::connect(&tls, addr, &format!("subscriber-{number}")).await?;
             client.subscribe(qos).await?;
-            tokio::spawn(client.take(meter));
+            tokio::spawn(client.receive(meter));
             Ok(())
         }
     })
     .await?;
-    in_turns(scenario.publishers, |number| {
+    run_bounded(scenario.publishers, |number| {
         let tls = tls.clone();
         async move {
             let client = Broker::connect(&tls, addr, &format!("publisher-{number}")).await?;
@@ -95,8 +95,8 @@ impl Broker {
         // Level 4 is 3.1.1; a clean session; no keep-alive.
         body.put_slice(&[4, 2, 0, 0]);
         put_text(&mut body, name);
-        broker.say(CONNECT, &body).await?;
-        let (kind, body) = broker.hear().await?;
+        broker.write_packet(CONNECT, &body).await?;
+        let (kind, body) = broker.read_packet().await?;
         ensure!(
             kind == CONNACK && body.get(1) == Some(&0),
             "the broker refuses: {body:?}"
@@ -109,8 +109,8 @@ impl Broker {
         body.put_u16(1);
         put_text(&mut body, TOPIC);
         body.put_u8(qos);
-        self.say(SUBSCRIBE, &body).await?;
-        let (kind, body) = self.hear().await?;
+        self.write_packet(SUBSCRIBE, &body).await?;
+        let (kind, body) = self.read_packet().await?;
         ensure!(
             kind == SUBACK && body.get(2) == Some(&qos),
             "no subscription: {body:?}"
@@ -118,9 +118,9 @@ impl Broker {
         Ok(())
     }
 
-    async fn take(mut self, meter: Arc<Meter>) -> Result<()> {
+    async fn receive(mut self, meter: Arc<Meter>) -> Result<()> {
         loop {
-            let (kind, mut packet) = self.hear().await?;
+            let (kind, mut packet) = self.read_packet().await?;
             if kind & 0xf0 != PUBLISH {
                 continue;
             }
@@ -134,17 +134,17 @@ impl Broker {
             let id = (qos > 0).then(|| packet.get_u16());
             meter.received(&packet);
             if let Some(id) = id {
-                self.say(PUBACK, &id.to_be_bytes()).await?;
+                self.write_packet(PUBACK, &id.to_be_bytes()).await?;
             }
         }
     }
 
-    async fn say(&mut self, kind: u8, body: &[u8]) -> Result<()> {
+    async fn write_packet(&mut self, kind: u8, body: &[u8]) -> Result<()> {
         self.write.write_all(&packet(kind, body)).await?;
         self.write.flush().await.context("writing to the broker")
     }
 
-    async fn hear(&mut self) -> Result<(u8, Bytes)> {
+    async fn read_packet(&mut self) -> Result<(u8, Bytes)> {
         loop {
             if let Some(found) = next(&mut self.buffer) {
                 return Ok(found);

@@ -9,7 +9,7 @@ use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::tls::{Stream, Tls};
-use super::{TOPIC, in_turns};
+use super::{TOPIC, run_bounded};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
@@ -21,7 +21,7 @@ pub struct Publisher(Connection);
 impl Publisher {
     pub async fn publish(&mut self, body: &[u8]) -> Result<()> {
         let head = format!("PUB {TOPIC} {}\r\n", body.len());
-        self.0.say(&[head.as_bytes(), body, b"\r\n"].concat()).await
+        self.0.write_bytes(&[head.as_bytes(), body, b"\r\n"].concat()).await
     }
 }
 
@@ -33,18 +33,18 @@ pub async fn connect(
     meter: &Arc<Meter>,
 ) -> Result<Vec<Publisher>> {
     let tls = Tls::new(ca)?;
-    in_turns(scenario.subscribers, |_| {
+    run_bounded(scenario.subscribers, |_| {
         let (tls, meter) = (tls.clone(), meter.clone());
         async move {
             let mut client = Connection::open(&tls, addr).await?;
-            client.say(format!("SUB {TOPIC} 1\r\n").as_bytes()).await?;
+            client.write_bytes(format!("SUB {TOPIC} 1\r\n").as_bytes()).await?;
             client.confirm().await?;
-            tokio::spawn(client.take(meter));
+            tokio::spawn(client.receive(meter));
             Ok(())
         }
     })
     .await?;
-    in_turns(scenario.publishers, |_| {
+    run_bounded(scenario.publishers, |_| {
         let tls = tls.clone();
         async move { Ok(Publisher(Connection::open(&tls, addr).await?)) }
     })
@@ -82,7 +82,7 @@ impl Connection {
             buffer: BytesMut::with_capacity(4_096),
         };
         connection
-            .say(b"CONNECT {\"verbose\":false,\"pedantic\":false,\"tls_required\":true}\r\n")
+            .write_bytes(b"CONNECT {\"verbose\":false,\"pedantic\":false,\"tls_required\":true}\r\n")
             .await?;
         connection.confirm().await?;
         Ok(connection)
@@ -90,9 +90,9 @@ impl Connection {
 
     /// Waits for a PING's round trip, after which the server has processed all earlier commands.
     async fn confirm(&mut self) -> Result<()> {
-        self.say(b"PING\r\n").await?;
+        self.write_bytes(b"PING\r\n").await?;
         loop {
-            match self.hear().await? {
+            match self.read_operation().await? {
                 Operation::Pong => return Ok(()),
                 Operation::Other(line) if line.starts_with("-ERR") => bail!("the server refuses: {line}"),
                 _ => {}
@@ -100,22 +100,22 @@ impl Connection {
         }
     }
 
-    async fn take(mut self, meter: Arc<Meter>) -> Result<()> {
+    async fn receive(mut self, meter: Arc<Meter>) -> Result<()> {
         loop {
-            match self.hear().await? {
+            match self.read_operation().await? {
                 Operation::Message(body) => meter.received(&body),
-                Operation::Ping => self.say(b"PONG\r\n").await?,
+                Operation::Ping => self.write_bytes(b"PONG\r\n").await?,
                 Operation::Pong | Operation::Other(_) => {}
             }
         }
     }
 
-    async fn say(&mut self, bytes: &[u8]) -> Result<()> {
+    async fn write_bytes(&mut self, bytes: &[u8]) -> Result<()> {
         self.stream.write_all(bytes).await?;
         self.stream.flush().await.context("writing to the server")
     }
 
-    async fn hear(&mut self) -> Result<Operation> {
+    async fn read_operation(&mut self) -> Result<Operation> {
         loop {
             if let Some(found) = next(&mut self.buffer)? {
                 return Ok(found);

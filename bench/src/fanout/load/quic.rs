@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use bytes::{Bytes, BytesMut};
 use throng_transport::{Trust, bare};
 
-use super::in_turns;
+use super::run_bounded;
 use super::throng::SOCKETS;
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
@@ -54,7 +54,7 @@ pub async fn connect(
     let trust = Trust::ca_file(ca)?;
     let endpoint = |_| bare::client(&trust).context("opening a socket");
     let endpoints: Vec<quinn::Endpoint> = (0..SOCKETS).map(endpoint).collect::<Result<_>>()?;
-    in_turns(scenario.subscribers, |number| {
+    run_bounded(scenario.subscribers, |number| {
         let (endpoint, meter) = (endpoints[number % SOCKETS].clone(), meter.clone());
         async move {
             let (connection, hello, mut stream) = open(&endpoint, addr, SUBSCRIBER).await?;
@@ -72,7 +72,7 @@ pub async fn connect(
         }
     })
     .await?;
-    in_turns(scenario.publishers, |number| {
+    run_bounded(scenario.publishers, |number| {
         let endpoint = endpoints[number % SOCKETS].clone();
         async move {
             let (connection, stream, _) = open(&endpoint, addr, PUBLISHER).await?;
@@ -94,9 +94,9 @@ async fn open(
     let connection = endpoint.connect(addr, "localhost")?.await.context("connecting")?;
     let (mut send, mut receive) = connection.open_bi().await?;
     send.write_all(&[role]).await?;
-    let mut heard = [0];
+    let mut echo = [0];
     receive
-        .read_exact(&mut heard)
+        .read_exact(&mut echo)
         .await
         .context("waiting for the server")?;
     Ok((connection, send, receive))

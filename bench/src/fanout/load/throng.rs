@@ -17,7 +17,7 @@ use throng_protocol::message::SubscribeOptions;
 use tokio::task::JoinSet;
 
 use super::wire::{self, Place, Sink};
-use super::{TOPIC, in_turns};
+use super::{TOPIC, run_bounded};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
@@ -99,7 +99,7 @@ pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) ->
         owner.create_group(group).await?;
         owner.create_channel(group, &channel).await?;
     }
-    in_turns(scenario.subscribers, |number| {
+    run_bounded(scenario.subscribers, |number| {
         let (factory, meter) = (factory.clone(), meter.clone());
         let place = Place {
             group: groups[scenario.group_of(number)].clone(),
@@ -119,7 +119,7 @@ pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) ->
             .max(scenario.rate.div_ceil(SESSION_RATE_MAX).min(SESSIONS_MAX) as usize),
         false => scenario.publishers,
     };
-    in_turns(sessions, |number| {
+    run_bounded(sessions, |number| {
         let (factory, groups, channel) = (factory.clone(), groups.clone(), channel.clone());
         let meter = meter.clone();
         async move {

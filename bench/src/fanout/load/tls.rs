@@ -33,7 +33,7 @@ impl Tls {
     }
 
     /// Sets the protocol to negotiate by ALPN.
-    pub fn speaking(self, protocol: &[u8]) -> Self {
+    pub fn with_alpn(self, protocol: &[u8]) -> Self {
         let mut config = ClientConfig::clone(self.0.config());
         config.alpn_protocols = vec![protocol.to_vec()];
         Self(TlsConnector::from(Arc::new(config)))

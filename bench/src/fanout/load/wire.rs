@@ -29,7 +29,7 @@ use tokio::time::{Instant, sleep_until};
 const READ_BYTES: usize = 64 * 1024;
 
 /// Requests that wait to be written. A client that is further behind cannot offer its load.
-const OUTBOX_MAX: usize = 1_024;
+const QUEUE_MAX: usize = 1_024;
 
 /// Entries of the page that a client pulls: a screenful.
 const SCREEN_ENTRIES: u32 = 50;
@@ -61,7 +61,7 @@ pub enum Request {
 /// A member of a group. Its tasks run until the connection or the runtime ends.
 #[derive(Debug)]
 pub struct Client {
-    outbox: mpsc::Sender<Request>,
+    queue: mpsc::Sender<Request>,
 }
 
 /// The state that a client's lanes share with its control stream.
@@ -71,7 +71,7 @@ struct Shared {
     /// The position, and the entries since the last ack.
     progress: Mutex<(Position, u32)>,
     ack_due: Notify,
-    outbox: mpsc::Sender<Request>,
+    queue: mpsc::Sender<Request>,
 }
 
 impl Client {
@@ -90,13 +90,13 @@ impl Client {
             Some(options) => control.subscribe(&place.group, &place.channel, options).await?,
             None => (control.open_channel(&place).await?, Position::default()),
         };
-        let (outbox, requests) = mpsc::channel(OUTBOX_MAX);
+        let (queue, requests) = mpsc::channel(QUEUE_MAX);
         let shared = Arc::new(Shared {
             sink,
             pace: AckPace::of(control.session),
             progress: Mutex::new((position, 0)),
             ack_due: Notify::new(),
-            outbox: outbox.clone(),
+            queue: queue.clone(),
         });
         tokio::spawn(read(Arc::clone(&link), Arc::clone(&shared)));
         tokio::spawn(read_datagrams(link, Arc::clone(&shared)));
@@ -105,12 +105,12 @@ impl Client {
                 eprintln!("a client has lost its session: {error:#}");
             }
         });
-        Ok(Self { outbox })
+        Ok(Self { queue })
     }
 
     /// Queues a request. Its response goes to the sink.
     pub fn request(&self, request: Request) -> Result<()> {
-        let queued = self.outbox.try_send(request);
+        let queued = self.queue.try_send(request);
         queued.context("a client cannot send")
     }
 }
@@ -137,7 +137,7 @@ impl Shared {
             Message::Skipped(skipped) => {
                 if skipped.reason == SkipReason::Slow {
                     // If the pull is dropped, the screen stays old and is reported as such.
-                    let _ = self.outbox.try_send(Request::Pull(skipped.seq));
+                    let _ = self.queue.try_send(Request::Pull(skipped.seq));
                 }
                 (skipped.epoch, skipped.seq, 1)
             }
@@ -236,7 +236,7 @@ impl Control {
             versions: vec![1],
             client: "throng-bench".to_owned(),
         };
-        control.say(hello).await?;
+        control.write_message(hello).await?;
         let device = DeviceId::new("bench")?;
         let opens = Vec::new();
         let authenticate = Authenticate {
@@ -245,9 +245,9 @@ impl Control {
             opens,
             capabilities: false,
         };
-        control.say(authenticate).await?;
+        control.write_message(authenticate).await?;
         loop {
-            match control.hear().await? {
+            match control.read_message().await? {
                 Message::HelloOk(_) => {}
                 Message::Welcome(welcome) => {
                     control.session = welcome.session;
@@ -272,8 +272,8 @@ impl Control {
 
     async fn join(&mut self, group: &GroupId) -> Result<()> {
         let (request, group) = (self.next(), group.clone());
-        self.say(Join { request, group }).await?;
-        match self.hear().await? {
+        self.write_message(Join { request, group }).await?;
+        match self.read_message().await? {
             Message::Done(_) => Ok(()),
             other => bail!("not a member: {other:?}"),
         }
@@ -293,8 +293,8 @@ impl Control {
             ts: Ts(0),
             options,
         };
-        self.say(subscribe).await?;
-        match self.hear().await? {
+        self.write_message(subscribe).await?;
+        match self.read_message().await? {
             Message::Subscribed(subscribed) => Ok((subscribed.channel, subscribed.position)),
             other => bail!("not subscribed: {other:?}"),
         }
@@ -303,8 +303,8 @@ impl Control {
     /// Reads a page, so that the edge holds the grant and the channel before the first measured request.
     async fn open_channel(&mut self, place: &Place) -> Result<ChannelNumber> {
         let pull = place.frame(self.next(), Request::Pull(Seq(0)));
-        self.say(pull).await?;
-        match self.hear().await? {
+        self.write_message(pull).await?;
+        match self.read_message().await? {
             Message::Page(page) => Ok(page.channel),
             other => bail!("cannot read the channel: {other:?}"),
         }
@@ -341,7 +341,7 @@ impl Control {
                 }
             };
             if let Some(message) = message {
-                self.say(message).await?;
+                self.write_message(message).await?;
                 written = Instant::now();
             }
         }
@@ -352,12 +352,12 @@ impl Control {
         self.request
     }
 
-    async fn say(&mut self, message: impl Into<Message>) -> Result<()> {
+    async fn write_message(&mut self, message: impl Into<Message>) -> Result<()> {
         let message = message.into().encode();
         self.writer.write_one(message).await.context("writing")
     }
 
-    async fn hear(&mut self) -> Result<Message> {
+    async fn read_message(&mut self) -> Result<Message> {
         let frame = self.reader.next().await?.context("the edge has finished")?;
         Message::decode(&frame)?.context("an unknown message")
     }

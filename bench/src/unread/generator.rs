@@ -29,7 +29,7 @@ const TARGETS: usize = 3;
 /// One in this many messages is flagged not to count as unread.
 const UNCOUNTED: u32 = 20;
 /// One in this many steps tries to recall or delete an earlier message.
-const TAKEN_BACK: u32 = 50;
+const REMOVED: u32 = 50;
 /// One in this many removals of an untargeted message is a deletion by the group's creator; the others are recalls by the sender.
 const DELETED: u32 = 4;
 /// A short body, since counts do not depend on the content.
@@ -37,7 +37,7 @@ const BODY: &[u8] = b"a line of some forty bytes, as people say";
 
 /// The entry generator of one channel.
 #[derive(Debug)]
-pub struct Talk {
+pub struct Generator {
     random: StdRng,
     pub channel: ChannelNumber,
     pub epoch: Epoch,
@@ -45,20 +45,20 @@ pub struct Talk {
     grants: Arc<[GrantClaims]>,
     /// The time before the first entry, in Unix milliseconds.
     begin_ms: u64,
-    entries: Vec<Said>,
+    entries: Vec<EntryState>,
     messages: u64,
 }
 
 /// The state of an entry that the generator and the recount need.
 #[derive(Debug, Clone, Copy)]
-struct Said {
+struct EntryState {
     /// The index of the sender's grant.
     by: u16,
     /// Whether it counts as unread for the reader.
     unread: bool,
     is_for_some: bool,
     /// Whether it is a message that has not been recalled or deleted.
-    stands: bool,
+    is_live: bool,
 }
 
 /// The reader's expected unread count for every read position.
@@ -69,7 +69,7 @@ pub struct Recount {
     begin_ms: u64,
 }
 
-impl Talk {
+impl Generator {
     /// An empty channel, whose first entry follows `begin_ms`.
     pub fn begin(
         seed: u64,
@@ -105,15 +105,15 @@ impl Talk {
 
     /// Generates the command for the next entry.
     pub fn next(&mut self) -> Command {
-        if self.random.random_ratio(1, TAKEN_BACK)
-            && let Some(change) = self.take_back()
+        if self.random.random_ratio(1, REMOVED)
+            && let Some(change) = self.remove()
         {
             return change;
         }
-        self.say()
+        self.append()
     }
 
-    fn say(&mut self) -> Command {
+    fn append(&mut self) -> Command {
         let by = match self.random.random_ratio(1, OWN) {
             true => READER.0 - CREATOR.0,
             false => self.random.random_range(0..self.grants.len() as u64),
@@ -128,11 +128,11 @@ impl Talk {
         let claims = self.grants[usize::from(by)].clone();
         let is_for_reader = targets.is_empty() || targets.contains(&READER);
         self.messages += 1;
-        self.entries.push(Said {
+        self.entries.push(EntryState {
             by,
             unread: claims.number != READER && is_for_reader && !uncounted,
             is_for_some: !targets.is_empty(),
-            stands: true,
+            is_live: true,
         });
         Command::Message(MessageCommand::Append(AppendMessage {
             channel: self.channel,
@@ -176,21 +176,21 @@ impl Talk {
     }
 
     /// Recalls or deletes a random entry. Returns `None` if that entry is not a message or is already removed.
-    fn take_back(&mut self) -> Option<Command> {
+    fn remove(&mut self) -> Option<Command> {
         let place = self.random.random_range(0..self.entries.len().max(1));
-        let said = self.entries.get_mut(place).filter(|said| said.stands)?;
-        (said.stands, said.unread) = (false, false);
+        let said = self.entries.get_mut(place).filter(|said| said.is_live)?;
+        (said.is_live, said.unread) = (false, false);
         // The creator can neither read nor delete a message that targets others.
         let deletes = !said.is_for_some && self.random.random_ratio(1, DELETED);
         let (change, by) = match deletes {
             true => (Change::Delete, 0),
             false => (Change::Recall, said.by),
         };
-        self.entries.push(Said {
+        self.entries.push(EntryState {
             by,
             unread: false,
             is_for_some: false,
-            stands: false,
+            is_live: false,
         });
         let target = Position {
             epoch: self.epoch,

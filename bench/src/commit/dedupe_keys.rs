@@ -21,7 +21,7 @@ use throng_state::keys;
 use throng_state::record::{Record, SentRecord};
 
 use super::{CommitArgs, Load, connect, send};
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, LIFECYCLE_TIMEOUT};
 use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Records per write batch.
@@ -49,7 +49,7 @@ struct Report {
 async fn await_load(cluster: &Cluster, clients: usize) -> Result<Load> {
     let token = cluster.factory(1)?.token("bench")?;
     let attempt = async || connect(cluster.dir(), &token, clients).await;
-    let load = poll(PATIENCE, Duration::from_millis(200), attempt).await;
+    let load = poll(LIFECYCLE_TIMEOUT, Duration::from_millis(200), attempt).await;
     load.context("the cluster does not answer")
 }
 
@@ -110,9 +110,9 @@ pub(super) async fn run(args: &CommitArgs, clients: usize, keys: u64) -> Result<
 }
 
 /// Writes `count` idempotency records into a node's store, and returns its growth in bytes.
-async fn fill(folder: &Path, count: u64) -> Result<u64> {
-    let before = size(folder)?;
-    let store = HeedStore::open(folder, MAP_BYTES)?;
+async fn fill(dir: &Path, count: u64) -> Result<u64> {
+    let before = size(dir)?;
+    let store = HeedStore::open(dir, MAP_BYTES)?;
     let replicas = inspect::replicas(&store)?;
     let channels: Vec<(&Replica, ChannelNumber)> = replicas
         .iter()
@@ -122,7 +122,7 @@ async fn fill(folder: &Path, count: u64) -> Result<u64> {
                 .map(move |channel| (replica, channel))
         })
         .collect();
-    ensure!(!channels.is_empty(), "{} has no channels", folder.display());
+    ensure!(!channels.is_empty(), "{} has no channels", dir.display());
     let of_channel = count.div_ceil(channels.len() as u64);
     let now = Ts::from_millis(u64::try_from(
         SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis(),
@@ -150,7 +150,7 @@ async fn fill(folder: &Path, count: u64) -> Result<u64> {
         }
     }
     drop(store);
-    Ok(size(folder)?.saturating_sub(before))
+    Ok(size(dir)?.saturating_sub(before))
 }
 
 /// The channels whose logs a replica holds.

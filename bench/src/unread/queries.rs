@@ -15,14 +15,14 @@ use throng_protocol::model::GrantClaims;
 use throng_raft_store::StateReader;
 use throng_state::{View, ViewError, query};
 
-use super::talk::Recount;
+use super::generator::Recount;
 
 /// The upper bound of the latency histogram.
 const ANSWER_NS_MAX: u64 = 10_000_000_000;
 
 /// A channel to query, with its expected counts.
 #[derive(Debug)]
-pub struct Asked {
+pub struct QueryTarget {
     pub channel: ChannelNumber,
     pub epoch: Epoch,
     pub recount: Recount,
@@ -51,7 +51,7 @@ pub struct Cost {
 
 /// Accumulated statistics of queries.
 #[derive(Debug)]
-pub struct Answers {
+pub struct QueryStats {
     records: u64,
     records_max: u64,
     took_ns: Histogram<u64>,
@@ -89,7 +89,7 @@ impl View for Counting<'_> {
     }
 }
 
-impl Answers {
+impl QueryStats {
     pub fn new() -> Result<Self> {
         Ok(Self {
             records: 0,
@@ -100,7 +100,7 @@ impl Answers {
     }
 
     /// Runs and records one query with a random read position or join time.
-    pub fn ask(&mut self, reader: &StateReader, of: &Asked, read: Read, random: &mut StdRng) -> Result<()> {
+    pub fn ask(&mut self, reader: &StateReader, of: &QueryTarget, read: Read, random: &mut StdRng) -> Result<()> {
         let head = of.recount.head();
         let place = Seq(random.random_range(0..=head.0));
         let epoch = of.epoch;

@@ -43,7 +43,7 @@ impl Load {
     }
 
     /// The regressors: the values that the model multiplies by its coefficients.
-    fn shape(&self) -> [f64; FIGURES] {
+    fn regressors(&self) -> [f64; COEFFICIENTS] {
         [
             1.0,
             self.messages * self.pace,
@@ -54,12 +54,12 @@ impl Load {
 }
 
 /// The number of the model's coefficients.
-const FIGURES: usize = 4;
+const COEFFICIENTS: usize = 4;
 
 /// The fitted model: busy cores = `idle_cpus` + `us_per_message` × messages/s + `us_per_delivery` × deliveries/s + `us_per_acknowledgement`
 /// × acknowledgements/s.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub struct Law {
+pub struct Model {
     /// The cores that three idle core nodes and an idle edge use.
     pub idle_cpus: f64,
     /// CPU time per message, independent of its audience.
@@ -70,7 +70,7 @@ pub struct Law {
     pub us_per_acknowledgement: f64,
 }
 
-impl fmt::Display for Law {
+impl fmt::Display for Model {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -80,12 +80,12 @@ impl fmt::Display for Law {
     }
 }
 
-impl Law {
+impl Model {
     /// Minimizes the squared relative error. Returns `None` if the loads do not determine all coefficients.
     pub fn fit(measured: &[(Load, f64)]) -> Option<Self> {
-        let (mut normal, mut right) = ([[0.0; FIGURES]; FIGURES], [0.0; FIGURES]);
+        let (mut normal, mut right) = ([[0.0; COEFFICIENTS]; COEFFICIENTS], [0.0; COEFFICIENTS]);
         for (load, cpus) in measured {
-            let row = load.shape().map(|value| value / cpus);
+            let row = load.regressors().map(|value| value / cpus);
             for ((line, sum), one) in normal.iter_mut().zip(&mut right).zip(row) {
                 for (cell, other) in line.iter_mut().zip(row) {
                     *cell += one * other;
@@ -104,7 +104,7 @@ impl Law {
 
     /// The predicted number of busy cores.
     pub fn cpus(&self, load: &Load) -> f64 {
-        let [idle, messages, deliveries, acknowledgements] = load.shape();
+        let [idle, messages, deliveries, acknowledgements] = load.regressors();
         let busy_us = self.us_per_message * messages
             + self.us_per_delivery * deliveries
             + self.us_per_acknowledgement * acknowledgements;
@@ -113,10 +113,10 @@ impl Law {
 }
 
 /// Gauss-Jordan elimination with partial pivoting. Returns `None` if the system is singular.
-fn solve(mut lines: [[f64; FIGURES]; FIGURES], mut right: [f64; FIGURES]) -> Option<[f64; FIGURES]> {
-    for step in 0..FIGURES {
+fn solve(mut lines: [[f64; COEFFICIENTS]; COEFFICIENTS], mut right: [f64; COEFFICIENTS]) -> Option<[f64; COEFFICIENTS]> {
+    for step in 0..COEFFICIENTS {
         let size = |line: &usize| lines[*line][step].abs();
-        let best = (step..FIGURES).max_by(|one, other| size(one).total_cmp(&size(other)))?;
+        let best = (step..COEFFICIENTS).max_by(|one, other| size(one).total_cmp(&size(other)))?;
         // A pivot that is tiny relative to its column is only a rounding residue.
         let most = lines.iter().map(|line| line[step].abs()).fold(0.0, f64::max);
         if lines[best][step].abs() <= 1e-12 * most.max(1e-12) {
@@ -125,7 +125,7 @@ fn solve(mut lines: [[f64; FIGURES]; FIGURES], mut right: [f64; FIGURES]) -> Opt
         lines.swap(step, best);
         right.swap(step, best);
         let (pivot, value) = (lines[step], right[step]);
-        for other in (0..FIGURES).filter(|other| *other != step) {
+        for other in (0..COEFFICIENTS).filter(|other| *other != step) {
             let factor = lines[other][step] / pivot[step];
             for (cell, from) in lines[other].iter_mut().zip(pivot) {
                 *cell -= factor * from;
@@ -155,7 +155,7 @@ pub struct Projection {
 }
 
 impl Projection {
-    pub fn table(law: &Law, online: f64, bytes_per_connection: f64, body: f64) -> Vec<Self> {
+    pub fn table(model: &Model, online: f64, bytes_per_connection: f64, body: f64) -> Vec<Self> {
         let edges = (online / f64::from(EDGE_CONNECTIONS)).ceil();
         let of_rate = |&each: &f64| {
             let load = Load {
@@ -167,8 +167,8 @@ impl Projection {
             Self {
                 messages_per_s: each,
                 edges,
-                edge_cpus: (law.us_per_delivery * load.deliveries()
-                    + law.us_per_acknowledgement * load.acknowledgements())
+                edge_cpus: (model.us_per_delivery * load.deliveries()
+                    + model.us_per_acknowledgement * load.acknowledgements())
                     / 1e6,
                 gib: online * bytes_per_connection / f64::from(1 << 30),
                 core_egress_bytes_per_s: edges * each * (body + ENTRY_OVERHEAD),
@@ -192,7 +192,7 @@ mod tests {
         }
     }
 
-    const LAW: Law = Law {
+    const MODEL: Model = Model {
         idle_cpus: 0.05,
         us_per_message: 900.0,
         us_per_delivery: 12.0,
@@ -208,19 +208,19 @@ mod tests {
             load(0.5, 8_000.0),
             load(1.0, 20_000.0),
         ];
-        let measured: Vec<_> = loads.iter().map(|load| (*load, LAW.cpus(load))).collect();
-        let found = Law::fit(&measured).unwrap();
-        assert!((found.idle_cpus - LAW.idle_cpus).abs() < 1e-6, "{found:?}");
+        let measured: Vec<_> = loads.iter().map(|load| (*load, MODEL.cpus(load))).collect();
+        let found = Model::fit(&measured).unwrap();
+        assert!((found.idle_cpus - MODEL.idle_cpus).abs() < 1e-6, "{found:?}");
         assert!(
-            (found.us_per_message - LAW.us_per_message).abs() < 1e-1,
+            (found.us_per_message - MODEL.us_per_message).abs() < 1e-1,
             "{found:?}"
         );
         assert!(
-            (found.us_per_delivery - LAW.us_per_delivery).abs() < 1e-3,
+            (found.us_per_delivery - MODEL.us_per_delivery).abs() < 1e-3,
             "{found:?}"
         );
         assert!(
-            (found.us_per_acknowledgement - LAW.us_per_acknowledgement).abs() < 1e-3,
+            (found.us_per_acknowledgement - MODEL.us_per_acknowledgement).abs() < 1e-3,
             "{found:?}"
         );
     }
@@ -228,8 +228,8 @@ mod tests {
     #[test]
     fn identical_loads_cannot_be_fitted() {
         let same = (load(20.0, 200.0), 0.5);
-        assert_eq!(Law::fit(&[same, same, same, same]), None);
-        assert_eq!(Law::fit(&[]), None);
+        assert_eq!(Model::fit(&[same, same, same, same]), None);
+        assert_eq!(Model::fit(&[]), None);
     }
 
     #[test]
@@ -240,8 +240,8 @@ mod tests {
         };
         assert!((slow.deliveries() - 10_000.0).abs() < f64::EPSILON);
         assert!((slow.acknowledgements() - 10_000.0 / 3.0).abs() < 1e-9);
-        let expected = LAW.idle_cpus + (LAW.cpus(&load(20.0, 1_000.0)) - LAW.idle_cpus) / 2.0;
-        assert!((LAW.cpus(&slow) - expected).abs() < 1e-12);
+        let expected = MODEL.idle_cpus + (MODEL.cpus(&load(20.0, 1_000.0)) - MODEL.idle_cpus) / 2.0;
+        assert!((MODEL.cpus(&slow) - expected).abs() < 1e-12);
     }
 
     #[test]
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn one_million_need_ten_edges() {
-        let one = &Projection::table(&LAW, 1e6, 24_576.0, 256.0)[1];
+        let one = &Projection::table(&MODEL, 1e6, 24_576.0, 256.0)[1];
         assert_eq!(
             [one.edges, one.edge_cpus, one.gib].map(|value| format!("{value:.0}")),
             ["10", "20", "23"]
@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn ten_million_need_a_hundred_edges_and_no_relays() {
-        let table = Projection::table(&LAW, 1e7, 24_576.0, 256.0);
+        let table = Projection::table(&MODEL, 1e7, 24_576.0, 256.0);
         let one = &table[1];
         assert!((one.edges - 100.0).abs() < f64::EPSILON && (one.relay_depth - 1.0).abs() < f64::EPSILON);
         assert!((one.edge_cpus - 200.0).abs() < 1e-6, "{one:?}");

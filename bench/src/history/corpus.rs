@@ -33,13 +33,13 @@ pub struct Place {
 
 /// The messages to send, in order.
 #[derive(Debug)]
-pub struct Places {
+pub struct Corpus {
     channels: Vec<ChannelId>,
     /// Each message's index in `channels`, and its size in bytes.
     messages: Vec<(usize, usize)>,
 }
 
-impl Places {
+impl Corpus {
     /// Samples about `count` messages from a trace, plain or gzip.
     pub fn of_trace(path: &Path, count: usize) -> Result<Self> {
         let lines: Vec<Line> = crate::trace::read(path)?;
@@ -62,7 +62,7 @@ impl Places {
     }
 
     /// Generates about `count` messages in channels whose sizes follow a power law.
-    pub fn made_up(count: usize) -> Self {
+    pub fn synthetic(count: usize) -> Self {
         let channel =
             |number: usize| ChannelId::new(&format!("channel-{number}")).expect("invariant: a valid name");
         let shares: Vec<f64> = (1..=CHANNELS).map(|rank| 1.0 / rank as f64).collect();
@@ -144,19 +144,19 @@ mod tests {
         gzip.write_all(text.as_bytes()).unwrap();
         gzip.finish().unwrap();
         for path in [&plain, &packed] {
-            let places = Places::of_trace(path, 100).unwrap();
-            assert_eq!(places.channels(), 2);
-            assert!((100..=120).contains(&places.len()), "{}", places.len());
-            let drawn = places.draw(&mut StdRng::seed_from_u64(1), 500);
+            let corpus = Corpus::of_trace(path, 100).unwrap();
+            assert_eq!(corpus.channels(), 2);
+            assert!((100..=120).contains(&corpus.len()), "{}", corpus.len());
+            let drawn = corpus.draw(&mut StdRng::seed_from_u64(1), 500);
             assert!(drawn.iter().all(|place| place.seq >= 1 && place.seq < 120));
         }
-        assert!(Places::of_trace(&dir.path().join("none"), 1).is_err());
+        assert!(Corpus::of_trace(&dir.path().join("none"), 1).is_err());
     }
 
     #[test]
     fn synthetic_messages_have_the_requested_count_and_all_channels() {
-        let places = Places::made_up(20_000);
-        assert_eq!(places.channels(), CHANNELS);
-        assert!((20_000..20_100).contains(&places.len()));
+        let corpus = Corpus::synthetic(20_000);
+        assert_eq!(corpus.channels(), CHANNELS);
+        assert!((20_000..20_100).contains(&corpus.len()));
     }
 }
