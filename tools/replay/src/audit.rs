@@ -39,7 +39,7 @@ pub struct DeliveryLog {
 
 impl DeliveryLog {
     /// Records that a restarted observer resumes after `seq`. Later deliveries are discarded, since they must be delivered again.
-    pub fn go_on_after(&mut self, seq: u64) {
+    pub fn resume_after(&mut self, seq: u64) {
         self.delivered.retain(|delivered| delivered.seq <= seq);
     }
 
@@ -76,7 +76,7 @@ pub struct ChannelHistory<'a> {
 }
 
 /// Audits the deliveries of one channel.
-pub fn judge(history: &ChannelHistory<'_>, observers: &[&DeliveryLog]) -> Verdict {
+pub fn check(history: &ChannelHistory<'_>, observers: &[&DeliveryLog]) -> Verdict {
     let mut verdict = Verdict {
         reordered: sender_order_broken(history),
         ..Verdict::default()
@@ -96,12 +96,12 @@ pub fn judge(history: &ChannelHistory<'_>, observers: &[&DeliveryLog]) -> Verdic
     // If two messages were acked with the same `seq`, one of them is lost.
     verdict.lost += (acked - log.len()) as u64;
     for watched in observers {
-        judge_observer(&log, watched, &mut verdict);
+        check_observer(&log, watched, &mut verdict);
     }
     verdict
 }
 
-fn judge_observer(log: &BTreeMap<u64, u64>, watched: &DeliveryLog, verdict: &mut Verdict) {
+fn check_observer(log: &BTreeMap<u64, u64>, watched: &DeliveryLog, verdict: &mut Verdict) {
     let until = watched.until.unwrap_or(u64::MAX).max(watched.from_seq);
     let entitled = log.range((Excluded(watched.from_seq), Included(until)));
     verdict.expected += entitled.clone().count() as u64;
@@ -202,7 +202,7 @@ mod tests {
     fn all_entries_after_the_join_position_once_and_in_order_pass() {
         let all = watched(0, &[(1, 10), (2, 12), (3, 11)]);
         let late = watched(2, &[(3, 11)]);
-        let verdict = judge(&three(), &[&all, &late]);
+        let verdict = check(&three(), &[&all, &late]);
         assert_eq!(
             verdict,
             Verdict {
@@ -215,33 +215,33 @@ mod tests {
 
     #[test]
     fn a_missing_or_corrupt_delivery_is_lost() {
-        assert_eq!(judge(&three(), &[&watched(0, &[(1, 10), (3, 11)])]).lost, 1);
+        assert_eq!(check(&three(), &[&watched(0, &[(1, 10), (3, 11)])]).lost, 1);
         assert_eq!(
-            judge(&three(), &[&watched(0, &[(1, 10), (2, 99), (3, 11)])]).lost,
+            check(&three(), &[&watched(0, &[(1, 10), (2, 99), (3, 11)])]).lost,
             1
         );
         let mut torn = watched(0, &[(1, 10), (2, 12), (3, 11)]);
         torn.delivered[1].intact = false;
-        assert_eq!(judge(&three(), &[&torn]).lost, 1);
+        assert_eq!(check(&three(), &[&torn]).lost, 1);
     }
 
     #[test]
     fn entries_after_the_end_of_a_membership_are_not_expected() {
         let mut kicked = watched(0, &[(1, 10)]);
         kicked.until = Some(1);
-        let verdict = judge(&three(), &[&kicked]);
+        let verdict = check(&three(), &[&kicked]);
         assert_eq!((verdict.expected, verdict.delivered, verdict.lost), (1, 1, 0));
         kicked.until = Some(2);
-        assert_eq!(judge(&three(), &[&kicked]).lost, 1);
+        assert_eq!(check(&three(), &[&kicked]).lost, 1);
         // A membership that ended where it began.
         kicked = watched(3, &[]);
         kicked.until = Some(2);
-        assert_eq!(judge(&three(), &[&kicked]).expected, 0);
+        assert_eq!(check(&three(), &[&kicked]).expected, 0);
     }
 
     #[test]
     fn duplicates_and_reordering_are_counted_separately() {
-        let verdict = judge(&three(), &[&watched(0, &[(1, 10), (3, 11), (2, 12), (3, 11)])]);
+        let verdict = check(&three(), &[&watched(0, &[(1, 10), (3, 11), (2, 12), (3, 11)])]);
         assert_eq!((verdict.duplicated, verdict.reordered, verdict.lost), (1, 1, 0));
     }
 
@@ -249,9 +249,9 @@ mod tests {
     fn a_restarted_observer_must_receive_all_entries_after_its_resume_position() {
         let restarted = |seq, more: &[(u64, u64)]| {
             let mut killed = watched(0, &[(1, 10), (2, 12)]);
-            killed.go_on_after(seq);
+            killed.resume_after(seq);
             killed.delivered.extend(watched(0, more).delivered);
-            let verdict = judge(&three(), &[&killed]);
+            let verdict = check(&three(), &[&killed]);
             (verdict.lost, verdict.duplicated, verdict.reordered)
         };
         assert_eq!(restarted(1, &[(2, 12), (3, 11)]), (0, 0, 0));
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn a_log_that_violates_a_senders_order_is_reordered() {
         let swapped = history(&[(10, "ann", 2), (11, "ann", 1)]);
-        assert_eq!(judge(&swapped, &[]).reordered, 1);
+        assert_eq!(check(&swapped, &[]).reordered, 1);
     }
 
     #[test]
@@ -274,19 +274,19 @@ mod tests {
         let mut with_a_change = three();
         with_a_change.changes.push((4, 1 << 40));
         let all = watched(0, &[(1, 10), (2, 12), (3, 11), (4, 1 << 40)]);
-        assert_eq!(judge(&with_a_change, &[&all]).delivered, 4);
+        assert_eq!(check(&with_a_change, &[&all]).delivered, 4);
         let without = watched(0, &[(1, 10), (2, 12), (3, 11)]);
-        assert_eq!(judge(&with_a_change, &[&without]).lost, 1);
+        assert_eq!(check(&with_a_change, &[&without]).lost, 1);
     }
 
     #[test]
     fn two_messages_at_one_position_are_a_loss() {
-        assert_eq!(judge(&history(&[(10, "ann", 1), (11, "bob", 1)]), &[]).lost, 1);
+        assert_eq!(check(&history(&[(10, "ann", 1), (11, "bob", 1)]), &[]).lost, 1);
     }
 
     #[test]
     fn messages_from_outside_the_replay_are_not_expected() {
-        let verdict = judge(
+        let verdict = check(
             &history(&[(10, "ann", 2)]),
             &[&watched(0, &[(1, 777), (2, 10), (3, 778)])],
         );

@@ -283,7 +283,7 @@ impl Changes {
     }
 
     /// Runs after the message at a trace index: with the configured probability, changes or quotes a recent message.
-    pub async fn behind(&self, context: &Context, owner: &Client, index: usize) -> Result<(), Error> {
+    pub async fn after_message(&self, context: &Context, owner: &Client, index: usize) -> Result<(), Error> {
         // Seeded by the index, so that the choice does not depend on task scheduling.
         let mut random = random_at(self.seed ^ 0xc4a6_0000, index);
         if !random.random_bool(self.chance) {
@@ -417,7 +417,7 @@ impl Changes {
     }
 
     /// Compares the state of all observers with the model.
-    pub fn judge(&self, context: &Context, observed: &[Observed]) -> ChangeReport {
+    pub fn check(&self, context: &Context, observed: &[Observed]) -> ChangeReport {
         let made = self.made.lock().clone();
         let all = || made.values().flatten();
         let count = |is: fn(&Mutation) -> bool| all().filter(|made| is(&made.mutation)).count() as u64;
@@ -431,7 +431,7 @@ impl Changes {
             recalled: count(|mutation| matches!(mutation, Mutation::Recall)),
             deleted: count(|mutation| matches!(mutation, Mutation::Delete)),
             expanded: count(|mutation| matches!(mutation, Mutation::Expand { .. })),
-            refusals_wrong: counts.refused_wrong + without_reason(&gone, &made),
+            refusals_wrong: counts.refused_wrong + unjustified_refusals(&gone, &made),
             ..ChangeReport::default()
         };
         let mut wrong = Mismatches::default();
@@ -454,7 +454,7 @@ impl Changes {
                     let (checked, found) = model.compare(watched.from_seq, &states(channel, held));
                     report.messages_checked += checked;
                     wrong += found;
-                    report.judge_references(&models, channel, observed, watched.from_seq, held);
+                    report.check_references(&models, channel, observed, watched.from_seq, held);
                 }
                 if let Some(held) = observed.refreshed.get(channel) {
                     let (checked, found) = model.compare_held(&states(channel, held));
@@ -528,7 +528,7 @@ impl Changes {
 
 impl ChangeReport {
     /// Compares an observer's copies of the originals that a channel's messages quote with the model.
-    fn judge_references(
+    fn check_references(
         &mut self,
         models: &BTreeMap<ChannelId, Model>,
         channel: &ChannelId,
@@ -616,7 +616,7 @@ pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
 }
 
 /// Counts the `TargetGone` refusals whose target was neither recalled nor deleted.
-fn without_reason(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<AckedChange>>) -> u64 {
+fn unjustified_refusals(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<AckedChange>>) -> u64 {
     let ended = |channel: &ChannelId, target: u64| {
         let of_channel = made.get(channel).into_iter().flatten();
         let mut of_target = of_channel.filter(|made| made.target == target);
@@ -726,21 +726,21 @@ mod tests {
             mutation: Mutation::Recall,
         };
         let made = BTreeMap::from([(a.clone(), vec![recall])]);
-        assert_eq!(without_reason(&[(a.clone(), 4)], &made), 0);
-        assert_eq!(without_reason(&[(a, 5), (b, 4)], &made), 2);
+        assert_eq!(unjustified_refusals(&[(a.clone(), 4)], &made), 0);
+        assert_eq!(unjustified_refusals(&[(a, 5), (b, 4)], &made), 2);
     }
 
     #[test]
     fn mutations_are_determined_by_the_seed_and_stay_within_the_limits() {
-        let deeds = |seed| {
+        let mutations = |seed| {
             let mut random = StdRng::seed_from_u64(seed);
             (0..200)
                 .map(|index| mutation(&mut random, index))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(deeds(1), deeds(1));
-        assert_ne!(deeds(1), deeds(2));
-        for (mutation, by_sender) in deeds(3) {
+        assert_eq!(mutations(1), mutations(1));
+        assert_ne!(mutations(1), mutations(2));
+        for (mutation, by_sender) in mutations(3) {
             assert_eq!(to_change(&mutation).check(), Ok(()));
             assert!(
                 !by_sender || mutation != Mutation::Delete,

@@ -72,7 +72,7 @@ impl Consumers {
     }
 
     /// Exports the logs, lets both consumers catch up, and audits their events.
-    pub async fn judge(self, context: &Context, observers: &[String]) -> Result<EventReport, Error> {
+    pub async fn check(self, context: &Context, observers: &[String]) -> Result<EventReport, Error> {
         let audit = Audit {
             logs: export(context).await?,
             management: management(context, observers),
@@ -81,7 +81,7 @@ impl Consumers {
         let ids = streamed.events.iter().map(|event| event.id.as_str());
         let has_caught_up = self.receiver.catch_up(ids.collect(), context.patience).await;
         let received = self.receiver.take();
-        let mut findings = audit.judge(&streamed.events, &received.events);
+        let mut findings = audit.check(&streamed.events, &received.events);
         let defects = [&streamed.first_defect, &received.first_defect];
         findings.examples.extend(defects.into_iter().flatten().cloned());
         let timed_out = [

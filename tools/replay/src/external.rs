@@ -338,7 +338,7 @@ impl Supervisor {
                 };
                 let watched = self.observed.channels.entry(ch).or_insert(watched);
                 if resumes {
-                    watched.go_on_after(from_seq);
+                    watched.resume_after(from_seq);
                 }
                 if self.observed.channels.len() == self.context.trace.channels().len() {
                     self.joined.take().map(|joined| joined.send(()));

@@ -47,12 +47,12 @@ pub fn violations(kicks: &[Kick], positions: &FencePositions, stored: &[Stored],
                 found += 1;
                 continue;
             };
-            found += behind(kick, channel, *fence_seq, stored);
+            found += stored_after_fence(kick, channel, *fence_seq, stored);
             let stays = stays
                 .iter()
                 .filter_map(|device| device.get(ordinal)?.get(channel));
             found += stays
-                .map(|stay| reached(kick, channel, *fence_seq, stay))
+                .map(|stay| delivered_after_fence(kick, channel, *fence_seq, stay))
                 .sum::<u64>();
         }
     }
@@ -60,7 +60,7 @@ pub fn violations(kicks: &[Kick], positions: &FencePositions, stored: &[Stored],
 }
 
 /// Counts the user's messages that were stored after the fence and before the rejoin.
-fn behind(kick: &Kick, channel: &ChannelId, fence_seq: u64, stored: &[Stored]) -> u64 {
+fn stored_after_fence(kick: &Kick, channel: &ChannelId, fence_seq: u64, stored: &[Stored]) -> u64 {
     let known = kick.known.get(channel).copied().unwrap_or_default();
     let breaks = |one: &&Stored| {
         one.channel == *channel && one.seq > fence_seq && (one.seq <= known || one.acked_us < kick.joined_us)
@@ -73,7 +73,7 @@ fn behind(kick: &Kick, channel: &ChannelId, fence_seq: u64, stored: &[Stored]) -
 }
 
 /// Counts the entries after the fence that reached a device before the rejoin.
-fn reached(kick: &Kick, channel: &ChannelId, fence_seq: u64, stay: &DeliveryLog) -> u64 {
+fn delivered_after_fence(kick: &Kick, channel: &ChannelId, fence_seq: u64, stay: &DeliveryLog) -> u64 {
     let broken: Vec<u64> = stay
         .delivered
         .iter()

@@ -186,7 +186,7 @@ async fn kick(
     record: Option<&Record>,
 ) -> Result<Done, Error> {
     let refused = |what: &str, error: &RequestError| Error::refused(what, &member.user, error);
-    member.standing().await;
+    member.await_subscribed().await;
     let inflight = context.inflight_of(&member.user);
     let topic = context.topic_kicks.begin(context, &member.user, &inflight);
     let group = topic
@@ -202,7 +202,7 @@ async fn kick(
         context.topic_kicks.probe(context, &member.user, channel).await?;
     }
     let out = async {
-        member.told().await;
+        member.await_notified().await;
         let mut answered = context.answered();
         let enough = *answered.borrow() + BEHIND;
         let _ = tokio::time::timeout(BEHIND_WAIT, answered.wait_for(|answered| *answered >= enough)).await;
@@ -214,7 +214,7 @@ async fn kick(
             "check the edges' logs",
         ));
     }
-    member.quiet().await;
+    member.pause_sends().await;
     let known = context.heads();
     let (joined_us, back_us) = (context.now_us(), now_us());
     let joined = member.devices[0].join(group).await;
@@ -224,9 +224,9 @@ async fn kick(
     if let Some(channel) = &topic {
         context.topic_kicks.probe(context, &member.user, channel).await?;
     }
-    member.let_in();
-    member.standing().await;
-    member.back();
+    member.readmit();
+    member.await_subscribed().await;
+    member.resume_sends();
     if let Some(record) = record {
         record.kick(&KickLine {
             user: &member.user,

@@ -313,9 +313,9 @@ impl Replay {
             GroupKind::Capped => play_topics(&options, &context, plan, kick_indices).await?,
         };
         if let Some(consumers) = consumers {
-            report.events = Some(consumers.judge(&context, &watchers).await?);
+            report.events = Some(consumers.check(&context, &watchers).await?);
         }
-        report.placement = shards::judge(&*context.host, &options).await?;
+        report.placement = shards::check(&*context.host, &options).await?;
         report.resumes += close(&context).await;
         Ok(report)
     }
@@ -357,22 +357,22 @@ async fn play(
     }
     let mut report = summary(&context, &observed, &received, &ack_times);
     if let Some(readers) = readers {
-        report.unread = Some(readers.judged(&context).await?);
+        report.unread = Some(readers.check(&context).await?);
     }
     if let Some(push) = &context.push {
         report.push = Some(
-            push.judge(&context, &kicked, chaos::push_failovers(&chaos))
+            push.check(&context, &kicked, chaos::push_failovers(&chaos))
                 .await?,
         );
     }
     let mut screen_stays = BTreeMap::new();
     if let Some(screens) = screens {
-        let (skipping, stays) = screens.judge(&context).await?;
+        let (skipping, stays) = screens.check(&context).await?;
         (report.skipping, screen_stays) = (Some(skipping), stays);
     }
     report.chaos = chaos;
     if args.kicks > 0 {
-        report.kicks = Some(judge_kicks(args, &context, &kicked, &received, &screen_stays).await?);
+        report.kicks = Some(check_kicks(args, &context, &kicked, &received, &screen_stays).await?);
     }
     Ok(report)
 }
@@ -390,11 +390,11 @@ async fn play_topics(
     let lists = Lists::start(context, &names).await?;
     let played = drive(args, context, plan, kick_indices, None).await?;
     let mut all = inboxes.finish().await?;
-    let violations = topics::kicks::judge(context, &played.kicked, &mut all.received).await?;
+    let violations = topics::kicks::check(context, &played.kicked, &mut all.received).await?;
     let topics = TopicReport {
         capped_groups: context.trace.channels().len(),
         inbox_wrong: all.unexpected,
-        lists: lists.judge(context).await?,
+        lists: lists.check(context).await?,
     };
     Ok(Report {
         chaos: played.chaos,
@@ -600,8 +600,8 @@ async fn watch_members(context: &Arc<Context>, record: Option<&Arc<Record>>) -> 
             tasks.push((member.user.clone(), tokio::spawn(watching)));
         }
     }
-    let standing = futures_util::future::join_all(context.members.values().map(|member| member.standing()));
-    if tokio::time::timeout(context.patience, standing).await.is_err() {
+    let subscribed = futures_util::future::join_all(context.members.values().map(|member| member.await_subscribed()));
+    if tokio::time::timeout(context.patience, subscribed).await.is_err() {
         // Prefer the error of a failed device to the timeout.
         for (_, task) in tasks.into_iter().filter(|(_, task)| task.is_finished()) {
             task.await.map_err(|error| task_failed(&error))??;
@@ -625,7 +625,7 @@ impl Watchers {
 }
 
 /// Checks all kicks against the fences in the committed logs.
-async fn judge_kicks(
+async fn check_kicks(
     args: &Options,
     context: &Context,
     kicked: &kicks::Outcome,
@@ -673,7 +673,7 @@ fn summary(
             .chain(stays)
             .filter_map(|channels| channels.get(&channel))
             .collect();
-        verdict += audit::judge(&history, &watched);
+        verdict += audit::check(&history, &watched);
     }
     let acked = (0..context.trace.lines.len())
         .filter(|index| context.ack(*index).is_some())
@@ -703,7 +703,7 @@ fn summary(
         changes: context
             .changes
             .any()
-            .then(|| context.changes.judge(context, observed)),
+            .then(|| context.changes.check(context, observed)),
         unread: None,
         push: None,
         events: None,
@@ -712,7 +712,7 @@ fn summary(
         placement: None,
         wall_s: 0.0,
     };
-    report.judge(verdict);
+    report.set_verdict(verdict);
     report
 }
 

@@ -46,7 +46,7 @@ enum Admission {
 /// A member's phase, and the number of its send attempts in flight.
 #[derive(Debug, Clone, Copy)]
 struct Sending {
-    standing: Admission,
+    phase: Admission,
     tries: usize,
 }
 
@@ -70,7 +70,7 @@ impl Member {
             user,
             devices,
             sending: watch::Sender::new(Sending {
-                standing: Admission::In,
+                phase: Admission::In,
                 tries: 0,
             }),
             stay: watch::Sender::new(1),
@@ -113,19 +113,19 @@ impl Member {
 
     /// Whether no kick of this member is in progress.
     pub fn is_admitted(&self) -> bool {
-        self.sending.borrow().standing == Admission::In
+        self.sending.borrow().phase == Admission::In
     }
 
-    /// Marks the start of a kick. From now on, refused sends wait for [`Self::back`].
+    /// Marks the start of a kick. From now on, refused sends wait for [`Self::resume_sends`].
     pub fn kicked(&self) {
         self.sending
-            .send_modify(|sending| sending.standing = Admission::Out);
+            .send_modify(|sending| sending.phase = Admission::Out);
     }
 
     /// Holds further sends back, and waits until none is in flight.
-    pub async fn quiet(&self) {
+    pub async fn pause_sends(&self) {
         self.sending
-            .send_modify(|sending| sending.standing = Admission::Returning);
+            .send_modify(|sending| sending.phase = Admission::Returning);
         // Cannot fail: `self` owns the sender.
         let _ = self
             .sending
@@ -135,19 +135,19 @@ impl Member {
     }
 
     /// Starts the next stay, for which the devices then subscribe.
-    pub fn let_in(&self) {
+    pub fn readmit(&self) {
         self.stay.send_modify(|stay| *stay += 1);
     }
 
     /// Releases the sends, once the devices have subscribed again.
-    pub fn back(&self) {
+    pub fn resume_sends(&self) {
         self.sending
-            .send_modify(|sending| sending.standing = Admission::In);
+            .send_modify(|sending| sending.phase = Admission::In);
     }
 
     /// Waits until the user may send.
     pub async fn admission(&self) {
-        let is_in = |sending: &Sending| sending.standing == Admission::In;
+        let is_in = |sending: &Sending| sending.phase == Admission::In;
         let _ = self.sending.subscribe().wait_for(is_in).await;
     }
 
@@ -155,7 +155,7 @@ impl Member {
     pub async fn try_send(&self) -> Try<'_> {
         loop {
             let begun = self.sending.send_if_modified(|sending| {
-                let may = sending.standing != Admission::Returning;
+                let may = sending.phase != Admission::Returning;
                 sending.tries += usize::from(may);
                 may
             });
@@ -167,7 +167,7 @@ impl Member {
     }
 
     /// Waits until all devices have subscribed for the current stay.
-    pub async fn standing(&self) {
+    pub async fn await_subscribed(&self) {
         let stay = *self.stay.borrow();
         for progress in &self.progress {
             let _ = progress.subscribe().wait_for(|(begun, _)| *begun >= stay).await;
@@ -175,7 +175,7 @@ impl Member {
     }
 
     /// Waits until all devices have been notified that the current stay has ended.
-    pub async fn told(&self) {
+    pub async fn await_notified(&self) {
         let stay = *self.stay.borrow();
         for progress in &self.progress {
             let _ = progress.subscribe().wait_for(|(_, ended)| *ended >= stay).await;
@@ -241,7 +241,7 @@ pub async fn watch(
         index_of,
         received: Received::default(),
     };
-    while let Some(events) = device.come().await? {
+    while let Some(events) = device.subscribe_all().await? {
         if !device.stay(events).await? {
             break;
         }
@@ -254,7 +254,7 @@ pub async fn watch(
 
 impl Device {
     /// Waits for the next stay and subscribes to all channels; `None` if the replay ends first.
-    async fn come(&mut self) -> Result<Option<SelectAll<BoxStream<'static, Event>>>, Error> {
+    async fn subscribe_all(&mut self) -> Result<Option<SelectAll<BoxStream<'static, Event>>>, Error> {
         let next = self.received.stays.len() + 1;
         let mut finished = self.context.finished();
         tokio::select! {

@@ -385,15 +385,15 @@ mod tests {
 
     #[test]
     fn behaviors_are_determined_by_the_seed_and_stay_inside_the_trace() {
-        let habits_of = |seed| behaviors(100, 1_000, seed);
-        assert_eq!(habits_of(1), habits_of(1));
-        assert_ne!(habits_of(1), habits_of(2));
-        let stay = habits_of(1)
+        let behaviors_of = |seed| behaviors(100, 1_000, seed);
+        assert_eq!(behaviors_of(1), behaviors_of(1));
+        assert_ne!(behaviors_of(1), behaviors_of(2));
+        let stay = behaviors_of(1)
             .iter()
             .filter(|behavior| **behavior == Behavior::Stays)
             .count();
         assert_eq!(stay, 70);
-        for behavior in habits_of(3) {
+        for behavior in behaviors_of(3) {
             match behavior {
                 Behavior::ComesAndGoes(away, back) => assert!(100 <= away && away < back && back <= 834),
                 Behavior::JoinsLate(index) => assert!((100..=800).contains(&index)),

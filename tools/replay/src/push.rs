@@ -151,7 +151,7 @@ impl Workload {
     }
 
     /// Waits until no push is missing and no round is left, at most for the replay's patience, and audits the pushes.
-    pub async fn judge(
+    pub async fn check(
         &self,
         context: &Context,
         kicked: &kicks::Outcome,
@@ -174,7 +174,7 @@ impl Workload {
         let deadline = Instant::now() + context.patience;
         loop {
             let is_idle = await_workers(&*context.host, deadline).await?;
-            let mut findings = audit.judge(&self.relay.pushes());
+            let mut findings = audit.check(&self.relay.pushes());
             // Workers are also idle before they have polled the last messages.
             if findings.push_missed > 0 && Instant::now() < deadline {
                 tokio::time::sleep(4 * POLL_INTERVAL).await;

@@ -40,7 +40,7 @@ const READERS: usize = 4;
 #[derive(Debug)]
 pub struct Readers {
     reading: Vec<JoinHandle<Result<Reader, Error>>>,
-    talking: Option<JoinHandle<Result<(), Error>>>,
+    traffic: Option<JoinHandle<Result<(), Error>>>,
     moderating: Option<JoinHandle<Result<Moderator, Error>>>,
 }
 
@@ -91,7 +91,7 @@ pub async fn start(context: &Arc<Context>, seed: u64) -> Result<Option<Readers>,
     if context.notify_cases {
         notify::create_channels(context).await?;
     }
-    let coming = (0..READERS).map(|number| Reader::come(context, number, seed));
+    let coming = (0..READERS).map(|number| Reader::create(context, number, seed));
     let readers = try_join_all(coming).await?;
     let moderating = match context.notify_cases {
         true => Some(tokio::spawn(Moderator::start(context, &readers).await?.run(seed))),
@@ -99,13 +99,13 @@ pub async fn start(context: &Arc<Context>, seed: u64) -> Result<Option<Readers>,
     };
     let reading = readers.into_iter().map(|reader| tokio::spawn(reader.read()));
     let reading = reading.collect();
-    let talking = context
+    let traffic = context
         .scenario
         .is_set()
-        .then(|| tokio::spawn(scenario::talk(context.clone())));
+        .then(|| tokio::spawn(scenario::send_traffic(context.clone())));
     Ok(Some(Readers {
         reading,
-        talking,
+        traffic,
         moderating,
     }))
 }
@@ -117,8 +117,8 @@ impl Readers {
         for task in self.reading {
             readers.push(task.await.map_err(|error| task_failed(&error))??);
         }
-        if let Some(talking) = self.talking {
-            talking.await.map_err(|error| task_failed(&error))??;
+        if let Some(traffic) = self.traffic {
+            traffic.await.map_err(|error| task_failed(&error))??;
         }
         let mut badges = None;
         if let Some(moderating) = self.moderating {

@@ -80,7 +80,7 @@ pub struct Report {
 
 /// The object of `--json`.
 #[derive(Debug, Serialize)]
-struct Judged<'a> {
+struct JsonReport<'a> {
     #[serde(flatten)]
     report: &'a Report,
     /// The failed checks; empty when the exit code is 0.
@@ -138,7 +138,7 @@ impl Percentiles {
 
 impl Report {
     /// Copies the counts of the delivery audit into the report.
-    pub(crate) fn judge(&mut self, verdict: Verdict) {
+    pub(crate) fn set_verdict(&mut self, verdict: Verdict) {
         self.expected = verdict.expected;
         self.delivered = verdict.delivered;
         self.lost = verdict.lost;
@@ -234,11 +234,11 @@ impl Report {
 
     /// The report as one JSON object, with the failed checks in `broken`.
     pub fn to_json(&self) -> String {
-        let judged = Judged {
+        let json = JsonReport {
             report: self,
             broken: &self.failures(),
         };
-        serde_json::to_string(&judged).unwrap_or_default()
+        serde_json::to_string(&json).unwrap_or_default()
     }
 }
 

@@ -103,7 +103,7 @@ impl Screens {
     }
 
     /// After the trace, compares all screens with the export. Also returns the stays of the kicked members' screens.
-    pub async fn judge(
+    pub async fn check(
         mut self,
         context: &Context,
     ) -> Result<(SkipReport, BTreeMap<String, Vec<Stay>>), Error> {

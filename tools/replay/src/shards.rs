@@ -136,7 +136,7 @@ pub async fn create_on_added_shard(
 }
 
 /// Compares the nodes' replicas with the map, until they match or the time is up; `None` without `--replicas`.
-pub async fn judge(host: &dyn Host, options: &Options) -> Result<Option<PlacementReport>, Error> {
+pub async fn check(host: &dyn Host, options: &Options) -> Result<Option<PlacementReport>, Error> {
     let Some(replicas) = options.replicas else {
         return Ok(None);
     };
@@ -158,7 +158,7 @@ pub async fn judge(host: &dyn Host, options: &Options) -> Result<Option<Placemen
     loop {
         polls.tick().await;
         let map = host.shards().await?.map;
-        let report = verdict::judge(expected, &map, &goals, &statuses(host).await?);
+        let report = verdict::check(expected, &map, &goals, &statuses(host).await?);
         if report.wrong.is_empty() || Instant::now() > deadline {
             return Ok(Some(report));
         }

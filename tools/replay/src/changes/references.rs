@@ -94,11 +94,11 @@ impl References {
     /// The number of originals in other channels whose last change this observer has not been notified of.
     pub fn behind(&self, versions: &Versions) -> u64 {
         let others = self.others.values().flat_map(Originals::known);
-        let told = |(channel, seq, version): (&ChannelId, Seq, Seq)| {
+        let outdated = |(channel, seq, version): (&ChannelId, Seq, Seq)| {
             let last = versions.get(&(channel.clone(), seq.0));
             u64::from(last.is_some_and(|last| version.0 < *last))
         };
-        others.map(told).sum()
+        others.map(outdated).sum()
     }
 
     /// The observer's copy of a message in another channel that `channel` quotes.

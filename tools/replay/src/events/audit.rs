@@ -116,7 +116,7 @@ impl Findings {
 
 impl Audit {
     /// Audits the events of the stream, and those of all valid webhook requests in order of arrival.
-    pub fn judge(&self, stream: &[Event], webhook: &[Event]) -> Findings {
+    pub fn check(&self, stream: &[Event], webhook: &[Event]) -> Findings {
         let entries = self.logs.values().map(|log| log.entries.len());
         let mut found = Findings {
             events_expected: entries

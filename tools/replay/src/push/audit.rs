@@ -131,7 +131,7 @@ impl<'a> Audit<'a> {
     }
 
     /// Checks the pushes, which are in order of arrival.
-    pub fn judge(&self, pushes: &[Pushed]) -> Findings {
+    pub fn check(&self, pushes: &[Pushed]) -> Findings {
         let mut findings = Findings {
             push_sent: pushes.len() as u64,
             ..Findings::default()

@@ -27,7 +27,7 @@ impl Reader {
             true => self.leave().await,
             false => {
                 self.join().await?;
-                self.standing.joined = None;
+                self.state.joined = None;
                 Ok(())
             }
         }
@@ -35,28 +35,28 @@ impl Reader {
 
     /// Performs the random actions of one turn, if a device is online.
     pub(super) async fn act(&mut self, random: &mut StdRng) -> Result<(), Error> {
-        if self.here().next().is_none() {
+        if self.online().next().is_none() {
             return Ok(());
         }
-        match self.standing.is_member {
+        match self.state.is_member {
             true if self.number >= FIRST_TO_LEAVE && random.random_range(0..12) == 0 => self.leave().await?,
             false if random.random_range(0..3) == 0 => self.join().await?,
             _ => {}
         }
-        if !self.standing.is_member {
+        if !self.state.is_member {
             return Ok(());
         }
-        match self.standing.let_in {
+        match self.state.let_in {
             Some(_) if random.random_range(0..6) == 0 => self.lose_access().await?,
             None if random.random_range(0..3) == 0 => self.get_access().await?,
             _ => {}
         }
         self.hide(random).await?;
-        self.talk(random).await
+        self.send_and_recall(random).await
     }
 
     pub(super) fn client(&self) -> Result<Client, Error> {
-        let client = self.here().next().cloned();
+        let client = self.online().next().cloned();
         client.ok_or_else(|| {
             Error::new(
                 "a reader has no device",
@@ -78,20 +78,20 @@ impl Reader {
         let (client, asked_us) = (self.client()?, self.context.now_us());
         let joined = client.join(&self.context.group).await;
         joined.map_err(|error| self.refused("join", &error))?;
-        self.standing.joined = Some(Entrance {
+        self.state.joined = Some(Entrance {
             span: self.context.since(asked_us),
             is_return: std::mem::replace(&mut self.was_member, true),
         });
-        self.standing.is_member = true;
+        self.state.is_member = true;
         Ok(())
     }
 
     async fn leave(&mut self) -> Result<(), Error> {
         let left = self.client()?.leave(&self.context.group).await;
         left.map_err(|error| self.refused("leave", &error))?;
-        self.standing.is_member = false;
+        self.state.is_member = false;
         // Leaving also removes the user from all access lists.
-        self.standing.let_in = None;
+        self.state.let_in = None;
         Ok(())
     }
 
@@ -106,7 +106,7 @@ impl Reader {
             span: self.context.since(asked_us),
             is_return: std::mem::replace(&mut self.was_let_in, true),
         };
-        self.standing.let_in = Some((private, entrance));
+        self.state.let_in = Some((private, entrance));
         Ok(())
     }
 
@@ -138,7 +138,7 @@ impl Reader {
                 ));
             }
         }
-        self.standing.let_in = None;
+        self.state.let_in = None;
         Ok(())
     }
 
@@ -166,9 +166,9 @@ impl Reader {
     }
 
     /// Sends a message to the public channel, and recalls one in five.
-    async fn talk(&mut self, random: &mut StdRng) -> Result<(), Error> {
+    async fn send_and_recall(&mut self, random: &mut StdRng) -> Result<(), Error> {
         let (client, open) = (self.client()?, scenario::open());
-        let position = scenario::say(&self.context, &client, &self.name, &open, 1, random).await?;
+        let position = scenario::send_random(&self.context, &client, &self.name, &open, 1, random).await?;
         match random.random_range(0..5) == 0 {
             true => scenario::remove(&self.context, &client, &open, position, false).await,
             false => Ok(()),
@@ -177,6 +177,6 @@ impl Reader {
 
     /// Whether the reader may mark or hide messages in a channel. The retention channel is never read.
     pub(super) fn may_read(&self, channel: &ChannelId) -> bool {
-        !scenario::is_short(channel) && (!scenario::is_private(channel) || self.standing.let_in.is_some())
+        !scenario::is_short(channel) && (!scenario::is_private(channel) || self.state.let_in.is_some())
     }
 }

@@ -27,7 +27,7 @@ struct ChannelLedger {
 impl Ledger {
     /// Records an entry.
     pub fn add(&self, channel: &ChannelId, entry: LogEntry) {
-        self.page(channel, |page| page.entries.push(entry));
+        self.update(channel, |record| record.entries.push(entry));
     }
 
     /// Records an entry that is not a message. `stored` is `None` if the replay has only observed it.
@@ -44,26 +44,26 @@ impl Ledger {
 
     /// Records a request to recall or delete a message.
     pub fn removed(&self, channel: &ChannelId, seq: u64, span: Span) {
-        self.page(channel, |page| page.removed.push((seq, span)));
+        self.update(channel, |record| record.removed.push((seq, span)));
     }
 
     /// The seqs of a channel's recalled or deleted messages, each with a time at which the removal was known to be done.
     pub fn acked_removals(&self, channel: &ChannelId) -> Vec<(u64, u64)> {
-        let pages = self.0.lock();
-        let removed = pages.get(channel).into_iter().flat_map(|page| &page.removed);
+        let records = self.0.lock();
+        let removed = records.get(channel).into_iter().flat_map(|record| &record.removed);
         let acked = removed.filter(|(_, span)| span.answered_us != u64::MAX);
         acked.map(|(seq, span)| (*seq, span.answered_us)).collect()
     }
 
     /// Records the only edit of a message's mentions.
     pub fn edited(&self, channel: &ChannelId, seq: u64, span: Span, mentioned: Mentioned) {
-        self.page(channel, |page| page.edits.extend([(seq, (span, mentioned))]));
+        self.update(channel, |record| record.edits.extend([(seq, (span, mentioned))]));
     }
 
     /// Records that a user has hidden messages.
     pub fn hidden(&self, channel: &ChannelId, user: &str, seqs: RangeInclusive<u64>, span: Span) {
-        self.page(channel, |page| {
-            let hidden = page.hidden.entry(user.to_owned()).or_default();
+        self.update(channel, |record| {
+            let hidden = record.hidden.entry(user.to_owned()).or_default();
             for seq in seqs {
                 // The first hiding of a message counts.
                 hidden.entry(seq).or_insert(span);
@@ -71,13 +71,13 @@ impl Ledger {
         });
     }
 
-    fn page(&self, channel: &ChannelId, write: impl FnOnce(&mut ChannelLedger)) {
+    fn update(&self, channel: &ChannelId, write: impl FnOnce(&mut ChannelLedger)) {
         write(self.0.lock().entry(channel.clone()).or_default());
     }
 
     /// The logs of all channels, including the messages of the trace.
     pub fn logs(&self, context: &Context) -> BTreeMap<ChannelId, Log> {
-        let mut pages = self.0.lock().clone();
+        let mut records = self.0.lock().clone();
         for (index, line) in context.trace.lines.iter().enumerate() {
             let Some(ack) = context.ack(index) else { continue };
             let for_push = context.push.as_ref().and_then(|push| push.mentioned(index));
@@ -91,12 +91,12 @@ impl Ledger {
                 mentioned: for_push.unwrap_or_else(|| context.changes.mentioned(index)),
                 stored: Some(context.span(index)),
             };
-            pages.entry(line.ch.clone()).or_default().entries.push(entry);
+            records.entry(line.ch.clone()).or_default().entries.push(entry);
         }
-        let log = |(channel, page): (ChannelId, ChannelLedger)| {
-            let log = Log::new(page.entries, &page.removed, page.hidden);
-            (channel, log.with_edits(page.edits))
+        let log = |(channel, record): (ChannelId, ChannelLedger)| {
+            let log = Log::new(record.entries, &record.removed, record.hidden);
+            (channel, log.with_edits(record.edits))
         };
-        pages.into_iter().map(log).collect_tree()
+        records.into_iter().map(log).collect_tree()
     }
 }

@@ -114,27 +114,27 @@ pub struct Total {
 
 /// Syncs the list, queries the channels, the group's total and the channels again, and syncs the list again. The total must lie between the
 /// sums of the two channel queries.
-pub async fn ask(
+pub async fn poll_counts(
     context: &Context,
     client: &Client,
     user: &str,
     device: &str,
-    standing: &ReaderState,
+    state: &ReaderState,
     list: &mut ChannelList,
 ) -> Result<Poll, RequestError> {
     let mut views = Vec::new();
-    let before = by_list(context, client, standing, list, &mut views).await?;
+    let before = by_list(context, client, state, list, &mut views).await?;
     Ok(Poll {
         user: user.to_owned(),
         device: device.to_owned(),
-        is_member: standing.is_member,
-        is_let_in: standing.let_in.is_some(),
-        first: by_channel(context, client, standing).await?,
+        is_member: state.is_member,
+        is_let_in: state.let_in.is_some(),
+        first: by_channel(context, client, state).await?,
         total: of_group(context, client).await?,
-        second: by_channel(context, client, standing).await?,
+        second: by_channel(context, client, state).await?,
         lists: [
             before,
-            by_list(context, client, standing, list, &mut views).await?,
+            by_list(context, client, state, list, &mut views).await?,
         ],
         views,
     })
@@ -143,7 +143,7 @@ pub async fn ask(
 async fn by_list(
     context: &Context,
     client: &Client,
-    standing: &ReaderState,
+    state: &ReaderState,
     list: &mut ChannelList,
     views: &mut Vec<ListView>,
 ) -> Result<Option<Vec<Sample>>, RequestError> {
@@ -151,12 +151,12 @@ async fn by_list(
     client.refresh_list(list).await?;
     let asked = context.since(asked_us);
     if context.notify_cases {
-        views.push(ListView::new(list, &context.group, asked, standing));
+        views.push(ListView::new(list, &context.group, asked, state));
     }
     let rows = list.rows().filter(|(group, _)| **group == context.group);
     let sample: Vec<Sample> = rows
         .map(|(_, row)| {
-            let mut sample = Sample::new(asked, row.into(), standing);
+            let mut sample = Sample::new(asked, row.into(), state);
             // A list row omits the epoch of a read position at `seq` 0, so take the expected one.
             if sample.answer.read.position.seq == Seq(0) && sample.read.seq == 0 {
                 sample.answer.read.position.epoch = Epoch(sample.read.epoch);
@@ -170,7 +170,7 @@ async fn by_list(
 async fn by_channel(
     context: &Context,
     client: &Client,
-    standing: &ReaderState,
+    state: &ReaderState,
 ) -> Result<Option<Vec<Sample>>, RequestError> {
     let mut sample: Vec<Sample> = Vec::new();
     loop {
@@ -182,7 +182,7 @@ async fn by_channel(
         };
         let asked = context.since(asked_us);
         let channels = channels.into_iter();
-        sample.extend(channels.map(|answer| Sample::new(asked, answer.into(), standing)));
+        sample.extend(channels.map(|answer| Sample::new(asked, answer.into(), state)));
         if !more {
             return Ok(Some(sample));
         }
@@ -206,14 +206,14 @@ async fn of_group(context: &Context, client: &Client) -> Result<Total, RequestEr
 
 impl Sample {
     /// Pairs a row with the reader's current expected state.
-    pub fn new(asked: Span, answer: Answer, standing: &ReaderState) -> Self {
-        let read = standing.positions.get(&answer.channel).copied();
+    pub fn new(asked: Span, answer: Answer, state: &ReaderState) -> Self {
+        let read = state.positions.get(&answer.channel).copied();
         Self {
             asked,
             // Adopt the first reported position: an existing group may have one from an earlier run.
             read: read.unwrap_or_else(|| read_position(answer.read)),
-            entrance: standing.entrance(&answer.channel),
-            hidden_at: standing.hidden_rows.get(&answer.channel).copied(),
+            entrance: state.entrance(&answer.channel),
+            hidden_at: state.hidden_rows.get(&answer.channel).copied(),
             answer,
         }
     }

@@ -12,7 +12,7 @@ use throng_client::{ChannelId, ChannelList, Client, Code, Epoch, Position, ReadU
 use tokio::time::Instant;
 
 use super::position::{Mark, ReadPosition};
-use super::query::{Poll, ReaderState, Sample, ask, read_position};
+use super::query::{Poll, ReaderState, Sample, poll_counts, read_position};
 use super::scenario;
 use crate::Error;
 use crate::context::Context;
@@ -48,7 +48,7 @@ pub struct Reader {
 
     seed: u64,
     pub(super) devices: [Device; DEVICES],
-    pub(super) standing: ReaderState,
+    pub(super) state: ReaderState,
     /// Whether the user has been a member before.
     pub(super) was_member: bool,
     /// Whether the user has had access to the private channel before.
@@ -73,7 +73,7 @@ pub struct Device {
 
 impl Reader {
     /// Connects a reader's devices, and joins the group unless the reader joins late.
-    pub async fn come(context: &Arc<Context>, number: usize, seed: u64) -> Result<Self, Error> {
+    pub async fn create(context: &Arc<Context>, number: usize, seed: u64) -> Result<Self, Error> {
         let mut random = random_at(seed, number, usize::MAX);
         let device = |device: usize| Device {
             name: format!("device-{}", device + 1),
@@ -90,7 +90,7 @@ impl Reader {
 
             seed,
             devices: std::array::from_fn(device),
-            standing: ReaderState::default(),
+            state: ReaderState::default(),
             was_member: false,
             was_let_in: false,
             polls: Vec::new(),
@@ -125,20 +125,20 @@ impl Reader {
         // Cannot fail: the context owns the sender.
         let _ = finished.wait_for(Option::is_some).await;
         for device in 0..DEVICES {
-            self.come_or_go(device, messages).await?;
+            self.update_presence(device, messages).await?;
         }
-        self.ask().await?;
+        self.poll_counts().await?;
         let deadline = Instant::now() + self.context.patience;
         while self.awaits_retention() && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
-            self.ask().await?;
+            self.poll_counts().await?;
         }
         Ok(self)
     }
 
     /// Closes the devices, and returns all their polls.
     pub async fn close(self) -> Vec<Poll> {
-        for client in self.here() {
+        for client in self.online() {
             client.close().await;
         }
         self.polls
@@ -154,22 +154,22 @@ impl Reader {
     async fn turn(&mut self, index: usize) -> Result<(), Error> {
         let mut random = random_at(self.seed, self.number, index);
         for device in 0..DEVICES {
-            self.come_or_go(device, index).await?;
+            self.update_presence(device, index).await?;
         }
         if self.context.scenario.is_set() {
             self.act(&mut random).await?;
         }
-        if self.standing.is_member {
+        if self.state.is_member {
             self.mark(&mut random).await?;
         }
         if self.context.notify_cases {
             self.change_settings(&mut random).await?;
         }
-        self.ask().await
+        self.poll_counts().await
     }
 
     /// The sessions of the online devices.
-    pub(super) fn here(&self) -> impl Iterator<Item = &Client> {
+    pub(super) fn online(&self) -> impl Iterator<Item = &Client> {
         self.devices.iter().filter_map(|device| device.client.as_ref())
     }
 
@@ -181,7 +181,7 @@ impl Reader {
     }
 
     /// Disconnects or reconnects a device according to its offline periods.
-    async fn come_or_go(&mut self, device: usize, index: usize) -> Result<(), Error> {
+    async fn update_presence(&mut self, device: usize, index: usize) -> Result<(), Error> {
         let Device { client, absences, .. } = &mut self.devices[device];
         let is_away = absences.iter().any(|(from, to)| (*from..*to).contains(&index));
         match client {
@@ -191,13 +191,13 @@ impl Reader {
                 }
                 Ok(())
             }
-            None if !is_away => self.come_back(device).await,
+            None if !is_away => self.reconnect(device).await,
             _ => Ok(()),
         }
     }
 
     /// Reconnects a device at the next edge. If the other device uses that edge, the two swap edges.
-    async fn come_back(&mut self, device: usize) -> Result<(), Error> {
+    async fn reconnect(&mut self, device: usize) -> Result<(), Error> {
         let other = 1 - device;
         let before = self.devices[device].edge;
         let next = (before + 1) % self.context.host.edges();
@@ -214,7 +214,7 @@ impl Reader {
 
     /// Marks a few channels as read, or as unread again, at random positions, and updates the expected positions.
     async fn mark(&mut self, random: &mut StdRng) -> Result<(), Error> {
-        let channels: Vec<&ChannelId> = self.standing.positions.keys().collect();
+        let channels: Vec<&ChannelId> = self.state.positions.keys().collect();
         let channels = channels.into_iter().enumerate();
         let is_read = |(index, channel): &(usize, &ChannelId)| {
             !(index + self.number).is_multiple_of(NEVER_READ_ONE_IN) && self.may_read(channel)
@@ -238,10 +238,10 @@ impl Reader {
         let read = marks.into_iter().map(|(channel, marks)| {
             let accepted = marks.into_iter().filter(|_| are_accepted.next() == Some(true));
             let marks: Vec<Mark> = accepted.map(|(_, mark)| mark).collect();
-            (channel.clone(), self.standing.positions[channel].after(&marks))
+            (channel.clone(), self.state.positions[channel].after(&marks))
         });
         let read: Vec<(ChannelId, ReadPosition)> = read.collect();
-        self.standing.positions.extend(read);
+        self.state.positions.extend(read);
         Ok(())
     }
 
@@ -262,15 +262,15 @@ impl Reader {
     }
 
     /// Polls on all online devices concurrently, and records the results.
-    pub(super) async fn ask(&mut self) -> Result<(), Error> {
-        let (context, user, standing) = (&self.context, &self.name, &self.standing);
-        let here = self.devices.iter_mut().filter_map(|device| {
+    pub(super) async fn poll_counts(&mut self) -> Result<(), Error> {
+        let (context, user, state) = (&self.context, &self.name, &self.state);
+        let online = self.devices.iter_mut().filter_map(|device| {
             let Device {
                 name, client, list, ..
             } = device;
-            Some(ask(context, client.as_ref()?, user, name, standing, list))
+            Some(poll_counts(context, client.as_ref()?, user, name, state, list))
         });
-        let polls = try_join_all(here)
+        let polls = try_join_all(online)
             .await
             .map_err(|error| Error::refused("cannot query unread counts", &self.name, &error))?;
         for poll in &polls {
@@ -278,7 +278,7 @@ impl Reader {
             let Some(device) = device else { continue };
             for Sample { answer, read, .. } in poll.second.iter().flatten() {
                 let channel = &answer.channel;
-                self.standing.positions.entry(channel.clone()).or_insert(*read);
+                self.state.positions.entry(channel.clone()).or_insert(*read);
                 let position = ReadPosition {
                     epoch: answer.epoch.0,
                     ..read_position(answer.read)

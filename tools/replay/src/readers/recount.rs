@@ -276,7 +276,7 @@ impl Log {
             most: slots.saturating_sub(known_kept),
             ..Count::default()
         };
-        let judge = Judge {
+        let classifier = Classifier {
             query,
             hidden: self.hidden.get(query.user),
             edits: &self.edits,
@@ -289,7 +289,7 @@ impl Log {
                 .map_or(0, |entrance| self.sent_after(entrance.span.answered_us)),
         };
         for (entry, gone) in known {
-            let counts = judge.counts(entry, gone.as_ref(), &mut count.cases);
+            let counts = classifier.counts(entry, gone.as_ref(), &mut count.cases);
             count.least += u64::from(matches!(counts, Counts::Yes));
             count.most += u64::from(!matches!(counts, Counts::No));
         }
@@ -298,7 +298,7 @@ impl Log {
 }
 
 /// Decides for one query whether each entry counts.
-struct Judge<'a> {
+struct Classifier<'a> {
     query: &'a CountQuery<'a>,
     hidden: Option<&'a BTreeMap<u64, Span>>,
     edits: &'a BTreeMap<u64, (Span, Mentioned)>,
@@ -308,7 +308,7 @@ struct Judge<'a> {
     after: u64,
 }
 
-impl Judge<'_> {
+impl Classifier<'_> {
     /// Whether an entry passes the filter and is unread. Adds the deciding rules to `cases`.
     fn counts(&self, entry: &LogEntry, gone: Option<&Span>, cases: &mut Cases) -> Counts {
         let CountQuery {

@@ -38,7 +38,7 @@ const SHORT_KEPT: u64 = SHORT_BYTES / SHORT_BODY as u64;
 const SHORT_FIRST: usize = 24;
 
 /// The owner's messages per trace: enough for a few between two turns of a reader.
-const TALKS: usize = 1_000;
+const OWNER_MESSAGES: usize = 1_000;
 
 /// One in this many messages of the trace is flagged as uncounted.
 const UNCOUNTED_ONE_IN: u32 = 20;
@@ -139,19 +139,19 @@ pub fn owner(context: &Context) -> String {
 }
 
 /// Sends and removes the owner's messages while the trace is played.
-pub async fn talk(context: Arc<Context>) -> Result<(), Error> {
+pub async fn send_traffic(context: Arc<Context>) -> Result<(), Error> {
     let (messages, seed) = (
         context.trace.lines.len(),
         context.scenario.seed.unwrap_or_default(),
     );
     let mut random = random_at(seed ^ 0x7a1c, messages);
-    let mut indices: Vec<usize> = (0..TALKS).map(|_| random.random_range(0..messages)).collect();
+    let mut indices: Vec<usize> = (0..OWNER_MESSAGES).map(|_| random.random_range(0..messages)).collect();
     indices.sort_unstable();
     let (open, private, short) = (open(), private(), channel(SHORT));
     let user = owner(&context);
     let mut removable: Vec<(&ChannelId, Position)> = Vec::new();
     for _ in 0..SHORT_FIRST {
-        say(&context, &context.owner, &user, &short, SHORT_BODY, &mut random).await?;
+        send_random(&context, &context.owner, &user, &short, SHORT_BODY, &mut random).await?;
     }
     for index in indices {
         context.acked_at_least(index).await;
@@ -163,7 +163,7 @@ pub async fn talk(context: Arc<Context>) -> Result<(), Error> {
             1..=5 => (&open, 1),
             _ => (&private, 1),
         };
-        let position = say(&context, &context.owner, &user, channel, bytes, &mut random).await?;
+        let position = send_random(&context, &context.owner, &user, channel, bytes, &mut random).await?;
         if bytes == 1 {
             removable.push((channel, position));
         }
@@ -183,7 +183,7 @@ pub async fn talk(context: Arc<Context>) -> Result<(), Error> {
 }
 
 /// Sends a message of a random kind: uncounted, targeted at one or two readers, mentioning a reader, or plain.
-pub async fn say(
+pub async fn send_random(
     context: &Context,
     client: &Client,
     user: &str,

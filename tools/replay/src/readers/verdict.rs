@@ -83,14 +83,14 @@ impl UnreadReport {
         ))
     }
 
-    fn take(&mut self, kind: Kind, judged: Result<Cases, String>, poll: &Poll) {
+    fn take(&mut self, kind: Kind, result: Result<Cases, String>, poll: &Poll) {
         let (checked, wrong) = match kind {
             Kind::Unread => (&mut self.checked, &mut self.wrong),
             Kind::Mentions => (&mut self.mentions_checked, &mut self.mentions_wrong),
             Kind::List => (&mut self.lists_checked, &mut self.lists_wrong),
         };
         *checked += 1;
-        match judged {
+        match result {
             Ok(cases) => {
                 if let Some(tally) = &mut self.cases {
                     tally.add(cases);
@@ -114,7 +114,7 @@ impl UnreadReport {
 
 impl Readers {
     /// Waits for the readers, and checks all their polls. All sends must be answered by now.
-    pub async fn judged(self, context: &Context) -> Result<UnreadReport, Error> {
+    pub async fn check(self, context: &Context) -> Result<UnreadReport, Error> {
         let (polls, badges) = self.finish().await?;
         let logs = context.ledger.logs(context);
         let mut public = context.trace.channels();
@@ -129,25 +129,25 @@ impl Readers {
         for poll in &polls {
             for sample in [&poll.first, &poll.second] {
                 for sample in sample.iter().flatten() {
-                    report.take(Kind::Unread, sample.judge(&logs, &poll.user), poll);
-                    report.take(Kind::Mentions, sample.judge_mentions(&logs, &poll.user), poll);
+                    report.take(Kind::Unread, sample.check(&logs, &poll.user), poll);
+                    report.take(Kind::Mentions, sample.check_mentions(&logs, &poll.user), poll);
                 }
                 report.take(
                     Kind::Unread,
-                    poll.judge_channels(&public, sample.as_deref()),
+                    poll.check_channels(&public, sample.as_deref()),
                     poll,
                 );
             }
-            report.take(Kind::Unread, poll.judge_total(&logs, Filter::All), poll);
-            report.take(Kind::Mentions, poll.judge_total(&logs, Filter::Mentions), poll);
+            report.take(Kind::Unread, poll.check_total(&logs, Filter::All), poll);
+            report.take(Kind::Mentions, poll.check_total(&logs, Filter::Mentions), poll);
             for list in &poll.lists {
                 for sample in list.iter().flatten() {
-                    let judged = sample.judge(&logs, &poll.user);
-                    let judged = judged.and_then(|_| sample.judge_mentions(&logs, &poll.user));
-                    report.take(Kind::List, judged.map_err(in_list), poll);
+                    let result = sample.check(&logs, &poll.user);
+                    let result = result.and_then(|_| sample.check_mentions(&logs, &poll.user));
+                    report.take(Kind::List, result.map_err(in_list), poll);
                 }
-                let judged = poll.judge_channels(&public, list.as_deref());
-                report.take(Kind::List, judged.map_err(in_list), poll);
+                let result = poll.check_channels(&public, list.as_deref());
+                report.take(Kind::List, result.map_err(in_list), poll);
             }
         }
         Ok(report)
@@ -162,7 +162,7 @@ fn in_list(why: String) -> String {
 }
 
 impl Sample {
-    fn judge(&self, logs: &Logs, user: &str) -> Result<Cases, String> {
+    fn check(&self, logs: &Logs, user: &str) -> Result<Cases, String> {
         let answer = &self.answer;
         let (channel, head, read) = (&answer.channel, answer.head, read_position(answer.read));
         if read != self.read {
@@ -196,7 +196,7 @@ impl Sample {
         }
     }
 
-    fn judge_mentions(&self, logs: &Logs, user: &str) -> Result<Cases, String> {
+    fn check_mentions(&self, logs: &Logs, user: &str) -> Result<Cases, String> {
         let Answer {
             channel,
             head,
@@ -232,15 +232,15 @@ impl Sample {
 
 impl Poll {
     /// Checks that a response has exactly the replay's channels that the user can access. The group may have others, which are ignored.
-    fn judge_channels(&self, public: &[ChannelId], sample: Option<&[Sample]>) -> Result<Cases, String> {
+    fn check_channels(&self, public: &[ChannelId], sample: Option<&[Sample]>) -> Result<Cases, String> {
         let sample = match (self.is_member, sample) {
             (true, Some(sample)) => sample,
             (false, None) => return Ok(Cases::of(Case::NoAccess)),
             (true, None) => return Err("was treated as a non-member".to_owned()),
             (false, Some(_)) => return Err("got channels without being a member".to_owned()),
         };
-        let is_told = |channel: &ChannelId| sample.iter().any(|sample| sample.answer.channel == *channel);
-        if let Some(missing) = public.iter().find(|channel| !is_told(channel)) {
+        let has_row = |channel: &ChannelId| sample.iter().any(|sample| sample.answer.channel == *channel);
+        if let Some(missing) = public.iter().find(|channel| !has_row(channel)) {
             return Err(format!("got no row for {missing}"));
         }
         match (
@@ -258,7 +258,7 @@ impl Poll {
 
     /// Checks the group's total, which names no position. It was requested between the two channel queries, so each channel's head and
     /// oldest entry lie between those of the two. A hidden row adds nothing.
-    fn judge_total(&self, logs: &Logs, filter: Filter) -> Result<Cases, String> {
+    fn check_total(&self, logs: &Logs, filter: Filter) -> Result<Cases, String> {
         let nothing_known = Log::default();
         let sum =
             |sample: &Option<Vec<Sample>>, kept: &Option<Vec<Sample>>, part: fn(&Count) -> u64| -> u64 {
@@ -360,7 +360,7 @@ mod tests {
                 lists: [None, None],
                 views: Vec::new(),
             };
-            assert_eq!(poll.judge_total(&logs, Filter::All).is_ok(), fine, "{unread}");
+            assert_eq!(poll.check_total(&logs, Filter::All).is_ok(), fine, "{unread}");
         }
     }
 }

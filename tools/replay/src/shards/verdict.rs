@@ -55,7 +55,7 @@ pub fn applied(nodes: &[NodeStatus]) -> BTreeMap<ShardId, u64> {
 }
 
 /// Checks that exactly the map's nodes hold each shard, and that they have applied it up to its index in `goals`.
-pub fn judge(
+pub fn check(
     expected: Expected,
     map: &ClusterMap,
     goals: &BTreeMap<ShardId, u64>,
@@ -158,7 +158,7 @@ mod tests {
             message_shards: 4,
             is_balanced: true,
         };
-        judge(expected, &map, &applied(&nodes), &nodes).wrong.is_empty()
+        check(expected, &map, &applied(&nodes), &nodes).wrong.is_empty()
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl TopicKicks {
 }
 
 /// Counts the fence violations, and sets the start of each stay that follows a rejoin.
-pub async fn judge(
+pub async fn check(
     context: &Context,
     outcome: &Outcome,
     received: &mut BTreeMap<String, Vec<Received>>,

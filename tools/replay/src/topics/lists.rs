@@ -72,7 +72,7 @@ impl Lists {
     }
 
     /// The inbox loops must have caught up: then all references are stored, and a single sync must be exact.
-    pub async fn judge(mut self, context: &Context) -> Result<ListReport, Error> {
+    pub async fn check(mut self, context: &Context) -> Result<ListReport, Error> {
         let (expected, mut report) = (expected(context), ListReport::default());
         while let Some(holder) = self.0.join_next().await {
             let mut holder = holder.map_err(|error| task_failed(&error))??;

@@ -113,8 +113,8 @@ fn faults(found: &Findings) -> Value {
 fn faults_after(damage: impl Fn(&mut Vec<Event>)) -> Value {
     let mut damaged = events();
     damage(&mut damaged);
-    let in_stream = faults(&audit().judge(&damaged, &events()));
-    assert_eq!(in_stream, faults(&audit().judge(&events(), &damaged)));
+    let in_stream = faults(&audit().check(&damaged, &events()));
+    assert_eq!(in_stream, faults(&audit().check(&events(), &damaged)));
     in_stream
 }
 
@@ -124,7 +124,7 @@ fn message(event: &mut Event) -> &mut Message {
 
 #[test]
 fn a_correct_history_passes_whenever_its_messages_were_read() {
-    let found = audit().judge(&events(), &events());
+    let found = audit().check(&events(), &events());
     assert_eq!(faults(&found), json!({}));
     assert_eq!(
         (
@@ -150,7 +150,7 @@ fn a_missing_event_is_found() {
         without(RECALLED),
         json!({"missed": 1, "diverged": 1, "state_wrong": 1})
     );
-    assert_eq!(audit().judge(&[], &[]).events_missed, 18);
+    assert_eq!(audit().check(&[], &[]).events_missed, 18);
 }
 
 #[test]
@@ -158,11 +158,11 @@ fn an_event_that_was_only_refused_is_missed() {
     let mut webhook = events();
     webhook[FIRST_CREATED].is_refused = true;
     assert_eq!(
-        faults(&audit().judge(&events(), &webhook)),
+        faults(&audit().check(&events(), &webhook)),
         json!({"missed": 1, "diverged": 1})
     );
     webhook.insert(SECOND_CREATED, events().remove(FIRST_CREATED));
-    let found = audit().judge(&events(), &webhook);
+    let found = audit().check(&events(), &webhook);
     assert_eq!((faults(&found), found.webhook_redelivered), (json!({}), 1));
 }
 
@@ -179,10 +179,10 @@ fn a_reordered_event_is_found() {
 fn only_the_webhook_may_repeat_an_event_and_only_under_its_id() {
     let repeated = [events(), vec![events().remove(FIRST_CREATED)]].concat();
     assert_eq!(
-        faults(&audit().judge(&repeated, &events())),
+        faults(&audit().check(&repeated, &events())),
         json!({"duplicated": 1})
     );
-    assert_eq!(faults(&audit().judge(&events(), &repeated)), json!({}));
+    assert_eq!(faults(&audit().check(&events(), &repeated)), json!({}));
     let renamed = faults_after(|events| {
         let id = "other".to_owned();
         events.push(Event {
@@ -257,14 +257,14 @@ fn a_body_that_was_read_after_the_ack_of_its_recall_is_found_even_in_a_refused_r
     let (mut audit, before) = (audit(), Instant::now());
     let (acked, after) = (before + Duration::from_secs(1), before + Duration::from_secs(2));
     audit.logs.values_mut().for_each(|log| log.add_removal(2, acked));
-    let judge = |read_after| {
+    let check = |read_after| {
         let refused = Event {
             read_after: Some(read_after),
             is_refused: true,
             ..events().remove(SECOND_CREATED)
         };
-        faults(&audit.judge(&events(), &[vec![refused], events()].concat()))
+        faults(&audit.check(&events(), &[vec![refused], events()].concat()))
     };
-    assert_eq!(judge(before), json!({}));
-    assert_eq!(judge(after), json!({"recalled_bodies": 1}));
+    assert_eq!(check(before), json!({}));
+    assert_eq!(check(after), json!({"recalled_bodies": 1}));
 }

@@ -86,7 +86,7 @@ fn audit(sent: &[Sent], absent: Option<(u64, u64)>, change: fn(&mut Pushed)) -> 
     let began = Instant::now();
     let mut pushes: Vec<Pushed> = sent.iter().map(|sent| push(*sent, began)).collect();
     pushes.last_mut().map(change);
-    let found = Audit::new(&users, &absences, &messages, Duration::from_secs(3), began).judge(&pushes);
+    let found = Audit::new(&users, &absences, &messages, Duration::from_secs(3), began).check(&pushes);
     [
         found.push_missed,
         found.push_forbidden,

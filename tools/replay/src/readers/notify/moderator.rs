@@ -53,7 +53,7 @@ impl Moderator {
         let app = client.notifications(NotifyScope::Global).await.map_err(refused)?;
         let is_default = |level: &Level| Some(sdk_level(*level)) == app.preferences.app_default;
         let app_default = Level::LEVELS.into_iter().find(is_default).map(Setting::from);
-        let absent = readers.iter().filter(|reader| !reader.standing.is_member).count() as u64;
+        let absent = readers.iter().filter(|reader| !reader.state.is_member).count() as u64;
         {
             let mut history = context.settings.lock();
             history.members = (members, members + absent);

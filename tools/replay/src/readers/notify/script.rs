@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::model::{CLOCK_SKEW_US, Key, Level, Scope};
 use super::moderator::{Moderator, holders};
-use super::verdict::{BadgeReport, Check, Judge};
+use super::verdict::{BadgeReport, Check, Checker};
 use super::view::ListView;
 use crate::Error;
 use crate::context::Context;
@@ -86,14 +86,14 @@ impl Moderator {
         } = script;
         let (logs, history) = (context.ledger.logs(context), context.settings.lock());
         for poll in readers.iter().flat_map(|reader| &reader.polls) {
-            let judge = Judge {
+            let checker = Checker {
                 user: &poll.user,
                 logs: &logs,
                 history: &history,
                 is_settled: false,
             };
             for view in &poll.views {
-                report.add(&poll.user, "fetched_list", judge.list(view));
+                report.add(&poll.user, "fetched_list", checker.list(view));
             }
         }
         Ok(report)
@@ -106,7 +106,7 @@ impl Script<'_> {
         for reader in self
             .readers
             .iter_mut()
-            .filter(|reader| !reader.standing.is_member)
+            .filter(|reader| !reader.state.is_member)
         {
             reader.join().await?;
         }
@@ -201,7 +201,7 @@ impl Script<'_> {
     /// Lets the readers poll, and waits until their lists and the Server API agree with the model.
     async fn settle(&mut self) -> Result<(), Error> {
         let began = Instant::now();
-        try_join_all(self.readers.iter_mut().map(Reader::ask)).await?;
+        try_join_all(self.readers.iter_mut().map(Reader::poll_counts)).await?;
         let logs = self.context.ledger.logs(&self.context);
         // After a mismatch the run has failed, and each further step would wait for the whole timeout.
         let deadline = match self.report.wrong {
@@ -266,7 +266,7 @@ impl Settling<'_> {
         public.extend(super::channels());
         loop {
             let view = self.view(&list.borrow_and_update(), context.now_us());
-            let mut checks = self.judge(|judge| judge.list(&view));
+            let mut checks = self.with_checker(|checker| checker.list(&view));
             let has_row = |channel| view.rows.iter().any(|row| row.sample.answer.channel == channel);
             let missing = public.iter().filter(|channel| !has_row((*channel).clone()));
             checks.extend(missing.map(|channel| Err(format!("got no row for {channel}"))));
@@ -295,9 +295,9 @@ impl Settling<'_> {
             false => None,
         };
         let view = self.view(&list, asked_us);
-        let mut sources = vec![("fetched_list", self.judge(|judge| judge.list(&view)))];
+        let mut sources = vec![("fetched_list", self.with_checker(|checker| checker.list(&view)))];
         sources
-            .extend(badge.map(|badge| ("server_api", self.judge(|judge| vec![judge.total(&view, badge)]))));
+            .extend(badge.map(|badge| ("server_api", self.with_checker(|checker| vec![checker.total(&view, badge)]))));
         Ok(sources)
     }
 
@@ -307,12 +307,12 @@ impl Settling<'_> {
             list,
             &context.group,
             context.since(asked_us),
-            &self.reader.standing,
+            &self.reader.state,
         )
     }
 
-    fn judge(&self, check: impl FnOnce(&Judge<'_>) -> Vec<Check>) -> Vec<Check> {
-        check(&Judge {
+    fn with_checker(&self, check: impl FnOnce(&Checker<'_>) -> Vec<Check>) -> Vec<Check> {
+        check(&Checker {
             user: &self.reader.name,
             logs: self.logs,
             history: &self.reader.context.settings.lock(),

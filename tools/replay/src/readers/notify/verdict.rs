@@ -151,7 +151,7 @@ impl BadgeReport {
 
 /// Checks the responses to one user.
 #[derive(Debug)]
-pub struct Judge<'a> {
+pub struct Checker<'a> {
     pub user: &'a str,
     pub logs: &'a Logs,
     pub history: &'a History,
@@ -159,7 +159,7 @@ pub struct Judge<'a> {
     pub is_settled: bool,
 }
 
-impl Judge<'_> {
+impl Checker<'_> {
     /// Checks each row, and that the list's badge count is their sum.
     pub fn list(&self, view: &ListView) -> Vec<Check> {
         let sum = view.elsewhere + view.rows.iter().map(|row| row.badge).sum::<u64>();
@@ -369,15 +369,15 @@ mod tests {
             badge: 12,
         };
         tamper(&mut view);
-        let judge = Judge {
+        let checker = Checker {
             user: "ann",
             logs: &logs,
             history: &history,
             is_settled: true,
         };
         let mut report = BadgeReport::new(true, true);
-        report.add("ann", "live_list", judge.list(&view));
-        report.add("ann", "server_api", vec![judge.total(&view, api_badge)]);
+        report.add("ann", "live_list", checker.list(&view));
+        report.add("ann", "server_api", vec![checker.total(&view, api_badge)]);
         report
     }
 

@@ -28,7 +28,7 @@ pub struct RowView {
 
 impl ListView {
     /// The view of a list that must have been current at some time within `asked`.
-    pub fn new(list: &ChannelList, group: &GroupId, asked: Span, standing: &ReaderState) -> Self {
+    pub fn new(list: &ChannelList, group: &GroupId, asked: Span, state: &ReaderState) -> Self {
         let view = |row: &ListRow| {
             let shown = list.level(group, &row.channel);
             let level = match shown.level {
@@ -38,7 +38,7 @@ impl ListView {
                 _ => Level::None,
             };
             RowView {
-                sample: Sample::new(asked, row.into(), standing),
+                sample: Sample::new(asked, row.into(), state),
                 is_hidden: row.hidden,
                 level: Outcome {
                     level,

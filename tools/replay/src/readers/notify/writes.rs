@@ -18,12 +18,12 @@ use crate::readers::scenario;
 impl Reader {
     /// Changes a setting or hides a row in every second turn, which stays within a session's burst of 100 writes.
     pub(in crate::readers) async fn change_settings(&mut self, random: &mut StdRng) -> Result<(), Error> {
-        if self.here().next().is_none() || !self.standing.is_member || random.random_bool(0.5) {
+        if self.online().next().is_none() || !self.state.is_member || random.random_bool(0.5) {
             return Ok(());
         }
         let own = super::channels();
         let own = &own[random.random_range(0..own.len())];
-        let public = self.standing.positions.keys();
+        let public = self.state.positions.keys();
         let any = public
             .filter(|channel| !scenario::is_private(channel))
             .choose(random);
@@ -102,7 +102,7 @@ impl Reader {
             .hide_channel(&self.context.group, channel, up_to)
             .await;
         hidden.map_err(|error| self.refused("hide a channel", &error))?;
-        self.standing.hidden_rows.insert(channel.clone(), head);
+        self.state.hidden_rows.insert(channel.clone(), head);
         Ok(())
     }
 
