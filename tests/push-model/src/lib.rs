@@ -73,7 +73,7 @@ pub fn run(lines: &[Line], seed: u64, min_pushes: u64) -> Result<Report> {
     simulate(&mut script, &mut world, &mut report)?;
     (report.users, report.added) = (world.users.len(), script.added);
     report.wall_s = began.elapsed().as_secs_f64();
-    report.judge(min_pushes);
+    report.check_thresholds(min_pushes);
     Ok(report)
 }
 
@@ -180,7 +180,7 @@ impl Report {
         }
     }
 
-    fn judge(&mut self, pushes_min: u64) {
+    fn check_thresholds(&mut self, pushes_min: u64) {
         if self.wrong > 0 {
             self.broken
                 .push(format!("{} pushes differ from the model", self.wrong));

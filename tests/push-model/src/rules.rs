@@ -117,7 +117,7 @@ impl Round {
                     break;
                 }
                 let message = &world.channels[*channel].messages[seq];
-                match self.judge(world, (user, member), *channel, message) {
+                match self.classify(world, (user, member), *channel, message) {
                     Outcome::Notifies { mention } => notifying.push((mention, message.ts, *channel, *seq)),
                     Outcome::Past => is_capped = false,
                     Outcome::Skipped => {}
@@ -144,7 +144,7 @@ impl Round {
         shown.collect()
     }
 
-    fn judge(
+    fn classify(
         &self,
         world: &World,
         (user, member): (usize, &Member),
