@@ -10,7 +10,7 @@
 //! [`Image`] instead of LMDB. A commit has a seeded latency and becomes visible when it is durable.
 //!
 //! A crash disconnects the open store, and the seed decides how much of the commit in flight survives: nothing, a prefix of its
-//! batches, or all of it. LMDB keeps all or nothing, but [`Store`] promises only whole batches in order, so that is what is simulated.
+//! batches, or all of it. LMDB keeps all or nothing, but the contract of [`Store`] allows any prefix of whole batches.
 //! Torn or corrupt records, which no store may expose, come only from [`SimDisk::crash_torn`] and [`SimDisk::flip_bit`].
 //!
 //! The module starts no threads, touches no files and reads only the runtime's clock.

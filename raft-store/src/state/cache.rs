@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 use crate::store::keys::MapKey;
 
-/// Records of one generation: the most that fit into a table of 4,096 buckets. Two generations hold those of about a thousand busy channels.
+/// Records of one generation: the most that fit into a table of 4,096 buckets. Two generations cover about a thousand busy channels.
 const GENERATION: usize = 3_584;
 
 /// Recent misses that a [`Doorkeeper`] remembers, at two bytes each.

@@ -33,7 +33,7 @@ fn writes_survive_reopening() {
             Bytes::from_static(b"round"),
             Bytes::from(vec![round + 1]),
         );
-        // Dropping the store writes what is queued.
+        // Dropping the store drains its queue.
         store.submit(batch, Box::new(|result| assert_eq!(result, Ok(()))));
     }
 }
