@@ -1,4 +1,4 @@
-//! Turns a trace into changes of the world, and adds what traces lack: settings, absences, rights, edits and faults.
+//! Turns a trace into changes of the world, and adds the events that traces lack: settings, absences, rights, edits and faults.
 
 mod messages;
 mod settings;
@@ -35,7 +35,7 @@ pub struct Line {
     t: u64,
     ch: ChannelId,
     u: UserId,
-    /// The mentioned users; `*` is everybody.
+    /// The mentioned users; `*` stands for @all.
     #[serde(default)]
     m: Vec<String>,
 }

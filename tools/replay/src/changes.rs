@@ -35,7 +35,7 @@ const FIRST_ID: u64 = 1 << 40;
 /// A change targets one of this many preceding trace lines, so that about half of the changes share their target with another.
 const BACK: usize = 400;
 
-/// One message in this many mentions everybody, and another one a role.
+/// One message in this many mentions @all, and another one a role.
 const MENTIONS_ONE_IN: u32 = 500;
 
 /// The role that is mentioned; every member may mention it.
@@ -599,7 +599,7 @@ fn quoted(context: &Context, index: usize) -> Option<(usize, Acked)> {
     Some((original, context.ack(original)?))
 }
 
-/// Permits every member to mention everybody and roles, and creates the role that is mentioned.
+/// Permits every member to mention @all and roles, and creates the role that is mentioned.
 pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
     let everyone = Permissions::EVERYONE.with(Permissions::MENTION_ALL);
     let lines = context.trace.lines.iter().enumerate();

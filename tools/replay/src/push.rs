@@ -37,7 +37,7 @@ const REPEATS_PER_KILL_MAX: u64 = 2_000;
 /// A run proves little unless it sends more pushes than this, or than a twentieth of its messages.
 const SENT_MIN: u64 = 1_000;
 
-/// One message in this many mentions everybody.
+/// One message in this many mentions @all.
 const EVERYBODY_ONE_IN: u32 = 500;
 
 /// One message in this many mentions the sender of one of the [`RECENT`] messages before it.
@@ -292,7 +292,7 @@ fn mention(trace: &Trace, index: usize, random: &mut StdRng) -> Option<Mentioned
     }
 }
 
-/// Whether everybody is mentioned, and the user who is mentioned by name.
+/// Splits a mention into its @all flag and its named user.
 fn parts(mentioned: &Mentioned) -> (bool, Option<&str>) {
     match mentioned {
         Mentioned::Everybody => (true, None),

@@ -51,7 +51,7 @@ pub struct Message<'a> {
     pub seq: u64,
     /// From its first attempt to its ack.
     pub sent: Span,
-    /// Whether it mentions everybody.
+    /// Whether it mentions @all.
     pub everybody: bool,
     /// The user whom it mentions by name.
     pub named: Option<&'a str>,

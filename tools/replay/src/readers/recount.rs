@@ -60,7 +60,7 @@ pub enum Mentioned {
     One(String),
     /// A role, which these users hold.
     Role(Vec<String>),
-    /// Everybody, and one user by name.
+    /// @all, and one user by name.
     EverybodyAnd(String),
 }
 

@@ -29,9 +29,9 @@ pub enum Case {
     ByName,
     /// A mention of the user's role counts.
     ByRole,
-    /// A mention of everybody counts.
+    /// An @all mention counts.
     Everybody,
-    /// A message that mentions everybody and the user counts as a mention by name.
+    /// A message that mentions both @all and the user counts as a mention by name.
     EverybodyAndName,
     /// An edit has added or removed a mention.
     Edited,
