@@ -49,7 +49,7 @@ impl About {
                 what: series.labels.get("certificate")?.clone(),
                 // Whole seconds, possibly written as 1.8e9.
                 ends_s: series.value.parse::<f64>().ok()? as u64,
-                renews_itself: series.labels.get("renews").is_some_and(|who| who == "itself"),
+                renews_itself: series.labels.get("renews").is_some_and(|renewer| renewer == "itself"),
             })
         };
         Self {
@@ -188,21 +188,21 @@ mod tests {
     #[test]
     fn a_certificate_is_reported_two_weeks_before_it_expires() {
         let about = About::read(METRICS);
-        let told = |days_left: i64| {
+        let warnings = |days_left: i64| {
             let now_s = 1_800_000_000_u64.saturating_add_signed(-days_left * 24 * 3_600);
             let problems = about.certificates.iter();
             problems
                 .filter_map(|certificate| certificate.problem(now_s))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(told(14), Vec::<String>::new());
-        let soon = told(13);
+        assert_eq!(warnings(14), Vec::<String>::new());
+        let soon = warnings(13);
         assert_eq!(soon.len(), 1, "the other renews itself");
         assert!(
             soon[0].starts_with("its certificate `clients` expires in 13 days: "),
             "{soon:?}"
         );
-        assert!(told(1)[0].contains("expires in 1 day: "));
-        assert!(told(-1)[0].contains("has expired"));
+        assert!(warnings(1)[0].contains("expires in 1 day: "));
+        assert!(warnings(-1)[0].contains("has expired"));
     }
 }

@@ -19,13 +19,13 @@ use crate::host_port::HostPort;
 use crate::waiting;
 
 /// Request timeout. Even a permission change that waits for an unavailable shard is answered within seconds.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connect timeout for one node, after which the next one is tried.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Size limit of a response body, far above the largest page.
-const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A kept-alive connection to the Server API of one core node.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Connection {
     pub fn open(file: &ClusterFile, rotation: usize) -> BoxFuture<'_, Result<Self, Failure>> {
         Box::pin(async move {
             let Some(key) = &file.api_key else {
-                return Err(nowhere("a key"));
+                return Err(not_configured("a key"));
             };
             let authorization = HeaderValue::from_str(&format!("Bearer {key}")).ok();
             let Some(mut authorization) = authorization.filter(|_| !key.chars().any(char::is_control)) else {
@@ -78,8 +78,8 @@ impl Connection {
                 Ok(connected) => connected,
                 Err(failure) => connect_to_discovered(file).await.ok_or(failure)?,
             };
-            let shaken = http1::handshake(TokioIo::new(link)).await;
-            let (sender, connection) = shaken.map_err(|error| no_answer(error.to_string(), &addr))?;
+            let established = http1::handshake(TokioIo::new(link)).await;
+            let (sender, connection) = established.map_err(|error| no_answer(error.to_string(), &addr))?;
             // Ends when the sender is dropped.
             tokio::spawn(connection);
             Ok(Self {
@@ -118,12 +118,12 @@ impl Connection {
                 let answer = sender.send_request(request).await;
                 let answer = answer.map_err(|error| error.to_string())?;
                 let status = answer.status();
-                let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+                let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX).collect().await;
                 Ok::<_, String>((status, body.map_err(|error| error.to_string())?.to_bytes()))
             };
-            let answered = timeout(PATIENCE, asked).await;
+            let answered = timeout(REQUEST_TIMEOUT, asked).await;
             answered
-                .unwrap_or_else(|_| Err(format!("no response within {} s", PATIENCE.as_secs())))
+                .unwrap_or_else(|_| Err(format!("no response within {} s", REQUEST_TIMEOUT.as_secs())))
                 .map_err(|why| no_answer(why, &self.addr))
         })
     }
@@ -147,7 +147,7 @@ async fn connect(file: &ClusterFile, rotation: usize) -> Result<(HostPort, TcpLi
     let nodes = file.nodes.iter().filter_map(|node| node.server_api.as_ref());
     // The Server API needs no operator certificate; without one the nodes are not checked.
     let admin = Admin::connect(file).await.ok();
-    let (mut failed, mut stranger) = (nowhere("an address"), None);
+    let (mut failed, mut wrong_cluster) = (not_configured("an address"), None);
     let mut urls: Vec<&String> = file.server_api.iter().chain(nodes).collect();
     urls.dedup();
     let first = rotation.checked_rem(urls.len()).unwrap_or(0);
@@ -163,12 +163,12 @@ async fn connect(file: &ClusterFile, rotation: usize) -> Result<(HostPort, TcpLi
                 ));
             }
         };
-        match timeout(CONNECT_PATIENCE, trust.connect_to_host(addr.as_str())).await {
+        match timeout(CONNECT_TIMEOUT, trust.connect_to_host(addr.as_str())).await {
             Ok(Ok(link)) => {
                 if let Some(admin) = &admin
                     && let Err(failure) = admin.check_server_api(url).await
                 {
-                    stranger = Some(failure);
+                    wrong_cluster = Some(failure);
                     continue;
                 }
                 return Ok((addr, link));
@@ -177,10 +177,10 @@ async fn connect(file: &ClusterFile, rotation: usize) -> Result<(HostPort, TcpLi
             Err(_) => failed = no_answer("the node is unreachable".to_owned(), &addr),
         }
     }
-    Err(stranger.unwrap_or(failed))
+    Err(wrong_cluster.unwrap_or(failed))
 }
 
-fn nowhere(what: &str) -> Failure {
+fn not_configured(what: &str) -> Failure {
     Failure::usage(
         format!("cluster.json lacks {what} for the Server API"),
         "cluster.json",

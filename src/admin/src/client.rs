@@ -38,7 +38,7 @@ use crate::host_port::HostPort;
 use crate::{tls, waiting};
 
 /// Overall timeout of a request, including retries across elections and restarts.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Timeout of one attempt at one node.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -94,7 +94,7 @@ impl Silence {
 }
 
 /// Core nodes with their cluster addresses.
-type Places = Vec<(NodeId, HostPort)>;
+type NodeAddresses = Vec<(NodeId, HostPort)>;
 
 /// An operator's connection to the core nodes.
 #[derive(Debug)]
@@ -102,7 +102,7 @@ pub struct Admin {
     pool: ClusterPool,
     /// Held while the cluster identity is chosen.
     choosing: tokio::sync::Mutex<()>,
-    nodes: Places,
+    nodes: NodeAddresses,
     file: ClusterFile,
     discovered: discovery::Discovered,
 }
@@ -139,28 +139,28 @@ impl Admin {
             .await?
         {
             Reply::ApiKeys(keys) => Ok(keys),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
     /// Registers a Server API key for an app.
     pub async fn add_api_key(&self, app: &str, key: ApiKey) -> Result<(), Failure> {
         let app = app_id(app)?;
-        self.only_done(Request::Meta(MetaRequest::AddApiKey { app, key }))
+        self.expect_done(Request::Meta(MetaRequest::AddApiKey { app, key }))
             .await
     }
 
     /// Revokes an app's Server API key by its id.
     pub async fn remove_api_key(&self, app: &str, kid: &str) -> Result<(), Failure> {
         let (app, kid) = (app_id(app)?, kid.to_owned());
-        self.only_done(Request::Meta(MetaRequest::RemoveApiKey { app, kid }))
+        self.expect_done(Request::Meta(MetaRequest::RemoveApiKey { app, kid }))
             .await
     }
 
-    async fn only_done(&self, request: Request) -> Result<(), Failure> {
+    async fn expect_done(&self, request: Request) -> Result<(), Failure> {
         match self.ask(request).await? {
             Reply::Done => Ok(()),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -173,7 +173,7 @@ impl Admin {
             .await?
         {
             Reply::Channel { info, .. } => Ok(info),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -195,7 +195,7 @@ impl Admin {
             .of(info.shard, info.number);
             let page = match self.ask(request).await? {
                 Reply::Page(page) => page,
-                other => return Err(surprise(&other)),
+                other => return Err(unexpected_reply(&other)),
             };
             take(&page)?;
             match page.entries.last() {
@@ -220,7 +220,7 @@ impl Admin {
 
     /// Kicks a member as the operator.
     pub async fn kick(&self, app: &str, group: &str, user: &str) -> Result<Fencing, Failure> {
-        let (app, group, user, number) = self.who(app, group, user).await?;
+        let (app, group, user, number) = self.resolve_member(app, group, user).await?;
         let request = FenceRequest::Kick {
             user,
             number,
@@ -258,7 +258,7 @@ impl Admin {
         user: &str,
         role: &str,
     ) -> Result<Fencing, Failure> {
-        let (app, group, user, number) = self.who(app, group, user).await?;
+        let (app, group, user, number) = self.resolve_member(app, group, user).await?;
         let roles = vec![RoleId::new(role).map_err(|error| name("role", &error))?];
         let request = FenceRequest::AssignRoles { user, number, roles };
         self.fence(request.of(&app, &group)).await
@@ -275,11 +275,11 @@ impl Admin {
                 pending,
                 more,
             }),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
-    async fn who(
+    async fn resolve_member(
         &self,
         app: &str,
         group: &str,
@@ -302,7 +302,7 @@ impl Admin {
         });
         match self.ask(request).await? {
             Reply::KnownUser(number) => Ok(number),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -331,7 +331,7 @@ impl Admin {
                 "the cluster",
                 "check the metrics of its edges; new clusters have session shards by default",
             )),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -372,18 +372,18 @@ impl Admin {
 
     /// Sends a request with retries, following leader redirects. Prints a diagnosis if that takes long.
     fn ask(&self, request: Request) -> BoxFuture<'_, Result<Reply, Failure>> {
-        Box::pin(async move { waiting::or_say_why(&self.file, self.ask_patiently(request)).await })
+        Box::pin(async move { waiting::or_say_why(&self.file, self.ask_with_retries(request)).await })
     }
 
-    async fn ask_patiently(&self, request: Request) -> Result<Reply, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+    async fn ask_with_retries(&self, request: Request) -> Result<Reply, Failure> {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut last = "no node responded".to_owned();
-        let (mut hint, mut places) = (None, self.nodes.clone());
+        let (mut hint, mut addresses) = (None, self.nodes.clone());
         // During a rolling upgrade, other nodes may support a request that these do not.
         let mut older = HashSet::new();
         loop {
             let (mut untrusted, mut answered, mut stranger) = (0, false, None);
-            let mut order = places.clone();
+            let mut order = addresses.clone();
             sort::sort_by_key(&mut order, |(id, _)| Some(*id) != hint);
             hint = None;
             for (id, addr) in order {
@@ -397,8 +397,8 @@ impl Admin {
                         last = "no leader was found".to_owned();
                         hint = leader.filter(|leader| *leader != id);
                         if let Some(leader) = hint {
-                            if places.iter().all(|(known, _)| *known != leader) {
-                                self.learn_places(id, &mut places).await;
+                            if addresses.iter().all(|(known, _)| *known != leader) {
+                                self.learn_addresses(id, &mut addresses).await;
                             }
                             break;
                         }
@@ -426,9 +426,9 @@ impl Admin {
                 return Err(Failure::older(format!("core-{id}")));
             }
             if let Some(why) = stranger.filter(|_| !answered) {
-                return Err(self.only_strangers(&why));
+                return Err(self.wrong_cluster(&why));
             }
-            if untrusted == places.len() {
+            if untrusted == addresses.len() {
                 return Err(self.failure(&last, tls::RENEW_ADMIN));
             }
             if Instant::now() > deadline {
@@ -444,12 +444,12 @@ impl Admin {
     }
 
     fn failure(&self, why: &str, next: &str) -> Failure {
-        Failure::new(format!("the cluster did not respond: {why}"), self.places(), next)
+        Failure::new(format!("the cluster did not respond: {why}"), self.addresses(), next)
     }
 
-    fn places(&self) -> String {
-        let places: Vec<String> = self.nodes.iter().map(|(_, addr)| addr.to_string()).collect();
-        places.join(", ")
+    fn addresses(&self) -> String {
+        let addresses: Vec<String> = self.nodes.iter().map(|(_, addr)| addr.to_string()).collect();
+        addresses.join(", ")
     }
 
     fn ask_node<'a>(
@@ -462,7 +462,7 @@ impl Admin {
         Box::pin(async move {
             let asked = async {
                 let addr = addr.look_up().await.map_err(|_| Silence::NoAnswer)?;
-                self.vet(id, addr).await?;
+                self.check_identity(id, addr).await?;
                 ask_node(
                     &self.pool,
                     id,
@@ -517,7 +517,7 @@ fn name(what: &str, error: &throng_protocol::ids::NameError) -> Failure {
     Failure::usage(error.to_string(), format!("the {what} name"), "use another name")
 }
 
-fn surprise(reply: &Reply) -> Failure {
+fn unexpected_reply(reply: &Reply) -> Failure {
     Failure::new(
         format!("unexpected reply from a node: {reply:?}"),
         "the cluster wire",

@@ -16,10 +16,10 @@ use crate::about::About;
 use crate::host_port::HostPort;
 
 /// Timeout of one HTTP request. It is short, because an operator is waiting.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Size limit of a response body: ten times the metrics of a node with hundreds of shards.
-const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The result of an edge's health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,12 +45,12 @@ pub async fn of_edge(observe: Option<&HostPort>) -> Health {
         return Health::Unasked;
     };
     let (ready, metrics) = tokio::join!(get(observe, "/readyz"), get(observe, "/metrics"));
-    let Some((is_ready, said)) = ready else {
+    let Some((is_ready, reason)) = ready else {
         return Health::Silent;
     };
     let counted = |name| metrics.as_ref().and_then(|(_, text)| value(text, name));
     Health::Told {
-        missing: (!is_ready).then(|| said.trim().to_owned()),
+        missing: (!is_ready).then(|| reason.trim().to_owned()),
         clients: counted("throng_gateway_connections"),
         unreached: counted("throng_gateway_unreached_shards").unwrap_or(0),
     }
@@ -91,8 +91,8 @@ impl Figures {
 
 /// Fetches a process's metrics; `None` if it has no `observe` address or the request fails.
 pub async fn figures(observe: Option<&HostPort>) -> Option<Figures> {
-    let (well, metrics) = get(observe?, "/metrics").await?;
-    well.then(|| Figures::of(metrics))
+    let (is_ok, metrics) = get(observe?, "/metrics").await?;
+    is_ok.then(|| Figures::of(metrics))
 }
 
 /// The value of a metric without labels.
@@ -116,14 +116,14 @@ fn get<'a>(observe: &'a HostPort, path: &'a str) -> BoxFuture<'a, Option<(bool, 
                 .send_request(request.body(Empty::<Bytes>::new()).ok()?)
                 .await
                 .ok()?;
-            let well = answer.status().is_success();
-            let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX)
+            let is_ok = answer.status().is_success();
+            let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX)
                 .collect()
                 .await
                 .ok()?;
-            Some((well, String::from_utf8_lossy(&body.to_bytes()).into_owned()))
+            Some((is_ok, String::from_utf8_lossy(&body.to_bytes()).into_owned()))
         };
-        timeout(PATIENCE, asked).await.ok().flatten()
+        timeout(REQUEST_TIMEOUT, asked).await.ok().flatten()
     })
 }
 

@@ -116,7 +116,7 @@ mod tests {
     }
 
     /// Verifies a token as an edge does, and returns its expiry time.
-    fn judged(token: &str) -> Result<u64, (throng_protocol::code::Code, String)> {
+    fn verify_as_edge(token: &str) -> Result<u64, (throng_protocol::code::Code, String)> {
         let keys = |_: &AppId| {
             vec![AppKey {
                 kid: KEY_ID.to_owned(),
@@ -131,7 +131,7 @@ mod tests {
     fn the_lifetime_limits_match_those_of_edges() {
         for seconds in [1, LIFETIME.as_secs(), TOKEN_SECONDS_MAX] {
             let token = sign_at(&cluster(), "ann", seconds, NOW_S).expect("signed");
-            assert_eq!(judged(&token), Ok((NOW_S + seconds) * 1_000));
+            assert_eq!(verify_as_edge(&token), Ok((NOW_S + seconds) * 1_000));
         }
         let key = AppKey {
             kid: KEY_ID.to_owned(),
@@ -147,7 +147,7 @@ mod tests {
             assert_eq!(failure.exit, Exit::Usage);
             assert!(failure.what.contains("1 to 86400"), "{failure}");
             let token = token::sign(&key, &app, &ann, NOW_S, NOW_S + seconds).expect("signed");
-            assert!(judged(&token).is_err(), "the limit is the edge's own");
+            assert!(verify_as_edge(&token).is_err(), "the limit is the edge's own");
         }
     }
 

@@ -160,7 +160,7 @@ impl Seen {
         problems.extend(self.cores.iter().filter_map(|core| self.behind(core)));
         problems.extend(self.distance_problem());
         let serves = match leaders.is_empty() {
-            true => self.is_served_unheard(),
+            true => self.availability_without_core(),
             false if unled == 0 => self.is_edge_serving(),
             false => Some(false),
         };
@@ -217,16 +217,16 @@ impl Seen {
     }
 
     /// Whether any core node has answered.
-    pub(crate) fn is_core_heard(&self) -> bool {
+    pub(crate) fn has_core_responded(&self) -> bool {
         self.cores.iter().any(|core| core.status.is_some())
     }
 
     /// Availability when no core node has responded: a ready edge reaches the core even if this command does not.
-    fn is_served_unheard(&self) -> Option<bool> {
+    fn availability_without_core(&self) -> Option<bool> {
         let is_untrusted = self.cores.iter().any(|core| core.untrusted.is_some());
         match self.is_edge_serving().filter(|_| !self.edges.is_empty()) {
             None if !is_untrusted => Some(false),
-            told => told,
+            reported => reported,
         }
     }
 
@@ -330,11 +330,11 @@ impl Seen {
 
     /// Timings that are too short, as reported by the node that needs the longest: all nodes must use the same ones.
     fn distance_problem(&self) -> Option<String> {
-        let told = self
+        let reported = self
             .cores
             .iter()
             .filter_map(|core| Some((&core.name, core.too_far?)));
-        let (name, too_far) = told.max_by_key(|(_, too_far)| too_far.heartbeat_ms)?;
+        let (name, too_far) = reported.max_by_key(|(_, too_far)| too_far.heartbeat_ms)?;
         Some(format!("{name}: {too_far}"))
     }
 
@@ -485,7 +485,7 @@ mod tests {
     }
 
     /// Checks cases of: the reports, the expected availability, the summary and the problems.
-    fn judged<const N: usize>(cases: [(Seen, Option<bool>, &str, &str); N]) {
+    fn check<const N: usize>(cases: [(Seen, Option<bool>, &str, &str); N]) {
         for (seen, serves, text, problem) in cases {
             let verdict = seen.verdict();
             assert_eq!((verdict.serves, &*verdict.text), (serves, text), "{seen:?}");
@@ -550,7 +550,7 @@ mod tests {
                  restored onto a core node that cluster.json does not list, run `throng ctl adopt` again",
             ),
         ];
-        judged(cases);
+        check(cases);
     }
 
     #[test]
@@ -570,12 +570,12 @@ mod tests {
                 "edge-1 does not answer: start it again",
             ),
         ];
-        judged(cases);
+        check(cases);
     }
 
     #[test]
     fn nodes_that_reject_the_certificate_are_not_reported_as_down() {
-        let judged = |edge: Health| {
+        let check = |edge: Health| {
             let mut seen = seen([None; 3], &[edge]);
             for core in &mut seen.cores {
                 core.untrusted = Some("UnknownIssuer".to_owned());
@@ -591,9 +591,9 @@ mod tests {
             (verdict.serves, verdict.text)
         };
         let served = "clients are served, but there are problems:";
-        assert_eq!(judged(READY), (Some(true), served.to_owned()));
+        assert_eq!(check(READY), (Some(true), served.to_owned()));
         let unknown = "availability is unknown:";
-        assert_eq!(judged(Health::Unasked), (None, unknown.to_owned()));
+        assert_eq!(check(Health::Unasked), (None, unknown.to_owned()));
     }
 
     #[test]

@@ -11,27 +11,27 @@ use crate::cluster_file::ClusterFile;
 use crate::probe;
 
 /// Delay before the first diagnosis. It is longer than an election, which is not a fault.
-const QUIET: Duration = Duration::from_secs(3);
+const FIRST_DIAGNOSIS_DELAY: Duration = Duration::from_secs(3);
 
 /// Interval between later diagnoses.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Awaits a cluster operation. While that takes long and the cluster is unavailable, prints the problems and their fixes on stderr.
 pub async fn or_say_why<T>(file: &ClusterFile, waited: impl Future<Output = T>) -> T {
     tokio::select! {
         biased;
         done = waited => done,
-        never = say_why(file) => match never {},
+        never = print_diagnoses(file) => match never {},
     }
 }
 
-fn say_why(file: &ClusterFile) -> BoxFuture<'_, std::convert::Infallible> {
+fn print_diagnoses(file: &ClusterFile) -> BoxFuture<'_, std::convert::Infallible> {
     Box::pin(async move {
-        let mut said = String::new();
-        let mut pause = QUIET;
+        let mut printed = String::new();
+        let mut pause = FIRST_DIAGNOSIS_DELAY;
         loop {
             sleep(pause).await;
-            pause = LOOK_AGAIN;
+            pause = DIAGNOSIS_INTERVAL;
             // Without the operator's certificate, no diagnosis is possible.
             let Ok(admin) = Admin::connect(file).await else {
                 continue;
@@ -39,10 +39,10 @@ fn say_why(file: &ClusterFile) -> BoxFuture<'_, std::convert::Infallible> {
             let seen = probe::look(file, &admin).await;
             let verdict = seen.verdict();
             let why = verdict.problems.join("; ");
-            let is_well = verdict.serves == Some(true) && seen.is_core_heard();
-            if !is_well && why != said {
+            let is_available = verdict.serves == Some(true) && seen.has_core_responded();
+            if !is_available && why != printed {
                 tell::note(format_args!("waiting: {why}"));
-                said = why;
+                printed = why;
             }
         }
     })

@@ -63,22 +63,22 @@ pub fn now_ms() -> u64 {
 }
 
 fn readable_at(text: &str, now_ms: u64) -> String {
-    let mut said = String::new();
+    let mut formatted = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once(UNIX) {
         let words = before.trim_end_matches(|c: char| c.is_ascii_digit());
-        said.push_str(words);
+        formatted.push_str(words);
         match before[words.len()..].parse::<u64>() {
             Ok(unix_ms) if unix_ms > now_ms => {
                 let left = span(Duration::from_millis(unix_ms - now_ms));
-                said.push_str(&format!("{} (for {left} more)", moment(unix_ms)));
+                formatted.push_str(&format!("{} (for {left} more)", moment(unix_ms)));
             }
-            Ok(unix_ms) => said.push_str(&moment(unix_ms)),
-            Err(_) => said.push_str(&format!("{}{UNIX}", &before[words.len()..])),
+            Ok(unix_ms) => formatted.push_str(&moment(unix_ms)),
+            Err(_) => formatted.push_str(&format!("{}{UNIX}", &before[words.len()..])),
         }
         rest = after;
     }
-    said + rest
+    formatted + rest
 }
 
 /// Parses a duration such as `90s`, `15m`, `2h` or `1d`.
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_duration_is_formatted_in_its_two_largest_units() {
-        for (seconds, said) in [
+        for (seconds, formatted) in [
             (0, "0 seconds"),
             (1, "1 second"),
             (600, "10 minutes"),
@@ -187,7 +187,7 @@ mod tests {
             (3_601, "1 hour"),
             (200_000, "2 days 7 hours"),
         ] {
-            assert_eq!(span(Duration::from_secs(seconds)), said);
+            assert_eq!(span(Duration::from_secs(seconds)), formatted);
         }
     }
 

@@ -29,7 +29,7 @@ impl Admin {
 
     /// Adds a member to a channel's access list.
     pub async fn let_in(&self, of: ChannelOf<'_>, user: &str) -> Result<Fencing, Failure> {
-        let (app, group, user, number) = self.who(of.app, of.group.as_str(), user).await?;
+        let (app, group, user, number) = self.resolve_member(of.app, of.group.as_str(), user).await?;
         let change = AccessChange::LetIn {
             channel: of.channel.clone(),
             members: vec![(user, number)],
@@ -39,7 +39,7 @@ impl Admin {
 
     /// Removes a user from a channel's access list.
     pub async fn put_out(&self, of: ChannelOf<'_>, user: &str) -> Result<Fencing, Failure> {
-        let (app, group, user, number) = self.who(of.app, of.group.as_str(), user).await?;
+        let (app, group, user, number) = self.resolve_member(of.app, of.group.as_str(), user).await?;
         let change = AccessChange::PutOut {
             channel: of.channel.clone(),
             user,

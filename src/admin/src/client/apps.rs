@@ -7,14 +7,14 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::model::Level;
 
-use super::{Admin, app_id, surprise};
+use super::{Admin, app_id, unexpected_reply};
 
 impl Admin {
     /// An app's token keys, oldest first; `None` if it does not exist.
     pub async fn app_keys(&self, app: &str) -> Result<Option<Vec<AppKey>>, Failure> {
         match self.ask(MetaRequest::App { app: app_id(app)? }.into()).await? {
             Reply::App(keys) => Ok(keys),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -28,7 +28,7 @@ impl Admin {
                 .await?
             {
                 Reply::Apps(AppsReply::List(page)) => page,
-                other => return Err(surprise(&other)),
+                other => return Err(unexpected_reply(&other)),
             };
             let is_last = page.len() < APPS_PAGE_MAX;
             apps.extend(page);
@@ -46,7 +46,7 @@ impl Admin {
             .await
         {
             Ok(Reply::Apps(AppsReply::Outcome(outcome))) => Ok(outcome),
-            Ok(other) => Err(surprise(&other)),
+            Ok(other) => Err(unexpected_reply(&other)),
             Err(failure) if failure == Failure::older(&failure.place) => Ok(AppOutcome::NeedsUpgrade),
             Err(failure) => Err(failure),
         }
@@ -64,7 +64,7 @@ impl Admin {
         };
         if self.change_app(app, create).await? == AppOutcome::NeedsUpgrade {
             let (app, keys) = (app_id(app)?, vec![first]);
-            self.only_done(MetaRequest::PutApp { app, keys }.into()).await?;
+            self.expect_done(MetaRequest::PutApp { app, keys }.into()).await?;
         }
         self.app_keys(app).await
     }
@@ -78,7 +78,7 @@ impl Admin {
             Reply::Upgrade(UpgradeReply::Level(level)) => {
                 Ok(Level::new(level).is_none_or(|level| level.stores_profiles()))
             }
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -104,7 +104,7 @@ impl Admin {
             .await?
         {
             Reply::Profile(ProfileReply::Settings(_)) => Ok(()),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 }

@@ -5,7 +5,7 @@ use throng_protocol::cluster::{DigestReply, MetaRequest, NodeRequest, Refusal, R
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 
-use super::{ANSWER_TIMEOUT, Admin, Silence, surprise};
+use super::{ANSWER_TIMEOUT, Admin, Silence, unexpected_reply};
 use crate::host_port::HostPort;
 
 impl Admin {
@@ -16,7 +16,7 @@ impl Admin {
     pub async fn shard_map(&self) -> Result<ClusterMap, Failure> {
         match self.ask(Request::Meta(MetaRequest::Map)).await? {
             Reply::Map(map) => Ok(map),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -27,7 +27,7 @@ impl Admin {
             .await?
         {
             Reply::Digest(DigestReply::Started(index)) => Ok(index),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -40,7 +40,7 @@ impl Admin {
         let request = Request::Node(NodeRequest::Digest { shard, index });
         match self.ask_node(node.id, &addr, &request, ANSWER_TIMEOUT).await {
             Ok(Ok(Reply::Digest(reply))) => Ok(reply),
-            Ok(Ok(other)) => Err(surprise(&other).what),
+            Ok(Ok(other)) => Err(unexpected_reply(&other).what),
             Ok(Err(Refusal::Code { text, .. })) => Err(text),
             Ok(Err(_)) => Err("the replica is not running".to_owned()),
             Err(Silence::Untrusted(why)) => Err(why),

@@ -15,7 +15,7 @@ use throng_protocol::ids::NodeId;
 use throng_protocol::sort;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Admin, Places, STATUS_TIMEOUT};
+use super::{Admin, NodeAddresses, STATUS_TIMEOUT};
 use crate::cluster_file::{ClusterFile, NodeRecord};
 use crate::host_port::HostPort;
 
@@ -47,7 +47,7 @@ impl Admin {
 
     fn discover_within(mut self, grace: Duration) -> BoxFuture<'static, Self> {
         Box::pin(async move {
-            let (mut found, mut tried) = (Discovered::default(), Places::new());
+            let (mut found, mut tried) = (Discovered::default(), NodeAddresses::new());
             let mut next = self.nodes.clone();
             for _ in 0..ROUNDS_MAX {
                 self.query_directories(&next, grace, &mut found).await;
@@ -56,11 +56,11 @@ impl Admin {
                 next.retain(|place| !found.0.contains_key(&place.0) && !tried.contains(place));
             }
             found.complete(&mut self.file);
-            let places = self
+            let addresses = self
                 .file
                 .cores()
                 .map(|(id, node)| (NodeId(id), node.addr.clone()));
-            self.nodes = places.collect();
+            self.nodes = addresses.collect();
             sort::sort_by_key(&mut self.nodes, |(id, _)| {
                 (!found.0.contains_key(id), found.is_former(*id))
             });
@@ -69,9 +69,9 @@ impl Admin {
         })
     }
 
-    async fn query_directories(&self, places: &Places, grace: Duration, found: &mut Discovered) {
+    async fn query_directories(&self, addresses: &NodeAddresses, grace: Duration, found: &mut Discovered) {
         let request = &Request::Node(NodeRequest::Nodes(NodesRequest::Directory));
-        let queries = places.iter().map(|(id, addr)| async move {
+        let queries = addresses.iter().map(|(id, addr)| async move {
             (*id, addr, self.ask_node(*id, addr, request, STATUS_TIMEOUT).await)
         });
         let mut queries: FuturesUnordered<_> = queries.collect();
@@ -160,7 +160,7 @@ impl Discovered {
             .max_by_key(|directory| (directory.version, directory.nodes.len()))
     }
 
-    fn members(&self) -> Places {
+    fn members(&self) -> NodeAddresses {
         let nodes = self.newest().into_iter().flat_map(|newest| &newest.nodes);
         nodes
             .filter_map(|(id, addr)| Some((*id, addr.parse().ok()?)))

@@ -19,7 +19,7 @@ pub const REJOIN: &str = "stop it, move its data aside, start it, and add it wit
     was a mistake, see docs/operate/identity.md";
 
 /// The remedy for a node with another cluster's data.
-const GIVE_BACK: &str =
+const RESTORE_OWN_DATA: &str =
     "stop it, move that data aside, and give it its own data directory back, or an empty one";
 
 impl Admin {
@@ -29,7 +29,7 @@ impl Admin {
     }
 
     /// Connects to a node, and fails unless it serves the chosen identity or has none.
-    pub(super) async fn vet(&self, node: NodeId, addr: SocketAddr) -> Result<(), Silence> {
+    pub(super) async fn check_identity(&self, node: NodeId, addr: SocketAddr) -> Result<(), Silence> {
         let theirs = match self.pool.connection(PeerId::Core(node), addr).await {
             Ok(connection) => connection.claim(),
             Err(PoolError::Connect(ClusterConnectError::Identity { theirs, .. })) => *theirs,
@@ -68,7 +68,7 @@ impl Admin {
             let own = self.pool.claim();
             let is_foreign = matches!((own, theirs.store()), (Claim::Cluster(cluster), Some(store)) if store.id() != cluster);
             if is_foreign || matches!(theirs, Claim::Halted { .. }) {
-                return Err(self.only_strangers(&format!("core-{id} {}", describe(own, theirs))));
+                return Err(self.wrong_cluster(&format!("core-{id} {}", describe(own, theirs))));
             }
             Ok(())
         })
@@ -81,8 +81,8 @@ impl Admin {
         let chosen = match self.pool.claim() {
             Claim::Member(own) => seen.latest().filter(|other| other.supersedes(own)),
             own => {
-                let places = self.nodes.iter().map(|(node, addr)| (*node, addr.to_string()));
-                let surveyed = self.pool.survey(places.collect()).await;
+                let addresses = self.nodes.iter().map(|(node, addr)| (*node, addr.to_string()));
+                let surveyed = self.pool.survey(addresses.collect()).await;
                 if !surveyed.is_empty() {
                     claims = surveyed.into_iter().map(|(_, claim)| claim).collect();
                 }
@@ -98,10 +98,10 @@ impl Admin {
     }
 
     /// The failure of a command that has found only nodes with the wrong data; `why` describes one of them.
-    pub(super) fn only_strangers(&self, why: &str) -> Failure {
+    pub(super) fn wrong_cluster(&self, why: &str) -> Failure {
         Failure::new(
             "no reachable core node serves the cluster of cluster.json",
-            self.places(),
+            self.addresses(),
             "check --cluster, and that its nodes run at the addresses in cluster.json; if the cluster was replaced on purpose, run `throng ctl adopt` again",
         )
         .because(why)
@@ -130,7 +130,7 @@ fn describe(own: Claim, theirs: Claim) -> String {
         ),
         (Some(store), Some(id)) if store.id() != id => {
             format!(
-                "has the data of another cluster ({}, not {id}): {GIVE_BACK}",
+                "has the data of another cluster ({}, not {id}): {RESTORE_OWN_DATA}",
                 store.id()
             )
         }

@@ -7,7 +7,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::ids::NodeId;
 
-use super::{Admin, STATUS_TIMEOUT, app_id, surprise};
+use super::{Admin, STATUS_TIMEOUT, app_id, unexpected_reply};
 
 /// One node's recent usage, and the milliseconds that it covers.
 pub type NodeUsage = (u64, Vec<Usage>);
@@ -26,7 +26,7 @@ impl Admin {
                 .await?
             {
                 Reply::Limits(LimitsReply::Rules(page)) => page,
-                other => return Err(surprise(&other)),
+                other => return Err(unexpected_reply(&other)),
             };
             let is_last = page.len() < RULES_PAGE_MAX;
             rules.extend(page);
@@ -44,7 +44,7 @@ impl Admin {
             .await?
         {
             Reply::Limits(LimitsReply::Changed) => Ok(()),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 

@@ -6,14 +6,14 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::ids::{NodeId, ShardId};
 
-use super::{ANSWER_TIMEOUT, Admin, PATIENCE, Places, Silence, surprise};
+use super::{ANSWER_TIMEOUT, Admin, REQUEST_TIMEOUT, NodeAddresses, Silence, unexpected_reply};
 
 impl Admin {
     /// Lists the core nodes, with the progress of any membership change.
     pub async fn core_nodes(&self) -> Result<ClusterNodes, Failure> {
         match self.ask_of_nodes(NodesRequest::Survey).await? {
             NodesReply::Cluster(nodes) => Ok(nodes),
-            other => Err(surprise(&Reply::Nodes(other))),
+            other => Err(unexpected_reply(&Reply::Nodes(other))),
         }
     }
 
@@ -32,7 +32,7 @@ impl Admin {
         match self.ask_of_nodes(request).await? {
             NodesReply::Cluster(nodes) => Ok(Ok(nodes)),
             NodesReply::Hindered(hindrance) => Ok(Err(hindrance)),
-            other => Err(surprise(&Reply::Nodes(other))),
+            other => Err(unexpected_reply(&Reply::Nodes(other))),
         }
     }
 
@@ -48,9 +48,9 @@ impl Admin {
         };
         let (_, addr) = self.nodes.iter().find(|(id, _)| *id == node).ok_or_else(silent)?;
         let request = Request::Node(NodeRequest::Nodes(NodesRequest::Drain));
-        match self.ask_node(node, addr, &request, PATIENCE).await {
+        match self.ask_node(node, addr, &request, REQUEST_TIMEOUT).await {
             Ok(Ok(Reply::Nodes(NodesReply::Drained(kept)))) => Ok(kept),
-            Ok(Ok(other)) => Err(surprise(&other)),
+            Ok(Ok(other)) => Err(unexpected_reply(&other)),
             Err(Silence::Older) => Err(Failure::older(place)),
             _ => Err(silent()),
         }
@@ -59,22 +59,22 @@ impl Admin {
     pub(super) async fn ask_of_nodes(&self, request: NodesRequest) -> Result<NodesReply, Failure> {
         match self.ask(Request::Node(NodeRequest::Nodes(request))).await? {
             Reply::Nodes(reply) => Ok(reply),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
     /// Adds the nodes of `from`'s cluster map that are missing from the list: a node that is not in `cluster.json` may be the leader.
-    pub(super) async fn learn_places(&self, from: NodeId, places: &mut Places) {
-        let Some((_, addr)) = places.iter().find(|(id, _)| *id == from).cloned() else {
+    pub(super) async fn learn_addresses(&self, from: NodeId, addresses: &mut NodeAddresses) {
+        let Some((_, addr)) = addresses.iter().find(|(id, _)| *id == from).cloned() else {
             return;
         };
         let asked = self.ask_node(from, &addr, &Request::Meta(MetaRequest::Map), ANSWER_TIMEOUT);
         if let Ok(Ok(Reply::Map(map))) = asked.await {
             for node in map.nodes {
                 if let Ok(addr) = node.address.parse()
-                    && places.iter().all(|(id, _)| *id != node.id)
+                    && addresses.iter().all(|(id, _)| *id != node.id)
                 {
-                    places.push((node.id, addr));
+                    addresses.push((node.id, addr));
                 }
             }
         }

@@ -7,14 +7,14 @@ use throng_protocol::ids::{AppId, ChannelId, DeviceId, GroupId, Position, Seq, S
 use throng_protocol::placement::PlacementKey;
 use throng_protocol::push::{Paused, PushPolicy};
 
-use super::{Admin, app_id, surprise};
+use super::{Admin, app_id, unexpected_reply};
 
 impl Admin {
     /// The state of all push workers, with the providers of one app or of all.
     pub async fn push_status(&self, app: Option<AppId>) -> Result<Vec<WorkerStatus>, Failure> {
         match self.push(PushRequest::Status { app }).await? {
             PushReply::Status(reports) => Ok(reports),
-            other => Err(surprise(&other.into())),
+            other => Err(unexpected_reply(&other.into())),
         }
     }
 
@@ -24,7 +24,7 @@ impl Admin {
         let shard = map
             .shard_of(PlacementKey::Group(&app_id(app)?, group))
             .map(|shard| shard.id);
-        shard.ok_or_else(|| surprise(&Reply::Map(map)))
+        shard.ok_or_else(|| unexpected_reply(&Reply::Map(map)))
     }
 
     /// Replaces a group's overrides of the app's push policy.
@@ -80,7 +80,7 @@ impl Admin {
             .await?
         {
             PushReply::Test(results) => Ok(results),
-            other => Err(surprise(&other.into())),
+            other => Err(unexpected_reply(&other.into())),
         }
     }
 
@@ -104,7 +104,7 @@ impl Admin {
             .await?
         {
             PushReply::Explain(explanation) => Ok(explanation),
-            other => Err(surprise(&other.into())),
+            other => Err(unexpected_reply(&other.into())),
         }
     }
 
@@ -121,14 +121,14 @@ impl Admin {
     async fn pauses_after(&self, request: PushRequest) -> Result<Paused, Failure> {
         match self.push(request).await? {
             PushReply::Apps(mut apps) if apps.len() == 1 => Ok(apps.remove(0).0.paused),
-            other => Err(surprise(&other.into())),
+            other => Err(unexpected_reply(&other.into())),
         }
     }
 
     async fn push(&self, request: PushRequest) -> Result<PushReply, Failure> {
         match self.ask(request.into()).await? {
             Reply::Push(reply) => Ok(*reply),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 }

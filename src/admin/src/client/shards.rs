@@ -11,7 +11,7 @@ use throng_protocol::cluster::{
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::NodeRole;
 
-use super::{Admin, STATUS_TIMEOUT, surprise};
+use super::{Admin, STATUS_TIMEOUT, unexpected_reply};
 
 impl Admin {
     /// The wanted and the actual voters of all shards, from the leader of the meta shard.
@@ -22,7 +22,7 @@ impl Admin {
         };
         match self.ask_of_nodes(request).await? {
             NodesReply::Shards(report) => Ok(*report),
-            other => Err(surprise(&Reply::Nodes(other))),
+            other => Err(unexpected_reply(&Reply::Nodes(other))),
         }
     }
 
@@ -39,7 +39,7 @@ impl Admin {
         {
             NodesReply::Shards(report) => Ok(Ok(*report)),
             NodesReply::Hindered(hindrance) => Ok(Err(hindrance)),
-            other => Err(surprise(&Reply::Nodes(other))),
+            other => Err(unexpected_reply(&Reply::Nodes(other))),
         }
     }
 

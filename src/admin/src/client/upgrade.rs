@@ -15,7 +15,7 @@ use throng_protocol::ids::{EdgeId, NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_transport::cluster::{LaneReader, LaneWriter};
 
-use super::{ANSWER_TIMEOUT, Admin, PATIENCE, STATUS_TIMEOUT, Silence, surprise};
+use super::{ANSWER_TIMEOUT, Admin, REQUEST_TIMEOUT, STATUS_TIMEOUT, Silence, unexpected_reply};
 
 /// A node's shard map, and the log end of each of its replicas.
 type StoredReplicas = (ShardsReport, BTreeMap<ShardId, LogEnd>);
@@ -42,11 +42,11 @@ impl BackupLane {
             let next = "retry; the incomplete backup in the directory will be overwritten";
             Failure::new("the backup is incomplete", &self.place, next).because(why)
         };
-        let frame = match tokio::time::timeout(PATIENCE, self.reader.next()).await {
+        let frame = match tokio::time::timeout(REQUEST_TIMEOUT, self.reader.next()).await {
             Ok(Ok(Some(frame))) => frame,
             Ok(Ok(None)) => return Err(lost("the node closed the stream".to_owned())),
             Ok(Err(error)) => return Err(lost(error.to_string())),
-            Err(_) => return Err(lost(format!("no data received for {} s", PATIENCE.as_secs()))),
+            Err(_) => return Err(lost(format!("no data received for {} s", REQUEST_TIMEOUT.as_secs()))),
         };
         cluster::decode_at(&frame, self.version).map_err(|error| lost(error.to_string()))
     }
@@ -89,7 +89,7 @@ impl Admin {
                     // A node of an earlier release considers the upgrade finished at its own newest level.
                     surveys.push(versions);
                 }
-                Ok(Ok(other)) => return Err(surprise(&other)),
+                Ok(Ok(other)) => return Err(unexpected_reply(&other)),
                 Ok(Err(Refusal::Code { text, .. })) | Err(Silence::Untrusted(text)) => last = text,
                 Ok(Err(_)) | Err(Silence::NoAnswer) => {}
                 Err(Silence::Older) => older += 1,
@@ -106,7 +106,7 @@ impl Admin {
             )),
             _ => Err(Failure::new(
                 "all reachable core nodes run an older release that does not support this command",
-                self.places(),
+                self.addresses(),
                 "restart the core nodes with the newer release, one at a time",
             )),
         }
@@ -124,7 +124,7 @@ impl Admin {
         };
         match self.ask(Request::Node(NodeRequest::Upgrade(request))).await? {
             Reply::Upgrade(UpgradeReply::Cluster(versions)) => Ok(versions),
-            other => Err(surprise(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -143,7 +143,7 @@ impl Admin {
 
     /// Records a completed backup in the cluster, for its metrics. Does not wait long: a backup is valid without a quorum too.
     pub async fn record_backup(&self) -> Result<(), String> {
-        let recorded = self.ask_patiently(Request::Node(NodeRequest::RecordBackup));
+        let recorded = self.ask_with_retries(Request::Node(NodeRequest::RecordBackup));
         match tokio::time::timeout(ANSWER_TIMEOUT, recorded).await {
             Ok(Ok(_)) => Ok(()),
             // Older releases have no such metric.
@@ -207,7 +207,7 @@ impl Admin {
                 .look_up()
                 .await
                 .map_err(|error| unreached(error.to_string()))?;
-            if let Err(Silence::Stranger(why)) = self.vet(node, addr).await {
+            if let Err(Silence::Stranger(why)) = self.check_identity(node, addr).await {
                 return Err(Failure::new(
                     format!("{place} {why}"),
                     &place,
