@@ -14,11 +14,11 @@ use crate::tell;
 
 /// The log filter if `RUST_LOG` is unset or invalid. The silenced modules of openraft only repeat, for every shard and message, a failure
 /// that the store or the replica has logged.
-const USUAL: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
+const DEFAULT_FILTER: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
                      openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
 /// The prefixes of all log targets. Any other bare word in `RUST_LOG` must be a level.
-const MODULES: [&str; 6] = ["throng", "openraft", "quinn", "rustls", "hyper", "tokio"];
+const TARGET_PREFIXES: [&str; 6] = ["throng", "openraft", "quinn", "rustls", "hyper", "tokio"];
 
 /// The variable that selects the format, by which `throng up` also passes it to its nodes.
 pub const FORMAT_VARIABLE: &str = "THRONG_LOG_FORMAT";
@@ -52,10 +52,10 @@ pub fn is_json() -> bool {
 pub fn to_stderr(format: Format) {
     IS_JSON.store(format == Format::Json, Ordering::Relaxed);
     let chosen = std::env::var_os("RUST_LOG");
-    let filter = chosen.map_or_else(|| Ok(EnvFilter::new(USUAL)), |chosen| filter(&chosen));
+    let filter = chosen.map_or_else(|| Ok(EnvFilter::new(DEFAULT_FILTER)), |chosen| filter(&chosen));
     let filter = filter.unwrap_or_else(|why| {
         tell::note(format_args!("ignoring RUST_LOG: {why}"));
-        EnvFilter::new(USUAL)
+        EnvFilter::new(DEFAULT_FILTER)
     });
     if is_json() {
         json::log_panics();
@@ -80,7 +80,7 @@ fn filter(chosen: &OsStr) -> Result<EnvFilter, String> {
     let unknown = chosen.split(',').map(str::trim).find(|word| {
         let is_level = word.parse::<tracing::level_filters::LevelFilter>().is_ok();
         let is_name = word.chars().all(|c| c.is_alphanumeric() || c == '_');
-        is_name && !word.is_empty() && !is_level && !MODULES.iter().any(|module| word.starts_with(module))
+        is_name && !word.is_empty() && !is_level && !TARGET_PREFIXES.iter().any(|module| word.starts_with(module))
     });
     if let Some(word) = unknown {
         return Err(format!(
@@ -116,8 +116,8 @@ mod tests {
             ("throng=loud", "expected one of"),
             ("info,all", "`all` is not one of"),
         ] {
-            let told = filter(OsStr::new(chosen)).expect_err("refused");
-            assert!(told.contains(why), "{told}");
+            let reason = filter(OsStr::new(chosen)).expect_err("refused");
+            assert!(reason.contains(why), "{reason}");
         }
         assert!(filter(OsStr::from_bytes(b"inf\xf6")).is_err());
     }

@@ -41,7 +41,7 @@ pub fn is_among(names: &[&str], name: &str) -> bool {
 /// Writes a `.gitignore` that covers all of `dir`, or only the patterns `ours` if `dir` has other entries too. An existing file is
 /// never changed; inside a repository, its missing patterns are reported on stderr. Errors are ignored, since the file is optional.
 pub fn ignore_itself(dir: &Path, ours: &[&str]) {
-    if let Some(lacks) = lacking(dir, ours) {
+    if let Some(lacks) = missing_patterns(dir, ours) {
         tell::note(format_args!(
             "git could commit secrets from this directory: add to {} the lines {lacks}",
             dir.join(IGNORE_FILE).display()
@@ -65,7 +65,7 @@ pub fn ignore_itself(dir: &Path, ours: &[&str]) {
 }
 
 /// The patterns that an existing `.gitignore` lacks, if `dir` is inside a git repository.
-fn lacking(dir: &Path, ours: &[&str]) -> Option<String> {
+fn missing_patterns(dir: &Path, ours: &[&str]) -> Option<String> {
     let text = fs::read_to_string(dir.join(IGNORE_FILE)).ok()?;
     let dir = dir.canonicalize().ok()?;
     if !dir.ancestors().any(|above| above.join(".git").exists()) {
@@ -89,7 +89,7 @@ fn lacking(dir: &Path, ours: &[&str]) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn said(dir: &Path) -> String {
+    fn gitignore(dir: &Path) -> String {
         fs::read_to_string(dir.join(IGNORE_FILE)).expect("written")
     }
 
@@ -98,12 +98,12 @@ mod tests {
         let ours = tempfile::tempdir().expect("a folder");
         fs::create_dir(ours.path().join("core-1")).expect("made");
         ignore_itself(ours.path(), OF_CLUSTER);
-        assert_eq!(said(ours.path()), "*\n");
+        assert_eq!(gitignore(ours.path()), "*\n");
 
         let shared = tempfile::tempdir().expect("a folder");
         fs::write(shared.path().join("main.py"), "").expect("written");
         ignore_itself(shared.path(), OF_CA);
-        assert_eq!(said(shared.path()), "/lock\n/*.pem\n/*.key\n");
+        assert_eq!(gitignore(shared.path()), "/lock\n/*.pem\n/*.key\n");
     }
 
     #[test]
@@ -111,7 +111,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         fs::write(dir.path().join(IGNORE_FILE), "logs\n").expect("written");
         ignore_itself(dir.path(), OF_CLUSTER);
-        assert_eq!(said(dir.path()), "logs\n");
+        assert_eq!(gitignore(dir.path()), "logs\n");
     }
 
     #[test]
@@ -121,14 +121,14 @@ mod tests {
         fs::create_dir(&below).expect("made");
         let write = |text: &str| fs::write(below.join(IGNORE_FILE), text).expect("written");
         write("target/\n/lock\n");
-        assert_eq!(lacking(&below, OF_CA), None, "no repository");
+        assert_eq!(missing_patterns(&below, OF_CA), None, "no repository");
         fs::create_dir(top.join(".git")).expect("made");
-        assert_eq!(lacking(&below, OF_CA).as_deref(), Some("/*.pem /*.key"));
+        assert_eq!(missing_patterns(&below, OF_CA).as_deref(), Some("/*.pem /*.key"));
         for enough in ["*\n", "/lock\n*.pem\n*.key\n"] {
             write(enough);
-            assert_eq!(lacking(&below, OF_CA), None, "{enough}");
+            assert_eq!(missing_patterns(&below, OF_CA), None, "{enough}");
         }
         fs::remove_file(below.join(IGNORE_FILE)).expect("removed");
-        assert_eq!(lacking(&below, OF_CA), None, "throng writes one of its own");
+        assert_eq!(missing_patterns(&below, OF_CA), None, "throng writes one of its own");
     }
 }

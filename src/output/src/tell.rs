@@ -14,7 +14,7 @@ use crate::failure::{Exit, Failure};
 use crate::log;
 
 /// The first write error on stdout.
-static LOST: OnceLock<(io::ErrorKind, String)> = OnceLock::new();
+static STDOUT_ERROR: OnceLock<(io::ErrorKind, String)> = OnceLock::new();
 
 /// Prints a line on stderr. Write errors are ignored, so that a full disk does not kill the process that reports it.
 pub fn note(line: impl fmt::Display) {
@@ -65,7 +65,7 @@ fn write(line: impl fmt::Display) -> io::Result<()> {
 
 /// Fails if an earlier write to stdout has failed. For commands that run for long, or must then undo a change.
 pub fn said() -> Result<(), Failure> {
-    LOST.get().map_or(Ok(()), |(_, why)| Err(lost(why)))
+    STDOUT_ERROR.get().map_or(Ok(()), |(_, why)| Err(write_failure(why)))
 }
 
 /// Whether stdout is `/dev/null`, which would lose output that is shown only once. This includes a closed stdout, in whose place the
@@ -84,11 +84,11 @@ fn is_null(out: BorrowedFd<'_>) -> bool {
 
 /// Records a write error on stdout, and returns the failure for the first such error.
 pub fn unheard(error: &io::Error) -> Failure {
-    let (_, why) = LOST.get_or_init(|| (error.kind(), error.to_string()));
-    lost(why)
+    let (_, why) = STDOUT_ERROR.get_or_init(|| (error.kind(), error.to_string()));
+    write_failure(why)
 }
 
-fn lost(why: &str) -> Failure {
+fn write_failure(why: &str) -> Failure {
     Failure::new(
         format!("the output could not be written: {why}"),
         "stdout",
@@ -98,9 +98,9 @@ fn lost(why: &str) -> Failure {
 
 /// Combines a command's result with any recorded write error. A broken pipe is no failure: a reader such as `head` closes it on purpose.
 pub fn outcome(ended: Result<Exit, Failure>) -> Result<Exit, Failure> {
-    match (ended, LOST.get()) {
-        (Err(failure), Some((io::ErrorKind::BrokenPipe, why))) if failure == lost(why) => Ok(Exit::Holds),
-        (Ok(_), Some((kind, why))) if *kind != io::ErrorKind::BrokenPipe => Err(lost(why)),
+    match (ended, STDOUT_ERROR.get()) {
+        (Err(failure), Some((io::ErrorKind::BrokenPipe, why))) if failure == write_failure(why) => Ok(Exit::Holds),
+        (Ok(_), Some((kind, why))) if *kind != io::ErrorKind::BrokenPipe => Err(write_failure(why)),
         (ended, _) => ended,
     }
 }

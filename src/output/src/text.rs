@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::failure::Failure;
 
 /// The UTF-8 byte order mark.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Bytes of UTF-16 that are decoded at a time.
 const CHUNK_BYTES: u64 = 8 * 1024;
@@ -45,7 +45,7 @@ pub fn not_text(path: &Path, line: usize) -> Failure {
 /// Converts the input to UTF-8 without a byte order mark. UTF-16 is decoded as it is read; any other input is passed through.
 pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
     let mut start = Vec::new();
-    text.by_ref().take(MARK.len() as u64).read_to_end(&mut start)?;
+    text.by_ref().take(BYTE_ORDER_MARK.len() as u64).read_to_end(&mut start)?;
     let unit: fn([u8; 2]) -> u16 = match start[..] {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,
@@ -53,7 +53,7 @@ pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
         [_, 0, ..] => u16::from_le_bytes,
         [0, ..] => u16::from_be_bytes,
         _ => {
-            let rest = if start == MARK { Vec::new() } else { start };
+            let rest = if start == BYTE_ORDER_MARK { Vec::new() } else { start };
             return Ok(Box::new(Cursor::new(rest).chain(text)));
         }
     };
