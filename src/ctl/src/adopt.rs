@@ -280,11 +280,11 @@ mod tests {
                 .map(|node| node.observe.clone().map(String::from))
                 .collect::<Vec<_>>()
         };
-        let told = |addr: &str| Some(addr.to_owned());
-        assert_eq!(at("edge-1=127.0.0.1:7301"), [None, told("127.0.0.1:7301")]);
+        let some = |addr: &str| Some(addr.to_owned());
+        assert_eq!(at("edge-1=127.0.0.1:7301"), [None, some("127.0.0.1:7301")]);
         assert_eq!(
             at("core-2=core-2.example:7202"),
-            [told("core-2.example:7202"), None]
+            [some("core-2.example:7202"), None]
         );
         for wrong in ["edge-2=127.0.0.1:7301", "127.0.0.1:7301", "edge-1=7301"] {
             let failure = adopted(wrong).expect_err("refused");

@@ -136,7 +136,7 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     let admin = Admin::connect(&file).await?.discover().await;
     let copied = match place.zip(object) {
         None => copy(&admin, scope, folder).await?,
-        Some((place, object)) => copy_away(&admin, scope, place, &object).await?,
+        Some((place, object)) => back_up_to_s3(&admin, scope, place, &object).await?,
     };
     let is_complete = copied
         .holds
@@ -158,7 +158,7 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
 }
 
 /// Backs up to an S3-compatible store. The backup is staged and verified locally before the upload.
-async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) -> Result<Copied, Failure> {
+async fn back_up_to_s3(admin: &Admin, scope: Scope, place: &str, object: &Object) -> Result<Copied, Failure> {
     if object.exists().await.map_err(s3::failure)? {
         return Err(Failure::usage(
             "an object of this name already exists",
@@ -170,7 +170,7 @@ async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) ->
     let upload = object.begin().await.map_err(s3::failure)?;
     let mut signals = Signals::listen(false)?;
     let copied = tokio::select! {
-        copied = copy_and_send(admin, scope, &upload) => copied,
+        copied = stage_and_upload(admin, scope, &upload) => copied,
         () = signals.next() => Err(Failure::new("the backup was interrupted", place, "run the command again")),
     };
     if copied.is_err()
@@ -186,7 +186,7 @@ async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) ->
     })
 }
 
-async fn copy_and_send(admin: &Admin, scope: Scope, upload: &Upload<'_>) -> Result<Copied, Failure> {
+async fn stage_and_upload(admin: &Admin, scope: Scope, upload: &Upload<'_>) -> Result<Copied, Failure> {
     let temporary = std::env::temp_dir();
     // Removed on drop, including after an error or a cancellation.
     let here = tempfile::Builder::new().prefix("throng-copy-").tempdir();
@@ -233,7 +233,7 @@ pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
 }
 
 /// Verifies a backup and returns its contents. Fails if it is corrupt.
-pub async fn look_at(folder: &Path) -> Result<Contents, Failure> {
+pub async fn verify_backup(folder: &Path) -> Result<Contents, Failure> {
     let copied = folder.to_owned();
     let looked = tokio::task::spawn_blocking(move || store_check::apart(&copied)).await;
     let found = looked.map_err(|error| Failure::io("verifying the backup", folder, &error.into()))??;
@@ -279,7 +279,7 @@ async fn copy_node(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied,
         return Err(lagging(node, folder, &missing));
     }
     let bytes = download(admin, node, None, folder).await?;
-    let holds = look_at(folder).await?;
+    let holds = verify_backup(folder).await?;
     if let Some(missing) = missing(&wanted, &holds.holding.ends) {
         return Err(lagging(node, folder, &missing));
     }

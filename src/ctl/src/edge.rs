@@ -125,7 +125,7 @@ fn text(edges: &[EdgeLine]) -> String {
         };
         let history = match &edge.history {
             None => "older release without a history cache".to_owned(),
-            Some(history) => said(history),
+            Some(history) => history_text(history),
         };
         let load = if edge.overloaded { ", overloaded" } else { "" };
         let mut lines = vec![format!("{id:<8} {address}: {clients} clients{load}; {history}")];
@@ -139,7 +139,7 @@ fn text(edges: &[EdgeLine]) -> String {
     edges.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn said(history: &History) -> String {
+fn history_text(history: &History) -> String {
     let megabytes = |bytes: u64| bytes as f64 / 1_000_000.0;
     let kept = match history.kept_ratio {
         None => "no history read yet".to_owned(),
@@ -201,9 +201,9 @@ mod tests {
         let metrics = "throng_gateway_pages_total 50\nthrong_gateway_page_bytes_total 2000000\n\
              throng_gateway_page_core_bytes_total 100000\nthrong_gateway_page_disk_bytes_total 7\n\
              throng_gateway_page_memory_bytes 300000\nthrong_gateway_page_evictions_total 2\n";
-        let told = history(&Figures::of(metrics.to_owned())).expect("all is counted");
+        let stats = history(&Figures::of(metrics.to_owned())).expect("all is counted");
         assert_eq!(
-            text(&[line(Some(3), Some(told))]),
+            text(&[line(Some(3), Some(stats))]),
             "edge-1   127.0.0.1:7443: 3 clients; 50 pages of history, 95 % of 2.0 MB from the cache; \
              0.3 MB in memory, 2 evictions"
         );

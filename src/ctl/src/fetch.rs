@@ -7,7 +7,7 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_server::store_check::Counts;
 
-use super::backup::{begin, look_at};
+use super::backup::{begin, verify_backup};
 use crate::s3;
 
 /// The arguments of `throng ctl fetch`.
@@ -44,7 +44,7 @@ pub async fn run(args: FetchArgs) -> Result<Exit, Failure> {
         .because(error.to_string()),
         _ => failed(error),
     })?;
-    let holds = look_at(folder).await?;
+    let holds = verify_backup(folder).await?;
     tell::say(format!(
         "downloaded and verified the backup in {} ({} MB)\n  {}",
         folder.display(),

@@ -21,10 +21,10 @@ use tokio::time::{Instant, sleep};
 use spread::SpreadArgs;
 
 /// How long a leadership transfer may take: two elections between nodes on different continents.
-const TAKE_OVER: Duration = Duration::from_secs(10);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Polling interval during a transfer: a fraction of an election.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The arguments of `throng ctl leaders`.
 #[derive(Debug, Clone, Args)]
@@ -80,7 +80,7 @@ pub async fn run(args: LeadersArgs) -> Result<Exit, Failure> {
         (None, dir) => {
             // clap requires `--cluster` if there is no subcommand.
             let admin = Admin::open(&dir.unwrap_or_default()).await?;
-            let seen = Seen::look(&admin).await;
+            let seen = Leadership::look(&admin).await;
             tell::say(match args.json {
                 true => serde_json::to_string(&seen.report()).unwrap_or_default(),
                 false => seen.text(),
@@ -93,30 +93,30 @@ pub async fn run(args: LeadersArgs) -> Result<Exit, Failure> {
 
 /// The leadership of the cluster, merged from the reports of all core nodes.
 #[derive(Debug)]
-struct Seen {
-    told: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>,
+struct Leadership {
+    reports: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>,
     /// The leader of each shard, if one is known.
     shards: BTreeMap<ShardId, Option<NodeId>>,
     /// The newest map; `None` while every node holds every shard.
     placed: Option<ShardsReport>,
 }
 
-impl Seen {
+impl Leadership {
     async fn look(admin: &Admin) -> Self {
         let file = admin.members();
         let asked = file.cores().map(|(id, _)| async move {
             let node = NodeId(id);
             (node, admin.leaders(node, None).await)
         });
-        let (told, placed) = tokio::join!(join_all(asked), admin.placed());
-        Self::of(told.into_iter().collect_tree(), placed)
+        let (reports, placed) = tokio::join!(join_all(asked), admin.placed());
+        Self::of(reports.into_iter().collect_tree(), placed)
     }
 
-    fn of(told: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>, placed: Option<ShardsReport>) -> Self {
+    fn of(reports: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>, placed: Option<ShardsReport>) -> Self {
         let mapped = placed.iter().flat_map(|placed| &placed.map.shards);
         let mut shards: BTreeMap<ShardId, Option<NodeId>> =
             mapped.map(|shard| (shard.id, None)).collect_tree();
-        for (node, status) in answers(&told) {
+        for (node, status) in answers(&reports) {
             for (shard, leader) in &status.shards {
                 if placed
                     .as_ref()
@@ -131,7 +131,7 @@ impl Seen {
                 }
             }
         }
-        Self { told, shards, placed }
+        Self { reports, shards, placed }
     }
 
     /// Whether the map gives a node a vote in a shard.
@@ -142,7 +142,7 @@ impl Seen {
 
     /// A node's region and rank, according to the first node that responded.
     fn describe(&self, node: NodeId) -> Option<&LeaderNode> {
-        let (_, status) = answers(&self.told).next()?;
+        let (_, status) = answers(&self.reports).next()?;
         status.nodes.iter().find(|known| known.node == node)
     }
 
@@ -162,9 +162,9 @@ impl Seen {
 
     fn silent(&self) -> Vec<NodeId> {
         let silent = self
-            .told
+            .reports
             .iter()
-            .filter(|(_, told)| matches!(told, NodeAnswer::Nothing));
+            .filter(|(_, reports)| matches!(reports, NodeAnswer::Nothing));
         silent.map(|(node, _)| *node).collect()
     }
 
@@ -173,7 +173,7 @@ impl Seen {
         let Some(rank) = self.rank(node) else {
             return Vec::new();
         };
-        let before = answers(&self.told).map(|(other, _)| other);
+        let before = answers(&self.reports).map(|(other, _)| other);
         before
             .filter(|other| self.rank(*other).is_some_and(|other| other < rank))
             .collect()
@@ -181,15 +181,15 @@ impl Seen {
 
     fn text(&self) -> String {
         let mut lines: Vec<String> = self
-            .told
+            .reports
             .iter()
-            .map(|(node, told)| self.line(*node, told))
+            .map(|(node, reports)| self.line(*node, reports))
             .collect();
         let unled = self.unled();
         if !unled.is_empty() {
             lines.push(format!("no leader for {}", names::shards(&unled)));
         }
-        lines.push(self.wish());
+        lines.push(self.preference());
         if !self.agrees() {
             lines.push(
                 "the core nodes are configured differently: set the same `leaders.prefer` and `region` values on all of them"
@@ -199,11 +199,11 @@ impl Seen {
         lines.join("\n")
     }
 
-    fn line(&self, node: NodeId, told: &NodeAnswer<LeadersStatus>) -> String {
+    fn line(&self, node: NodeId, reports: &NodeAnswer<LeadersStatus>) -> String {
         let region = self.describe(node).and_then(|node| node.region.as_ref());
         let region = region.map_or("-", |region| region.as_str());
         let leads = self.leads(node);
-        let says = match told {
+        let state = match reports {
             NodeAnswer::Nothing => "does not answer".to_owned(),
             NodeAnswer::Older => format!(
                 "leads {} shards; its older version reports no details",
@@ -220,13 +220,13 @@ impl Seen {
                 )
             }
         };
-        format!("{:<8} {region:<12} {says}", format!("core-{node}"))
+        format!("{:<8} {region:<12} {state}", format!("core-{node}"))
     }
 
     /// Describes the leader preference.
-    fn wish(&self) -> String {
+    fn preference(&self) -> String {
         let mut places: BTreeMap<u32, Vec<String>> = BTreeMap::new();
-        for node in self.told.keys() {
+        for node in self.reports.keys() {
             if let Some(rank) = self.rank(*node) {
                 places.entry(rank).or_default().push(format!("core-{node}"));
             }
@@ -243,25 +243,25 @@ impl Seen {
 
     /// Whether all responding nodes report the same regions and ranks.
     fn agrees(&self) -> bool {
-        let wish = |status: &LeadersStatus| -> Vec<_> {
+        let preference = |status: &LeadersStatus| -> Vec<_> {
             let nodes = status.nodes.iter();
             nodes
                 .map(|node| (node.node, node.region.clone(), node.rank))
                 .collect()
         };
-        let mut all = answers(&self.told).map(|(_, status)| wish(status));
+        let mut all = answers(&self.reports).map(|(_, status)| preference(status));
         let first = all.next();
         all.all(|other| Some(other) == first)
     }
 
     fn report(&self) -> Report {
-        let node = |(node, told): (&NodeId, &NodeAnswer<LeadersStatus>)| {
+        let node = |(node, reports): (&NodeId, &NodeAnswer<LeadersStatus>)| {
             let known = self.describe(*node);
             NodeReport {
                 id: format!("core-{node}"),
                 region: known.and_then(|known| Some(known.region.as_ref()?.to_string())),
                 place: known.and_then(|known| known.rank),
-                answers: !matches!(told, NodeAnswer::Nothing),
+                answers: !matches!(reports, NodeAnswer::Nothing),
                 leads: self.leads(*node),
             }
         };
@@ -270,7 +270,7 @@ impl Seen {
             leader: leader.map(|leader| leader.0),
         };
         Report {
-            nodes: self.told.iter().map(node).collect(),
+            nodes: self.reports.iter().map(node).collect(),
             shards: self.shards.iter().map(leader).collect(),
         }
     }
@@ -299,9 +299,9 @@ struct ShardReport {
 }
 
 fn answers(
-    told: &BTreeMap<NodeId, NodeAnswer<LeadersStatus>>,
+    reports: &BTreeMap<NodeId, NodeAnswer<LeadersStatus>>,
 ) -> impl Iterator<Item = (NodeId, &LeadersStatus)> {
-    told.iter().filter_map(|(node, told)| match told {
+    reports.iter().filter_map(|(node, reports)| match reports {
         NodeAnswer::This(status) => Some((*node, status)),
         NodeAnswer::Older | NodeAnswer::Nothing => None,
     })
@@ -310,7 +310,7 @@ fn answers(
 /// Runs `throng ctl leaders move`.
 async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
-    let seen = Seen::look(&admin).await;
+    let seen = Leadership::look(&admin).await;
     let to = NodeId(args.to);
     can_lead(&seen, to)?;
     let wanted = wanted(&seen, &args)?;
@@ -330,8 +330,8 @@ async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
 }
 
 /// Transfers leadership of the `wanted` shards to a node, waits for it, and prints the result.
-async fn take(admin: &Admin, seen: &Seen, wanted: BTreeSet<ShardId>, to: NodeId) -> Exit {
-    let mut stay = ask_leaders(admin, seen, &wanted, to).await;
+async fn take(admin: &Admin, seen: &Leadership, wanted: BTreeSet<ShardId>, to: NodeId) -> Exit {
+    let mut stay = request_transfers(admin, seen, &wanted, to).await;
     let going = wanted.iter().copied().filter(|shard| !stay.contains_key(shard));
     let late = await_leader(admin, going.collect_tree(), to).await;
     stay.extend(
@@ -368,9 +368,9 @@ async fn take(admin: &Admin, seen: &Seen, wanted: BTreeSet<ShardId>, to: NodeId)
 }
 
 /// Refuses a node that cannot lead at the moment.
-fn can_lead(seen: &Seen, to: NodeId) -> Result<(), Failure> {
+fn can_lead(seen: &Leadership, to: NodeId) -> Result<(), Failure> {
     let place = format!("core-{to}");
-    match seen.told.get(&to) {
+    match seen.reports.get(&to) {
         Some(NodeAnswer::This(_)) => Ok(()),
         Some(NodeAnswer::Older) => Err(Failure::older(place)),
         Some(NodeAnswer::Nothing) => Err(Failure::new(
@@ -379,7 +379,7 @@ fn can_lead(seen: &Seen, to: NodeId) -> Result<(), Failure> {
             "restart it, or choose another node",
         )),
         None => {
-            let known: Vec<String> = seen.told.keys().map(|node| format!("core-{node}")).collect();
+            let known: Vec<String> = seen.reports.keys().map(|node| format!("core-{node}")).collect();
             Err(Failure::usage(
                 format!("the cluster has no such core node, only {}", known.join(", ")),
                 place,
@@ -389,7 +389,7 @@ fn can_lead(seen: &Seen, to: NodeId) -> Result<(), Failure> {
     }
 }
 
-fn wanted(seen: &Seen, args: &MoveArgs) -> Result<BTreeSet<ShardId>, Failure> {
+fn wanted(seen: &Leadership, args: &MoveArgs) -> Result<BTreeSet<ShardId>, Failure> {
     let votes = |shard: &ShardId| seen.votes(NodeId(args.to), *shard);
     let no_vote = |shard: String| {
         Failure::usage(
@@ -419,9 +419,9 @@ fn wanted(seen: &Seen, args: &MoveArgs) -> Result<BTreeSet<ShardId>, Failure> {
 }
 
 /// Requests a transfer from each shard's leader. Returns the shards that do not move, with the reasons.
-async fn ask_leaders(
+async fn request_transfers(
     admin: &Admin,
-    seen: &Seen,
+    seen: &Leadership,
     wanted: &BTreeSet<ShardId>,
     to: NodeId,
 ) -> BTreeMap<ShardId, String> {
@@ -435,9 +435,9 @@ async fn ask_leaders(
         }
     }
     let asked = led.into_iter().map(|(leader, shards)| async move {
-        let told = admin.leaders(leader, Some((shards.clone(), to))).await;
+        let reports = admin.leaders(leader, Some((shards.clone(), to))).await;
         let all = |why: String| shards.iter().map(|shard| (*shard, why.clone())).collect();
-        match told {
+        match reports {
             NodeAnswer::This(status) => status.kept,
             NodeAnswer::Older => all(format!(
                 "its leader core-{leader} runs an older version without leadership transfer"
@@ -451,13 +451,13 @@ async fn ask_leaders(
 
 /// Waits until `to` leads `shards`. Returns those that it still does not lead at the timeout.
 async fn await_leader(admin: &Admin, mut shards: BTreeSet<ShardId>, to: NodeId) -> BTreeSet<ShardId> {
-    let deadline = Instant::now() + TAKE_OVER;
+    let deadline = Instant::now() + TRANSFER_TIMEOUT;
     while !shards.is_empty() && Instant::now() < deadline {
         if let NodeAnswer::This(status) = admin.leaders(to, None).await {
             shards.retain(|shard| !status.shards.contains(&(*shard, Some(to))));
         }
         if !shards.is_empty() {
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
     shards
@@ -486,8 +486,8 @@ mod tests {
         })
     }
 
-    fn seen(told: [NodeAnswer<LeadersStatus>; 3]) -> Seen {
-        Seen::of((1..).map(NodeId).zip(told).collect(), None)
+    fn seen(reports: [NodeAnswer<LeadersStatus>; 3]) -> Leadership {
+        Leadership::of((1..).map(NodeId).zip(reports).collect(), None)
     }
 
     #[test]

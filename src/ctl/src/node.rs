@@ -282,7 +282,7 @@ fn snapshot_text(snapshot: &SnapshotProgress) -> String {
 
 fn line(node: &NodeStanding, seen: &ClusterNodes) -> String {
     let address = node.address.as_deref().unwrap_or("-");
-    let says = progress(node, seen).unwrap_or_else(|| match (node.answers, &seen.placed) {
+    let summary = progress(node, seen).unwrap_or_else(|| match (node.answers, &seen.placed) {
         (false, _) => "does not answer".to_owned(),
         (true, None) => format!("leads {} of {} shards", node.leads, seen.shards),
         (true, Some(_)) => format!(
@@ -290,7 +290,7 @@ fn line(node: &NodeStanding, seen: &ClusterNodes) -> String {
             node.leads, seen.shards, node.votes
         ),
     });
-    format!("{:<8} {address:<24} {says}", format!("core-{}", node.node))
+    format!("{:<8} {address:<24} {summary}", format!("core-{}", node.node))
 }
 
 /// Transfers all leadership away from a node, if the cluster stays available without it.

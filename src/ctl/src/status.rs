@@ -229,10 +229,10 @@ fn text(seen: &Seen, placement: &Placement, status: &Status, shards: bool) -> St
         ));
     }
     lines.push(String::new());
-    let row = |name: &str, address: &str, about: &About, says: String| {
+    let row = |name: &str, address: &str, about: &About, summary: String| {
         let region = about.region.as_ref();
         let region = region.map_or_else(String::new, |region| format!(", in {region:?}"));
-        format!("{name:<8} {address:<22} {says}{region}")
+        format!("{name:<8} {address:<22} {summary}{region}")
     };
     for core in &seen.cores {
         let state = format!("{core}{}", roles::suffix(placement, NodeId(core.id)));

@@ -22,7 +22,7 @@ use throng_protocol::placement::{META_SHARD, Plane};
 use throng_server::store_check::shard_list;
 
 use super::survey::{Source, Survey};
-use super::{Copied, await_applied, begin, download, look_at};
+use super::{Copied, await_applied, begin, download, verify_backup};
 
 /// The directory within an unfinished backup that holds the downloaded shards.
 const PARTS: &str = "parts";
@@ -82,7 +82,7 @@ pub(super) async fn run(
     let merged = tokio::task::spawn_blocking(move || merge.write(written)).await;
     let bytes = merged.map_err(io::Error::from).flatten().map_err(failed)?;
     drop(gather);
-    let holds = look_at(folder).await.map_err(|failure| Failure {
+    let holds = verify_backup(folder).await.map_err(|failure| Failure {
         next: "remove this directory; find a corrupt replica with `throng ctl verify --live`, stop its node, and retry".to_owned(),
         ..failure
     })?;

@@ -13,7 +13,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 use throng_protocol::sort;
 
-use super::{Seen, answers, take};
+use super::{Leadership, answers, take};
 
 /// The arguments of `throng ctl leaders spread`.
 #[derive(Debug, Clone, Args)]
@@ -32,7 +32,7 @@ type Moves = BTreeMap<NodeId, BTreeSet<ShardId>>;
 /// Transfers leadership until the eligible core nodes lead about equally many shards.
 pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
-    let seen = Seen::look(&admin).await;
+    let seen = Leadership::look(&admin).await;
     if seen.shards.is_empty() {
         return Err(Failure::new(
             "no core node reports its leaders",
@@ -66,8 +66,8 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
 }
 
 /// A shard's most preferred voters among those that answer.
-fn may_lead(seen: &Seen, shard: ShardId) -> Vec<NodeId> {
-    let there: Vec<NodeId> = answers(&seen.told)
+fn may_lead(seen: &Leadership, shard: ShardId) -> Vec<NodeId> {
+    let there: Vec<NodeId> = answers(&seen.reports)
         .map(|(node, _)| node)
         .filter(|node| seen.votes(*node, shard))
         .collect();

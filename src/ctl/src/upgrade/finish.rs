@@ -17,10 +17,10 @@ use crate::backup;
 use crate::leaders::core_node;
 
 /// How long all shards may take to apply the new cluster version. It allows for an election in each.
-const TAKE_OVER: Duration = Duration::from_secs(10);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Polling interval meanwhile: a fraction of an election.
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The arguments of `throng ctl upgrade finish`.
 #[derive(Debug, Clone, Args)]
@@ -70,7 +70,7 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
         }
         return Ok(exit);
     }
-    if let Some(folder) = folder_for_copy(&args)? {
+    if let Some(folder) = backup_directory(&args)? {
         let node = seen.nodes.iter().find_map(|node| match node.peer {
             PeerId::Core(id) if node.wire.is_some() => Some(id),
             _ => None,
@@ -84,12 +84,12 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
             &folder,
         )
         .await;
-        tell::note(copied.map_err(or_copied_before)?);
+        tell::note(copied.map_err(with_retry_advice)?);
     }
     let seen = admin.finish_upgrade(without, cores).await?;
     admin.remember(&args.cluster, |_| ());
     let seen = match is_finished(&seen) {
-        true => until_taken_over(&admin, seen).await,
+        true => until_applied(&admin, seen).await,
         false => seen,
     };
     Ok(show(&seen, args.json))
@@ -136,7 +136,7 @@ fn no_backup(dir: &Path, seen: &ClusterVersions) -> String {
 }
 
 /// Adjusts the advice for a refused backup directory: it may hold the backup of an earlier, interrupted attempt.
-fn or_copied_before(failure: Failure) -> Failure {
+fn with_retry_advice(failure: Failure) -> Failure {
     let next = match failure.exit {
         Exit::Usage => {
             "choose a new directory, or pass `--without-backup` if an interrupted attempt already wrote this backup"
@@ -148,7 +148,7 @@ fn or_copied_before(failure: Failure) -> Failure {
 }
 
 /// The backup directory, or `None` to skip the backup. Without either flag, it prompts on a terminal and fails otherwise.
-fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
+fn backup_directory(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
     if args.backup.is_some() || args.without_backup {
         return Ok(args.backup.clone());
     }
@@ -178,8 +178,8 @@ fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
 }
 
 /// Waits up to the timeout for every node to apply the new cluster version, and returns the last survey.
-async fn until_taken_over(admin: &Admin, mut seen: ClusterVersions) -> ClusterVersions {
-    let deadline = Instant::now() + TAKE_OVER;
+async fn until_applied(admin: &Admin, mut seen: ClusterVersions) -> ClusterVersions {
+    let deadline = Instant::now() + APPLY_TIMEOUT;
     let is_behind = |seen: &ClusterVersions| {
         let behind = seen
             .nodes
@@ -194,7 +194,7 @@ async fn until_taken_over(admin: &Admin, mut seen: ClusterVersions) -> ClusterVe
             ));
             break;
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
         if let Ok(now) = admin.versions().await {
             seen = since(&seen, now);
         }
