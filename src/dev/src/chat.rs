@@ -1,19 +1,19 @@
 //! `throng chat`: a line-based terminal client.
 
 mod commands;
-mod entering;
+mod open_channel;
 mod history;
 mod input;
 mod lines;
-mod listed;
+mod channel_list;
 mod names;
 mod notifications;
 mod presence;
-mod shown;
+mod render;
 mod skips;
-mod talk;
+mod event_loop;
 mod waiting;
-mod work;
+mod execute;
 
 use std::fmt;
 use std::io::IsTerminal;
@@ -30,12 +30,12 @@ use throng_output::signals::Signals;
 use throng_output::tell;
 
 use crate::sdk::Sdk;
-use entering::{Target, enter};
-use talk::Talk;
+use open_channel::{Target, enter};
+use event_loop::EventLoop;
 use waiting::Waiting;
 
 /// How long the first connection and each request are retried before chat reports a failure.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The content type of the typing indicator signal.
 const TYPING: &str = "typing";
@@ -89,7 +89,7 @@ async fn run_chat(args: ChatArgs) -> Result<Exit, Failure> {
         ),
     };
     let file = ClusterFile::read(&args.cluster)?;
-    let sdk = Sdk::new(&args.cluster, &file, PATIENCE)?;
+    let sdk = Sdk::new(&args.cluster, &file, RETRY_TIMEOUT)?;
     let client = sdk.start(user.as_str(), args.token.as_deref(), &device_name())?;
     let mut waiting = Waiting::new(&client, &file.edges);
     let allow_skip = is_interactive() && !args.no_skip;
@@ -97,21 +97,21 @@ async fn run_chat(args: ChatArgs) -> Result<Exit, Failure> {
         // The requests are queued until the session opens. If it never does, `open` reports the reason.
         let entered = async { Ok::<_, Failure>(enter(&client, target, allow_skip).await) };
         let ((), entered) = tokio::try_join!(open(&client, &sdk, &file.edges), entered)?;
-        Talk::begin(&client, entered?).await
+        EventLoop::begin(&client, entered?).await
     };
-    let talk = tokio::select! {
-        talk = waiting.during(arrived) => talk,
+    let event_loop = tokio::select! {
+        event_loop = waiting.during(arrived) => event_loop,
         () = signals.next() => return Ok(Exit::Holds),
     };
-    let outcome = match talk {
-        Ok(talk) => {
-            if talk.user() != &user {
+    let outcome = match event_loop {
+        Ok(event_loop) => {
+            if event_loop.user() != &user {
                 note(format_args!(
                     "signed in as {}, the user in the token",
-                    names::piece(talk.user().as_str())
+                    names::piece(event_loop.user().as_str())
                 ));
             }
-            talk.go_on(&mut waiting, &mut signals).await
+            event_loop.run_until_end(&mut waiting, &mut signals).await
         }
         Err(failure) => Err(failure),
     };
@@ -131,11 +131,11 @@ fn device_name() -> String {
 
 /// Waits until an edge has accepted the session.
 async fn open(client: &Client, sdk: &Sdk, edges: &[String]) -> Result<(), Failure> {
-    match tokio::time::timeout(PATIENCE, client.opened()).await {
+    match tokio::time::timeout(RETRY_TIMEOUT, client.opened()).await {
         Ok(opened) => opened.map_err(|reason| sdk.refused(&ConnectError::Closed(reason))),
         Err(_) => Err(sdk.refused(&ConnectError::Unreachable {
             edges: edges.join(", "),
-            seconds: PATIENCE.as_secs(),
+            seconds: RETRY_TIMEOUT.as_secs(),
             last: match &*client.trouble().borrow() {
                 Some(trouble) => trouble.why.to_string(),
                 None => "nothing".to_owned(),

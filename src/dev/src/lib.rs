@@ -1,6 +1,6 @@
 //! The commands for development and trials: `throng up`, `throng chat`, `throng export` and `throng replay`.
 
-mod called;
+mod invocation;
 pub mod chat;
 pub mod export;
 pub mod replay;

@@ -38,11 +38,11 @@ use url::Url;
 
 use self::api::Api;
 use self::demo::Demo;
-use self::layout::{LockedFolder, Process, Size};
+use self::layout::{LockedDir, Process, Size};
 use self::push::Push;
 use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
 use self::topology::{Planes, Topology};
-use crate::called;
+use crate::invocation;
 
 /// Maximum start attempts. A start is retried only if another program took a port between the check and the bind.
 const STARTS_MAX: usize = 3;
@@ -159,7 +159,7 @@ async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
 
 /// Starts all processes, and stops them on a signal or a failure.
 async fn run_system(
-    held: &LockedFolder,
+    held: &LockedDir,
     tls: &Path,
     args: &UpArgs,
     push: &Push,
@@ -171,7 +171,7 @@ async fn run_system(
     let outcome = tokio::select! {
         ready = system.serve(held, args, push) => ready.map(|()| Exit::Holds),
         () = signals.next() => Ok(Exit::Holds),
-        never = pass_on(hangups, &to_nodes, held) => match never {},
+        never = forward_hangups(hangups, &to_nodes, held) => match never {},
     };
     if outcome.is_ok() {
         tell::note("draining; a second signal stops at once");
@@ -181,7 +181,7 @@ async fn run_system(
 }
 
 /// Forwards each SIGHUP to all nodes, which then reload.
-async fn pass_on(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &LockedFolder) -> Infallible {
+async fn forward_hangups(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &LockedDir) -> Infallible {
     loop {
         hangups.next().await;
         to_nodes.send_replace(());
@@ -230,7 +230,7 @@ struct System {
 
 impl System {
     fn start(
-        held: &LockedFolder,
+        held: &LockedDir,
         tls: &Path,
         args: &UpArgs,
         push: &Push,
@@ -267,7 +267,7 @@ impl System {
     }
 
     /// Waits for the nodes, sets up and announces the cluster, and keeps `cluster.json` current. Returns only on a failure.
-    async fn serve(&mut self, held: &LockedFolder, args: &UpArgs, push: &Push) -> Result<(), Failure> {
+    async fn serve(&mut self, held: &LockedDir, args: &UpArgs, push: &Push) -> Result<(), Failure> {
         let file = self.file.clone();
         let ready = waiting::or_say_why(&file, self.until_ready(held));
         let announced = tokio::time::timeout(READY_TIMEOUT, ready).await;
@@ -330,7 +330,7 @@ impl System {
         }
     }
 
-    async fn until_ready(&mut self, held: &LockedFolder) -> Result<(), Failure> {
+    async fn until_ready(&mut self, held: &LockedDir) -> Result<(), Failure> {
         while self.ready.values().any(|ready| !ready) {
             self.step(held).await?;
         }
@@ -338,7 +338,7 @@ impl System {
     }
 
     /// Handles the next supervisor event. Returns a line to print, if the event deserves one.
-    async fn step(&mut self, held: &LockedFolder) -> Result<Option<String>, Failure> {
+    async fn step(&mut self, held: &LockedDir) -> Result<Option<String>, Failure> {
         tokio::select! {
             // Outside a shutdown, a supervisor task ends only if its child failed to start.
             Some(ended) = self.core_tasks.join_next() => ended.unwrap_or(Ok(())).map(|()| None),
@@ -347,7 +347,7 @@ impl System {
         }
     }
 
-    fn take(&mut self, event: Event, held: &LockedFolder) -> Option<String> {
+    fn take(&mut self, event: Event, held: &LockedDir) -> Option<String> {
         match event {
             Event::Started { name, pid } => {
                 let record = self.file.nodes.iter_mut().find(|node| node.id == name)?;
@@ -402,7 +402,7 @@ impl System {
             let _ = writeln!(out, "  {page}");
         }
         let _ = writeln!(out, "\nTalk to it from another terminal, in this folder:");
-        let _ = writeln!(out, "  {}", called::command(chat));
+        let _ = writeln!(out, "  {}", invocation::command(chat));
         if let Some(api) = &self.file.server_api {
             let _ = writeln!(
                 out,
@@ -470,7 +470,7 @@ fn url(addr: SocketAddr) -> String {
     format!("https://{addr}")
 }
 
-fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
+fn file(held: &LockedDir, tls: &Path) -> ClusterFile {
     let layout = &held.layout;
     let record = |prefix: &str, place: usize, process: &Process, roles: &[&str]| NodeRecord {
         id: format!("{prefix}-{}", place + 1),
@@ -515,7 +515,7 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
 }
 
 /// Writes the configuration of every child, and returns how to start each.
-fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<Vec<Plan>, Failure> {
+fn plans(held: &LockedDir, tls: &Path, args: &UpArgs, push: &Push) -> Result<Vec<Plan>, Failure> {
     let layout = &held.layout;
     let logs = held.dir.join("logs");
     fs::create_dir_all(&logs).map_err(|error| Failure::io("creating the directory", &logs, &error))?;
@@ -584,7 +584,7 @@ fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<
 }
 
 fn plan(
-    held: &LockedFolder,
+    held: &LockedDir,
     logs: &Path,
     command: &str,
     name: &str,
@@ -619,7 +619,7 @@ fn plan(
 
 /// Runtime threads per node, unless configured: twice its share of the CPU cores, as not all nodes are busy at once. With one thread
 /// per core in every node, most wake-ups would only take CPU time from the other nodes.
-fn threads(held: &LockedFolder) -> usize {
+fn threads(held: &LockedDir) -> usize {
     if let Ok(Some(set)) = throng_output::threads::configured() {
         return set;
     }

@@ -7,12 +7,12 @@ use super::names::piece;
 struct Command {
     name: &'static str,
     /// The argument syntax of each form of the command.
-    ways: &'static [&'static str],
+    forms: &'static [&'static str],
     what: &'static str,
 }
 
-const fn command(name: &'static str, ways: &'static [&'static str], what: &'static str) -> Command {
-    Command { name, ways, what }
+const fn command(name: &'static str, forms: &'static [&'static str], what: &'static str) -> Command {
+    Command { name, forms, what }
 }
 
 /// `N` is the number that is printed before a message.
@@ -108,16 +108,16 @@ fn find(name: &str) -> Option<&'static Command> {
 }
 
 impl Command {
-    fn ways(&self) -> impl Iterator<Item = String> {
-        let ways = self.ways.iter();
-        ways.map(|way| format!("/{} {way}", self.name).trim_end().to_owned())
+    fn forms(&self) -> impl Iterator<Item = String> {
+        let forms = self.forms.iter();
+        forms.map(|form| format!("/{} {form}", self.name).trim_end().to_owned())
     }
 }
 
 /// The usage line for a command with invalid arguments.
 pub(super) fn usage(name: &str) -> String {
-    let ways: Vec<String> = find(name).into_iter().flat_map(Command::ways).collect();
-    format!("usage: {}", ways.join(" or "))
+    let forms: Vec<String> = find(name).into_iter().flat_map(Command::forms).collect();
+    format!("usage: {}", forms.join(" or "))
 }
 
 /// The error for an unknown command, with the closest name if one is similar.
@@ -142,11 +142,11 @@ pub(super) fn unknown(name: &str) -> String {
 
 /// Help with one line per command, or with all forms of the named command. `None` if the name is unknown.
 pub(super) fn help(name: Option<&str>) -> Option<Vec<String>> {
-    let line = |way: String, what: &str| format!("  {way:<28} {what}");
+    let line = |form: String, what: &str| format!("  {form:<28} {what}");
     let Some(name) = name else {
         let lines = COMMANDS.iter().map(|command| {
-            let way = command.ways().next().unwrap_or_default();
-            line(way, command.what)
+            let form = command.forms().next().unwrap_or_default();
+            line(form, command.what)
         });
         let notes = [
             "N is the number before a message. Quote names that contain spaces: /kick \"Ann Lee\"".to_owned(),
@@ -155,7 +155,7 @@ pub(super) fn help(name: Option<&str>) -> Option<Vec<String>> {
         return Some(lines.chain(notes).collect());
     };
     let command = find(name.strip_prefix('/').unwrap_or(name))?;
-    let mut lines: Vec<String> = command.ways().map(|way| format!("  {way}")).collect();
+    let mut lines: Vec<String> = command.forms().map(|form| format!("  {form}")).collect();
     lines.push(format!("    {}", command.what));
     Some(lines)
 }

@@ -7,7 +7,7 @@ use throng_client::{ChannelId, Client, Direction, Entry, Epoch, GroupId, Hidden,
 use throng_output::failure::Failure;
 
 use super::note;
-use super::shown::is_message;
+use super::render::is_message;
 use crate::sdk;
 
 /// Messages shown at once: about one screen.
@@ -20,19 +20,19 @@ const ENTRIES_MAX: usize = 3_000;
 pub(super) const PAGE: u32 = 100;
 
 /// Timeout for reading the user's hidden messages. After it, the history is shown unfiltered.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const HIDDEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// History that was prefetched before the subscription's start position was known. It may end before or after that position, or
 /// belong to another epoch.
 #[derive(Debug, Default)]
-pub(super) struct Early {
+pub(super) struct Prefetched {
     /// The newest page of the log.
     newest: Option<Page>,
     /// The first page of the user's hidden messages, or the error of that request.
     hidden: Option<Result<Hidden, String>>,
 }
 
-impl Early {
+impl Prefetched {
     pub(super) fn new(newest: Option<Page>, hidden: Result<Hidden, String>) -> Self {
         Self {
             newest,
@@ -80,7 +80,7 @@ impl History {
         group: &GroupId,
         channel: &ChannelId,
         start: Position,
-        mut early: Early,
+        mut prefetched: Prefetched,
     ) -> Result<Self, Failure> {
         let mut history = Self::default();
         let mut before = Seq(start.seq.0.saturating_add(1));
@@ -90,7 +90,7 @@ impl History {
                 note(format_args!("history before {before} was not searched"));
                 break;
             }
-            let page = match early.take_up_to(start) {
+            let page = match prefetched.take_up_to(start) {
                 Some(page) => page,
                 None => client
                     .history(group, channel, before, Direction::Before, PAGE)
@@ -103,7 +103,7 @@ impl History {
                     epoch: page.epoch,
                     seq: first.seq,
                 };
-                let found = match early.hidden_before(page.epoch, before) {
+                let found = match prefetched.hidden_before(page.epoch, before) {
                     Some(known) => known,
                     None => hidden(client, group, channel, from, before).await,
                 };
@@ -164,14 +164,14 @@ pub(super) async fn hidden(
             }
         }
     };
-    tokio::time::timeout(PATIENCE, read)
+    tokio::time::timeout(HIDDEN_TIMEOUT, read)
         .await
-        .unwrap_or_else(|_| Err(late()))
+        .unwrap_or_else(|_| Err(timeout_text()))
 }
 
 /// The error text for a timeout of the request for hidden messages.
-pub(super) fn late() -> String {
-    format!("no response within {} s", PATIENCE.as_secs())
+pub(super) fn timeout_text() -> String {
+    format!("no response within {} s", HIDDEN_TIMEOUT.as_secs())
 }
 
 #[cfg(test)]
@@ -212,7 +212,7 @@ mod tests {
             entries: entries.map(entry).collect(),
             oldest: Seq(1),
         };
-        let mut early = Early {
+        let mut prefetched = Prefetched {
             newest: Some(page),
             hidden: None,
         };
@@ -220,8 +220,8 @@ mod tests {
             epoch: start.0,
             seq: Seq(start.1),
         };
-        let page = early.take_up_to(start);
-        assert!(early.take_up_to(start).is_none(), "it is used once");
+        let page = prefetched.take_up_to(start);
+        assert!(prefetched.take_up_to(start).is_none(), "it is used once");
         page.map(|page| page.entries.iter().map(|entry| entry.seq.0).collect())
     }
 
@@ -250,15 +250,15 @@ mod tests {
                 seqs: seqs.iter().copied().map(Seq).collect(),
                 more,
             };
-            Early::new(None, Ok(hidden))
+            Prefetched::new(None, Ok(hidden))
         };
         let known = Some(Ok(vec![Seq(3), Seq(8)]));
         assert_eq!(hidden(&[3, 8], false).hidden_before(EPOCH, Seq(100)), known);
         assert_eq!(hidden(&[3, 8], true).hidden_before(EPOCH, Seq(9)), known);
         assert_eq!(hidden(&[3, 8], true).hidden_before(EPOCH, Seq(10)), None);
         assert_eq!(hidden(&[3, 8], false).hidden_before(Epoch(4), Seq(9)), None);
-        assert_eq!(Early::default().hidden_before(EPOCH, Seq(9)), None);
-        let refused = Early::new(None, Err("it is away".to_owned()));
+        assert_eq!(Prefetched::default().hidden_before(EPOCH, Seq(9)), None);
+        let refused = Prefetched::new(None, Err("it is away".to_owned()));
         assert_eq!(
             refused.hidden_before(EPOCH, Seq(9)),
             Some(Err("it is away".to_owned()))

@@ -12,17 +12,17 @@ const TERMINAL_BYTES_MAX: usize = 4_095;
 const LINE_BYTES_MAX: usize = BODY_BYTES_MAX + 4_096;
 
 /// Characters of a rejected line that the error quotes.
-const TOLD_CHARS: usize = 60;
+const QUOTED_CHARS: usize = 60;
 
 /// Some editors start a file with it. It is stripped from the first line.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The result of reading one line.
 #[derive(Debug)]
-pub(super) enum Typed {
+pub(super) enum InputLine {
     Line(String),
     /// A line that is truncated, too long or not UTF-8: its beginning, and the reason.
-    Spoilt(String, String),
+    Invalid(String, String),
     End,
 }
 
@@ -55,12 +55,12 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
     }
 
     /// The next line. Cancel-safe.
-    pub(super) async fn next(&mut self) -> io::Result<Typed> {
+    pub(super) async fn next(&mut self) -> io::Result<InputLine> {
         loop {
             let read = self.reader.fill_buf().await?;
             if read.is_empty() {
                 // The last line may lack a line feed.
-                return Ok(if self.bytes == 0 { Typed::End } else { self.taken() });
+                return Ok(if self.bytes == 0 { InputLine::End } else { self.taken() });
             }
             let end = read.iter().position(|byte| *byte == b'\n');
             let part = &read[..end.unwrap_or(read.len())];
@@ -75,15 +75,15 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
         }
     }
 
-    fn taken(&mut self) -> Typed {
+    fn taken(&mut self) -> InputLine {
         let mut line = std::mem::take(&mut self.line);
         let bytes = std::mem::take(&mut self.bytes);
         if !std::mem::replace(&mut self.is_begun, true) && line.starts_with(BYTE_ORDER_MARK) {
             line.drain(..BYTE_ORDER_MARK.len());
         }
         let beginning = |line: &[u8]| {
-            let text = String::from_utf8_lossy(&line[..line.len().min(TOLD_CHARS * 4)]).into_owned();
-            match text.char_indices().nth(TOLD_CHARS) {
+            let text = String::from_utf8_lossy(&line[..line.len().min(QUOTED_CHARS * 4)]).into_owned();
+            match text.char_indices().nth(QUOTED_CHARS) {
                 Some((end, _)) => format!("{}…", &text[..end]),
                 None => text,
             }
@@ -92,16 +92,16 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
             let why = format!(
                 "the terminal truncates lines at {TERMINAL_BYTES_MAX} bytes; put the line in a file and send it with `throng chat … <FILE`"
             );
-            return Typed::Spoilt(beginning(&line), why);
+            return InputLine::Invalid(beginning(&line), why);
         }
         if bytes > LINE_BYTES_MAX {
             let why = format!("the line has {bytes} bytes, and the message limit is {BODY_BYTES_MAX}");
-            return Typed::Spoilt(beginning(&line), why);
+            return InputLine::Invalid(beginning(&line), why);
         }
         line.pop_if(|last| *last == b'\r');
         match String::from_utf8(line) {
-            Ok(line) => Typed::Line(line),
-            Err(error) => Typed::Spoilt(beginning(error.as_bytes()), "it is not UTF-8".to_owned()),
+            Ok(line) => InputLine::Line(line),
+            Err(error) => InputLine::Invalid(beginning(error.as_bytes()), "it is not UTF-8".to_owned()),
         }
     }
 }
@@ -110,12 +110,12 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
 mod tests {
     use super::*;
 
-    async fn all(text: &[u8], is_terminal: bool) -> Vec<Typed> {
+    async fn all(text: &[u8], is_terminal: bool) -> Vec<InputLine> {
         let mut input = Input::new(text, is_terminal);
         let mut typed = Vec::new();
         loop {
             match input.next().await.unwrap() {
-                Typed::End => return typed,
+                InputLine::End => return typed,
                 line => typed.push(line),
             }
         }
@@ -127,7 +127,7 @@ mod tests {
         let lines: Vec<&str> = typed
             .iter()
             .map(|typed| match typed {
-                Typed::Line(line) => line.as_str(),
+                InputLine::Line(line) => line.as_str(),
                 other => panic!("{other:?}"),
             })
             .collect();
@@ -138,41 +138,41 @@ mod tests {
     async fn a_byte_order_mark_is_stripped_from_the_first_line_only() {
         let typed = all(b"\xef\xbb\xbf/who\n\xef\xbb\xbfx\n", false).await;
         assert!(
-            matches!(&typed[0], Typed::Line(line) if line == "/who"),
+            matches!(&typed[0], InputLine::Line(line) if line == "/who"),
             "{typed:?}"
         );
         assert!(
-            matches!(&typed[1], Typed::Line(line) if line == "\u{feff}x"),
+            matches!(&typed[1], InputLine::Line(line) if line == "\u{feff}x"),
             "{typed:?}"
         );
     }
 
     #[tokio::test]
     async fn a_truncated_or_invalid_line_is_rejected_and_reading_continues() {
-        let spoilt = |typed: &Typed| match typed {
-            Typed::Spoilt(line, why) => (line.chars().count(), why.clone()),
+        let invalid = |typed: &InputLine| match typed {
+            InputLine::Invalid(line, why) => (line.chars().count(), why.clone()),
             other => panic!("{other:?}"),
         };
         let cut = "é".repeat(TERMINAL_BYTES_MAX).into_bytes();
         let cut = [&cut[..TERMINAL_BYTES_MAX], b"\nnext\n"].concat();
         let typed = all(&cut, true).await;
-        assert_eq!(spoilt(&typed[0]).0, TOLD_CHARS + 1);
+        assert_eq!(invalid(&typed[0]).0, QUOTED_CHARS + 1);
         assert!(
-            spoilt(&typed[0])
+            invalid(&typed[0])
                 .1
                 .starts_with("the terminal truncates lines at 4095 bytes")
         );
-        assert!(matches!(&typed[1], Typed::Line(line) if line == "next"));
+        assert!(matches!(&typed[1], InputLine::Line(line) if line == "next"));
         let piped = "x".repeat(TERMINAL_BYTES_MAX).into_bytes();
-        assert!(matches!(&all(&piped, false).await[0], Typed::Line(line) if line.len() == piped.len()));
+        assert!(matches!(&all(&piped, false).await[0], InputLine::Line(line) if line.len() == piped.len()));
 
         let long = [&vec![b'x'; 3 * LINE_BYTES_MAX][..], b"\ncaf\xe9"].concat();
         let typed = all(&long, false).await;
         assert!(
-            spoilt(&typed[0])
+            invalid(&typed[0])
                 .1
                 .starts_with(&format!("the line has {} bytes", 3 * LINE_BYTES_MAX))
         );
-        assert_eq!(spoilt(&typed[1]), (4, "it is not UTF-8".to_owned()));
+        assert_eq!(invalid(&typed[1]), (4, "it is not UTF-8".to_owned()));
     }
 }

@@ -191,7 +191,7 @@ fn name(text: &str, ends: impl Fn(char) -> bool) -> (String, &str) {
 fn member<'a>(command: &str, rest: &'a str) -> Result<(UserId, &'a str), String> {
     match name(rest, char::is_whitespace) {
         (name, _) if name.is_empty() => Err(usage(command)),
-        (name, rest) => Ok((called(UserId::new(&name), "user")?, rest.trim())),
+        (name, rest) => Ok((valid_name(UserId::new(&name), "user")?, rest.trim())),
     }
 }
 
@@ -214,7 +214,7 @@ fn names(rest: &str) -> (Vec<String>, &str) {
 }
 
 /// Turns the error of an invalid name into a message. `of` is the kind of name, such as `user`.
-fn called<T>(name: Result<T, NameError>, of: &str) -> Result<T, String> {
+fn valid_name<T>(name: Result<T, NameError>, of: &str) -> Result<T, String> {
     name.map_err(|error| format!("invalid {of} name: {error}"))
 }
 
@@ -222,7 +222,7 @@ fn read_online(rest: &str) -> Read {
     match names(rest) {
         _ if rest.trim().is_empty() => Ok(Line::Online(Vec::new())),
         (names, after) if after.trim().is_empty() => {
-            let users = names.iter().map(|name| called(UserId::new(name), "user"));
+            let users = names.iter().map(|name| valid_name(UserId::new(name), "user"));
             users.collect::<Result<_, _>>().map(Line::Online)
         }
         _ => Err(usage("online")),
@@ -239,25 +239,25 @@ fn read_signal(users: Vec<UserId>, rest: &str) -> Read {
 
 /// Parses `/to`, `/mention`, `/role` and `/usergroup`: the names, and then the text verbatim.
 fn read_message(command: &str, rest: &str) -> Read {
-    let (names, said) = names(rest);
-    let said = text(command, said)?;
+    let (names, message) = names(rest);
+    let message = text(command, message)?;
     let users = || {
-        let users = names.iter().map(|name| called(UserId::new(name), "user"));
+        let users = names.iter().map(|name| valid_name(UserId::new(name), "user"));
         users.collect::<Result<Vec<_>, _>>()
     };
     let mut mentions = Mentions::default();
     match command {
         "to" => {
-            return match said.strip_prefix('/').map(word) {
+            return match message.strip_prefix('/').map(word) {
                 Some(("signal", signal)) => read_signal(users()?, signal),
-                _ => Ok(Line::To(users()?, said)),
+                _ => Ok(Line::To(users()?, message)),
             };
         }
         "mention" => mentions.users = users()?,
-        "role" => mentions.roles = vec![called(RoleId::new(&names.join(",")), "role")?],
-        _ => mentions.user_groups = vec![called(UserGroupId::new(&names.join(",")), "user group")?],
+        "role" => mentions.roles = vec![valid_name(RoleId::new(&names.join(",")), "role")?],
+        _ => mentions.user_groups = vec![valid_name(UserGroupId::new(&names.join(",")), "user group")?],
     }
-    mention(mentions, said)
+    mention(mentions, message)
 }
 
 /// A message with mentions or, if the text starts with `/modify`, an edit that replaces the mentions.
@@ -320,7 +320,7 @@ fn read_quote(rest: &str) -> Read {
     let (number, text) = word(behind);
     match number.parse() {
         Ok(seq) if !text.is_empty() => {
-            let channel = called(ChannelId::new(&channel), "channel")?;
+            let channel = valid_name(ChannelId::new(&channel), "channel")?;
             Ok(Line::QuoteIn(channel, Seq(seq), text.to_owned()))
         }
         _ => Err(usage("quote")),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use throng_client::{Client, Epoch, Seq, Skip, SkipReason};
 
 use super::Room;
-use super::work::Read;
+use super::execute::Read;
 
 /// Messages that wait to be read again: one request's worth. The oldest have scrolled away, and are dropped.
 const OUTDATED_MAX: usize = 300;

@@ -13,13 +13,13 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::note;
 
 /// How long a problem must last to be reported. Most end sooner, such as a failover to another edge.
-const TOLD_AFTER: Duration = Duration::from_millis(1_500);
+const REPORT_AFTER: Duration = Duration::from_millis(1_500);
 
 /// Minimum interval between two reports in one outage. Only a new reason is reported.
-const AGAIN_AFTER: Duration = Duration::from_secs(20);
+const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Interval of the liveness probe, without which an idle chat would not notice an outage.
-const ASKED_EVERY: Duration = Duration::from_secs(5);
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reports why a client is waiting.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(super) struct Waiting {
     is_limit_reported: bool,
     edges: String,
     /// The time of the last report, and the reasons already reported in this outage.
-    told: Option<(Instant, BTreeSet<String>)>,
+    reported: Option<(Instant, BTreeSet<String>)>,
 }
 
 impl Waiting {
@@ -42,7 +42,7 @@ impl Waiting {
             rate_limits: client.rate_limits(),
             is_limit_reported: false,
             edges: edges.join(", "),
-            told: None,
+            reported: None,
         }
     }
 
@@ -50,13 +50,13 @@ impl Waiting {
     pub(super) async fn tell(&mut self) -> std::convert::Infallible {
         loop {
             let now = self.trouble.borrow_and_update().clone();
-            self.tell_end();
+            self.report_recovery();
             self.report_limit();
-            let due = match (&now, &self.told) {
+            let due = match (&now, &self.reported) {
                 (None, _) => None,
-                (Some(trouble), None) => Some(Instant::from_std(trouble.since) + TOLD_AFTER),
-                (Some(trouble), Some((last, said))) => {
-                    (!said.contains(&*trouble.why)).then_some(*last + AGAIN_AFTER)
+                (Some(trouble), None) => Some(Instant::from_std(trouble.since) + REPORT_AFTER),
+                (Some(trouble), Some((last, reasons))) => {
+                    (!reasons.contains(&*trouble.why)).then_some(*last + REPORT_INTERVAL)
                 }
             };
             let due = async {
@@ -71,7 +71,7 @@ impl Waiting {
                     std::future::pending::<()>().await;
                 },
                 Ok(()) = self.rate_limits.changed() => {}
-                () = due => self.say(now.as_ref().map_or("", |trouble| &*trouble.why)),
+                () = due => self.report_trouble(now.as_ref().map_or("", |trouble| &*trouble.why)),
             }
         }
     }
@@ -81,7 +81,7 @@ impl Waiting {
         let limits = self.rate_limits.borrow_and_update();
         self.is_limit_reported &= !limits.is_empty();
         let is_noticeable =
-            |limit: &&RateLimit| limit.kind != LimitKind::Connection && limit.remaining() >= TOLD_AFTER;
+            |limit: &&RateLimit| limit.kind != LimitKind::Connection && limit.remaining() >= REPORT_AFTER;
         if let Some(limit) = limits.iter().find(is_noticeable)
             && !std::mem::replace(&mut self.is_limit_reported, true)
         {
@@ -97,13 +97,13 @@ impl Waiting {
     }
 
     /// Reports the recovery from a problem that was reported.
-    fn tell_end(&mut self) {
-        if self.trouble.borrow().is_none() && self.told.take().is_some() {
+    fn report_recovery(&mut self) {
+        if self.trouble.borrow().is_none() && self.reported.take().is_some() {
             note(format_args!("the cluster responds again"));
         }
     }
 
-    fn say(&mut self, why: &str) {
+    fn report_trouble(&mut self, why: &str) {
         let readable = when::readable(why);
         match *self.state.borrow() {
             State::Open { .. } => note(format_args!("waiting: the cluster is unavailable ({readable})")),
@@ -112,9 +112,9 @@ impl Waiting {
                 self.edges
             )),
         }
-        let (last, said) = self.told.get_or_insert_with(|| (Instant::now(), BTreeSet::new()));
+        let (last, reasons) = self.reported.get_or_insert_with(|| (Instant::now(), BTreeSet::new()));
         *last = Instant::now();
-        said.insert(why.to_owned());
+        reasons.insert(why.to_owned());
     }
 
     /// Awaits a future, and reports the client's problems meanwhile.
@@ -125,18 +125,18 @@ impl Waiting {
             never = self.tell() => match never {},
         };
         // The response may arrive just before the client clears its `Trouble`.
-        if self.told.is_some() {
-            let _ = timeout(TOLD_AFTER, self.trouble.wait_for(Option::is_none)).await;
+        if self.reported.is_some() {
+            let _ = timeout(REPORT_AFTER, self.trouble.wait_for(Option::is_none)).await;
         }
-        self.tell_end();
+        self.report_recovery();
         done
     }
 }
 
 /// Probes the channel's shard periodically, so that the client reports a `Trouble` while the shard is unavailable.
-pub(super) async fn ask_now_and_then(client: &Client, group: &GroupId, channel: &ChannelId) {
+pub(super) async fn probe_periodically(client: &Client, group: &GroupId, channel: &ChannelId) {
     loop {
-        sleep(ASKED_EVERY).await;
+        sleep(PROBE_INTERVAL).await;
         // Looking up a random idempotency key finds nothing and has no side effect.
         let _ = client
             .query_send(group, channel, ClientMessageId(rand::random()))

@@ -61,7 +61,7 @@ impl System {
                 ),
                 _ => Failure::io("creating a directory", &place, &error),
             })?;
-        let binary = crate::called::binary()?;
+        let binary = crate::invocation::binary()?;
         let mut child = Command::new(&binary)
             .args(["up", "--supervised", "--edges", &edges.to_string(), "--dir"])
             .arg(dir.path())

@@ -6,7 +6,7 @@ use throng_output::failure::Failure;
 use throng_output::tell;
 use throng_server_api::Key;
 
-use super::layout::{self, LockedFolder};
+use super::layout::{self, LockedDir};
 
 /// Gives the app of an upgraded directory the settings of a new one, which the web app needs.
 pub async fn upgrade(admin: &Admin, app: &str) {
@@ -19,7 +19,7 @@ pub async fn upgrade(admin: &Admin, app: &str) {
 }
 
 /// Registers the app if the cluster has never had it, and writes `cluster.json` with a current token key.
-pub async fn register(admin: &Admin, held: &LockedFolder, file: &mut ClusterFile) -> Result<(), Failure> {
+pub async fn register(admin: &Admin, held: &LockedDir, file: &mut ClusterFile) -> Result<(), Failure> {
     let is_first = !held.layout.api_key_given;
     if !is_first {
         *file = file.with_keys_of(&held.dir);
@@ -34,7 +34,7 @@ pub async fn register(admin: &Admin, held: &LockedFolder, file: &mut ClusterFile
     if let Some(key) = api_key.filter(|_| is_first && keys.is_some()) {
         admin.enable_client_features(&file.app_id).await?;
         admin.add_api_key(&file.app_id, key.kept()).await?;
-        layout::key_is_given(held)?;
+        layout::mark_key_registered(held)?;
     }
     match keys {
         None => tell::note(format_args!(

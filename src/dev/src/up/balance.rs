@@ -10,7 +10,7 @@ use throng_protocol::cluster::{ShardsChange, ShardsReport};
 use throng_protocol::ids::PoolId;
 use tokio::time::{sleep, timeout};
 
-use super::layout::LockedFolder;
+use super::layout::LockedDir;
 use super::raise_level;
 use super::supervisor::READY_TIMEOUT;
 
@@ -22,7 +22,7 @@ pub async fn run(
     admin: &Admin,
     replicas: u32,
     pool: Option<&PoolId>,
-    held: &LockedFolder,
+    held: &LockedDir,
 ) -> Result<(), Failure> {
     let dir = &held.dir;
     let change = ShardsChange::Balance {

@@ -26,7 +26,7 @@ const LAYOUT: &str = "layout.json";
 
 /// DIR with its exclusive lock, which is released on drop.
 #[derive(Debug)]
-pub struct LockedFolder {
+pub struct LockedDir {
     /// The absolute path.
     pub dir: PathBuf,
     pub layout: Layout,
@@ -167,7 +167,7 @@ impl Process {
 }
 
 /// Locks DIR and loads its layout, creating both if necessary. With `fresh`, it first deletes the data of earlier runs.
-pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedFolder, Failure> {
+pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedDir, Failure> {
     fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     let dir = dir
         .canonicalize()
@@ -190,7 +190,7 @@ pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedFolder, Failure
         Some(layout) => grown(layout, &dir, &size)?,
         None => created(&dir, size)?,
     };
-    Ok(LockedFolder {
+    Ok(LockedDir {
         dir,
         layout,
         _lock: Lock(lock),
@@ -371,7 +371,7 @@ fn created(dir: &Path, size: Size) -> Result<Layout, Failure> {
 }
 
 /// Records in `layout.json` that the Server API key has been registered.
-pub fn key_is_given(held: &LockedFolder) -> Result<(), Failure> {
+pub fn mark_key_registered(held: &LockedDir) -> Result<(), Failure> {
     let layout = Layout {
         api_key_given: true,
         ..held.layout.clone()

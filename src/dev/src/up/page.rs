@@ -29,7 +29,7 @@ use self::refusal::Refusal;
 use self::routes::BackEnd;
 use super::api::Api;
 use super::demo::Entrance;
-use super::layout::{LockedFolder, Page};
+use super::layout::{LockedDir, Page};
 
 /// Size limit of a request body: two full lists of names fit.
 const BODY_BYTES_MAX: usize = 16 * 1024;
@@ -68,7 +68,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
 ];
 
 /// The Content Security Policy: only the page's own scripts and files, so user text cannot run, and connections only to this machine.
-const POLICY: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob:; \
+const CSP: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob:; \
                       manifest-src 'self'; connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:*; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -99,7 +99,7 @@ pub fn origins(page: &Page) -> Vec<String> {
 
 /// Starts the page server, if the layout has a page.
 pub async fn serve(
-    held: &LockedFolder,
+    held: &LockedDir,
     api: Arc<Api>,
     demo: Option<Entrance>,
     web_push_key_file: Option<PathBuf>,
@@ -122,11 +122,11 @@ pub async fn serve(
         channel_creation: Default::default(),
     };
     let site = Arc::new(Site { page, back_end });
-    let serving = tokio::spawn(take(listener, site)).abort_handle();
+    let serving = tokio::spawn(accept_loop(listener, site)).abort_handle();
     Ok(Some(Served(serving)))
 }
 
-async fn take(listener: TcpListener, site: Arc<Site>) {
+async fn accept_loop(listener: TcpListener, site: Arc<Site>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             // Errors such as running out of file descriptors are temporary.
@@ -155,7 +155,7 @@ fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> A
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CSP));
     headers.insert(
         header::X_CONTENT_TYPE_OPTIONS,
         HeaderValue::from_static("nosniff"),
@@ -179,7 +179,7 @@ impl Site {
     }
 
     async fn route(&self, request: Request<Incoming>) -> Result<Answer, Refusal> {
-        self.is_here(request.headers()).map_err(Refusal::forbidden)?;
+        self.check_host_and_origin(request.headers()).map_err(Refusal::forbidden)?;
         let (method, uri) = (request.method().clone(), request.uri().clone());
         if let Some((_, kind, body)) = FILES.iter().find(|(file, ..)| *file == uri.path()) {
             return match method == Method::GET {
@@ -213,7 +213,7 @@ impl Site {
     }
 
     /// Rejects a foreign `Host` (DNS rebinding) or `Origin` (CSRF).
-    fn is_here(&self, headers: &HeaderMap) -> Result<(), String> {
+    fn check_host_and_origin(&self, headers: &HeaderMap) -> Result<(), String> {
         let own = origins(&self.page);
         let host = headers
             .get(header::HOST)

@@ -13,13 +13,13 @@ use throng_output::failure::Failure;
 use tokio::net::TcpSocket;
 use tokio::time::{Instant, sleep};
 
-use super::layout::{self, Layout, LockedFolder, Process};
+use super::layout::{self, Layout, LockedDir, Process};
 
 /// The range to allocate from: below the ephemeral ports, which any program may get later, and above those of most services.
-const OURS: RangeInclusive<u16> = 20_000..=29_999;
+const PORT_RANGE: RangeInclusive<u16> = 20_000..=29_999;
 
 /// The file with Linux's ephemeral port range, which is configurable.
-const HANDED_OUT: &str = "/proc/sys/net/ipv4/ip_local_port_range";
+const EPHEMERAL_RANGE_FILE: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 
 /// Ports to try before the search fails.
 const TRIES: usize = 1_000;
@@ -28,15 +28,15 @@ const TRIES: usize = 1_000;
 const PREDECESSOR: Duration = Duration::from_secs(5);
 
 /// Polling interval while waiting for them.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Finds a loopback port that is free for both UDP and TCP, and not in `taken`.
 pub fn free(taken: &[SocketAddr]) -> Result<SocketAddr, Failure> {
-    let avoidable = fs::read_to_string(HANDED_OUT).map_or(true, |text| is_beside_ours(&text));
+    let avoidable = fs::read_to_string(EPHEMERAL_RANGE_FILE).map_or(true, |text| is_disjoint_range(&text));
     let mut last = None;
     for _ in 0..TRIES {
         let port = match avoidable {
-            true => rand::rng().random_range(OURS),
+            true => rand::rng().random_range(PORT_RANGE),
             // Our range overlaps the ephemeral ports, so let the kernel choose.
             false => 0,
         };
@@ -55,10 +55,10 @@ pub fn free(taken: &[SocketAddr]) -> Result<SocketAddr, Failure> {
 }
 
 /// Whether an ephemeral port range such as `32768 60999` is disjoint from ours. Unparsable text counts as disjoint.
-fn is_beside_ours(text: &str) -> bool {
+fn is_disjoint_range(text: &str) -> bool {
     let mut bounds = text.split_whitespace().map(str::parse::<u16>);
     match (bounds.next(), bounds.next()) {
-        (Some(Ok(first)), Some(Ok(last))) => last < *OURS.start() || first > *OURS.end(),
+        (Some(Ok(first)), Some(Ok(last))) => last < *PORT_RANGE.start() || first > *PORT_RANGE.end(),
         _ => true,
     }
 }
@@ -71,14 +71,14 @@ fn free_at(port: u16) -> io::Result<SocketAddr> {
 
 /// Reserves a cluster's ports until it is dropped, so that another `up` does not pick one while its process is restarting.
 #[derive(Debug)]
-pub struct Kept {
+pub struct Reservation {
     _udp: Vec<UdpSocket>,
     _tcp: Vec<TcpSocket>,
 }
 
 /// Binds each port for the protocol that its process does not use, because [`free`] needs both. A failed bind is ignored: another
 /// program then has the port, which has the same effect.
-pub fn keep(layout: &Layout) -> Kept {
+pub fn keep(layout: &Layout) -> Reservation {
     let (mut udp, mut tcp) = (Vec::new(), Vec::new());
     for (port, addr) in layout.processes().flat_map(|(_, process)| ports(process)) {
         match port {
@@ -86,7 +86,7 @@ pub fn keep(layout: &Layout) -> Kept {
             Port::Observe | Port::ServerApi | Port::WebSocket => udp.extend(UdpSocket::bind(addr)),
         }
     }
-    Kept { _udp: udp, _tcp: tcp }
+    Reservation { _udp: udp, _tcp: tcp }
 }
 
 /// Binds a TCP port without listening, so connections to it are refused.
@@ -100,15 +100,15 @@ fn hold_tcp(addr: SocketAddr) -> io::Result<TcpSocket> {
 }
 
 /// Replaces the ports that other programs have taken, and returns a line to print for each.
-pub async fn settle(held: &mut LockedFolder) -> Result<Vec<String>, Failure> {
+pub async fn settle(held: &mut LockedDir) -> Result<Vec<String>, Failure> {
     let until = Instant::now() + PREDECESSOR;
-    let is_taken = |held: &LockedFolder| {
+    let is_taken = |held: &LockedDir| {
         held.layout
             .processes()
             .any(|(_, process)| !taken(process).is_empty())
     };
     while is_taken(held) && has_predecessor(held) && Instant::now() < until {
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
     let mut known: Vec<SocketAddr> = held
         .layout
@@ -193,7 +193,7 @@ fn taken(process: &Process) -> Vec<(Port, SocketAddr)> {
 }
 
 /// Whether a child of an earlier `up` in this directory is still running.
-fn has_predecessor(held: &LockedFolder) -> bool {
+fn has_predecessor(held: &LockedDir) -> bool {
     let pids = ClusterFile::read(&held.dir).map_or_else(|_| Vec::new(), |file| file.nodes);
     let mut pids = pids
         .iter()
@@ -211,10 +211,10 @@ mod tests {
 
     #[test]
     fn an_overlap_with_the_ephemeral_port_range_is_detected() {
-        assert!(is_beside_ours("32768\t60999\n"));
-        assert!(is_beside_ours("1024 19999"));
-        assert!(!is_beside_ours("1024\t65535\n"));
-        assert!(!is_beside_ours("29999 65535"));
+        assert!(is_disjoint_range("32768\t60999\n"));
+        assert!(is_disjoint_range("1024 19999"));
+        assert!(!is_disjoint_range("1024\t65535\n"));
+        assert!(!is_disjoint_range("29999 65535"));
     }
 
     #[test]

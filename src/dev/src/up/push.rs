@@ -11,7 +11,7 @@ use throng_server::push::{self, vapid};
 use url::Url;
 
 use super::UpArgs;
-use super::layout::LockedFolder;
+use super::layout::LockedDir;
 
 /// The provider name with which devices of `--push-relay` register.
 const RELAY: &str = "relay";
@@ -35,7 +35,7 @@ pub fn secret_file(dir: &Path) -> PathBuf {
 
 impl Push {
     /// Creates the missing keys of the flags, and checks all providers.
-    pub fn prepare(held: &LockedFolder, args: &UpArgs) -> Result<Self, Failure> {
+    pub fn prepare(held: &LockedDir, args: &UpArgs) -> Result<Self, Failure> {
         let app = &held.layout.app_id;
         let (mut section, mut sources) = match &args.push_providers {
             Some(path) => Text::read(path)?.parse_providers(app)?,
@@ -99,7 +99,7 @@ impl Push {
 }
 
 /// The entry for a relay at `url`. Generates the secret, unless the directory has one.
-fn relay(held: &LockedFolder, url: &Url) -> Result<ProviderSettings, Failure> {
+fn relay(held: &LockedDir, url: &Url) -> Result<ProviderSettings, Failure> {
     let secret_file = secret_file(&held.dir);
     if !secret_file.exists() {
         let secret = Secret::format(&rand::random()) + "\n";

@@ -101,7 +101,7 @@ pub async fn supervise(
             return Err(Failure::new(
                 format!("{} did not start: {how}", plan.name),
                 plan.log.display().to_string(),
-                last_words(&plan),
+                log_tail(&plan),
             ));
         }
         first = false;
@@ -127,7 +127,7 @@ async fn run(
 ) -> Ended {
     let mut lines = child.stdout.take().map(|stdout| BufReader::new(stdout).lines());
     let (mut has_started, mut was_ready) = (false, false);
-    let mut told = *stop.borrow();
+    let mut signalled = *stop.borrow();
     loop {
         tokio::select! {
             status = child.wait() => {
@@ -144,17 +144,17 @@ async fn run(
             },
             // SIGHUP would kill a child that has not installed its handler yet.
             Ok(()) = hangups.changed(), if has_started || was_ready => signal(child, Signal::HUP),
-            now = stop_after(stop, told) => {
-                told = now;
-                signal(child, if told == Stop::Now { Signal::KILL } else { Signal::TERM });
+            now = stop_after(stop, signalled) => {
+                signalled = now;
+                signal(child, if signalled == Stop::Now { Signal::KILL } else { Signal::TERM });
             }
         }
     }
 }
 
 /// Waits until the requested stage of the shutdown exceeds the one already signalled.
-async fn stop_after(stop: &mut watch::Receiver<Stop>, told: Stop) -> Stop {
-    let asked = stop.wait_for(|now| *now > told).await.map(|now| *now);
+async fn stop_after(stop: &mut watch::Receiver<Stop>, signalled: Stop) -> Stop {
+    let asked = stop.wait_for(|now| *now > signalled).await.map(|now| *now);
     match asked {
         Ok(now) => now,
         // `up` itself is exiting, which closes the child's stdin.
@@ -178,7 +178,7 @@ fn start(plan: &Plan) -> Result<(Child, Option<ChildStdin>), Failure> {
         .append(true)
         .open(&plan.log)
         .map_err(|error| Failure::io("opening the log", &plan.log, &error))?;
-    let binary = crate::called::binary()?;
+    let binary = crate::invocation::binary()?;
     let mut command = Command::new(&binary);
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_nodes(name)) {
         // Each child has a configuration of its own. Settings for one node would reach them all.
@@ -212,7 +212,7 @@ pub fn found_port_in_use(failure: &Failure) -> bool {
 }
 
 /// Quotes the last lines of a child's log, which usually contain the reason for its exit.
-fn last_words(plan: &Plan) -> String {
+fn log_tail(plan: &Plan) -> String {
     let log = std::fs::read_to_string(&plan.log).unwrap_or_default();
     let tail: Vec<&str> = log.lines().rev().take(4).collect();
     if tail.is_empty() {
@@ -235,7 +235,7 @@ mod tests {
             log: log.path().to_owned(),
             threads: 1,
         };
-        let failure = || Failure::new("core-1 did not start", "its log", last_words(&plan));
+        let failure = || Failure::new("core-1 did not start", "its log", log_tail(&plan));
         assert!(!found_port_in_use(&failure()));
         let in_use = Failure::port_in_use("127.0.0.1:7101", "nodes.observe");
         std::fs::write(&log, in_use.to_string()).unwrap();

@@ -12,7 +12,7 @@ use throng_output::failure::Failure;
 use throng_protocol::cluster::{direct_channel, direct_users};
 use tokio::time::timeout;
 
-use super::history::{Early, PAGE, PATIENCE, late};
+use super::history::{Prefetched, PAGE, HIDDEN_TIMEOUT, timeout_text};
 use super::{Room, is_interactive};
 use crate::sdk;
 
@@ -21,7 +21,7 @@ use crate::sdk;
 pub(super) struct Entered {
     pub(super) place: Room,
     pub(super) live: Subscription,
-    pub(super) early: Early,
+    pub(super) prefetched: Prefetched,
 }
 
 /// The conversation that the command line names.
@@ -71,13 +71,13 @@ async fn enter_group(
         },
     };
     if let Some(channel) = likely {
-        match look(client, group, &channel, allow_skip).await {
+        match subscribe_and_prefetch(client, group, &channel, allow_skip).await {
             Err(error) if is_absent(&error) => {}
             entered => return entered.map_err(|error| unreadable(&channel, &error)),
         }
     }
-    let channel = make(client, group, named).await?;
-    let entered = look(client, group, &channel, allow_skip).await;
+    let channel = create_and_join(client, group, named).await?;
+    let entered = subscribe_and_prefetch(client, group, &channel, allow_skip).await;
     entered.map_err(|error| unreadable(&channel, &error))
 }
 
@@ -94,7 +94,7 @@ fn unreadable(channel: &ChannelId, error: &RequestError) -> Failure {
 }
 
 /// Creates or joins the group, and creates the channel if one is named. Returns the channel to open.
-async fn make(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Result<ChannelId, Failure> {
+async fn create_and_join(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Result<ChannelId, Failure> {
     sdk::found(client, group).await.map_err(|failure| {
         if direct_users(group).is_none() {
             return failure;
@@ -152,7 +152,7 @@ fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure>
 }
 
 /// Subscribes to a channel, and concurrently reads its newest page and the user's hidden messages.
-async fn look(
+async fn subscribe_and_prefetch(
     client: &Client,
     group: &GroupId,
     channel: &ChannelId,
@@ -166,12 +166,12 @@ async fn look(
     let hidden = pin!(client.hidden(group, channel, Seq(0)));
     // The timeout for the hidden messages starts only after the other two requests, because the session may open late.
     let ((live, newest), hidden) = match select(pin!(join(live, newest)), hidden).await {
-        Either::Left((shown, hidden)) => (shown, timeout(PATIENCE, hidden).await),
+        Either::Left((shown, hidden)) => (shown, timeout(HIDDEN_TIMEOUT, hidden).await),
         Either::Right((hidden, shown)) => (shown.await, Ok(hidden)),
     };
     let hidden = match hidden {
         Ok(hidden) => hidden.map_err(|error| error.to_string()),
-        Err(_) => Err(late()),
+        Err(_) => Err(timeout_text()),
     };
     let place = Room {
         group: group.clone(),
@@ -180,7 +180,7 @@ async fn look(
     Ok(Entered {
         place,
         live: live?,
-        early: Early::new(newest.ok(), hidden),
+        prefetched: Prefetched::new(newest.ok(), hidden),
     })
 }
 

@@ -12,9 +12,9 @@ use throng_client::{
 };
 use throng_output::collect::CollectTree as _;
 
-use super::history::{Early, History};
+use super::history::{Prefetched, History};
 use super::names::piece;
-use super::{Room, history, listed, notifications, presence};
+use super::{Room, channel_list, history, notifications, presence};
 
 /// Mentions shown at once.
 const MENTIONS: u32 = 20;
@@ -27,7 +27,7 @@ const HIDDEN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A queued command, with its message number resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum Request {
     Message(OutgoingMessage),
     /// A message that quotes one of another channel.
     QuoteIn(ChannelId, Seq, String),
@@ -59,7 +59,7 @@ pub(super) enum Done {
     Changed(Seq),
     Hidden(Seq),
     /// Text to print, for a command that causes no delivery.
-    Told(String),
+    Text(String),
     Nothing,
     NotDone(NotDone),
 }
@@ -85,9 +85,9 @@ impl From<RequestError> for NotDone {
 }
 
 /// Executes one queued command.
-pub(super) async fn carry_out(client: Client, place: Room, asked: Asked) -> Done {
-    let is_signal = matches!(asked, Asked::Signal(_));
-    try_to(&client, &place, asked).await.unwrap_or_else(|error| {
+pub(super) async fn execute_request(client: Client, place: Room, asked: Request) -> Done {
+    let is_signal = matches!(asked, Request::Signal(_));
+    try_execute(&client, &place, asked).await.unwrap_or_else(|error| {
         let mut not_done = NotDone::from(error);
         // A signal gets only one short attempt, so its failure does not indicate an outage.
         not_done.is_outage &= !is_signal;
@@ -95,11 +95,11 @@ pub(super) async fn carry_out(client: Client, place: Room, asked: Asked) -> Done
     })
 }
 
-async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, RequestError> {
+async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Done, RequestError> {
     let Room { group, channel } = place;
     Ok(match asked {
-        Asked::Message(message) => Done::Stored(client.send_message(group, channel, message).await?.seq),
-        Asked::QuoteIn(of, seq, text) => {
+        Request::Message(message) => Done::Stored(client.send_message(group, channel, message).await?.seq),
+        Request::QuoteIn(of, seq, text) => {
             // A position needs the other channel's epoch, which any page of its history carries.
             let page = client
                 .history(group, &of, Anchor::Seq(Seq(0)), Direction::After, 1)
@@ -113,45 +113,45 @@ async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, Req
             );
             Done::Stored(client.send(group, channel, draft).await?.seq)
         }
-        Asked::Change(target, change) => {
+        Request::Change(target, change) => {
             Done::Changed(client.change(group, channel, target, change).await?.position.seq)
         }
-        Asked::Signal(signal) => {
+        Request::Signal(signal) => {
             // A signal with recipients has no channel, so it reaches them wherever they are online.
             let channel = Some(channel).filter(|_| signal.users.is_empty());
             client.signal(group, channel, signal).await?;
             Done::Nothing
         }
-        Asked::Hide(Position { epoch, seq }) => {
+        Request::Hide(Position { epoch, seq }) => {
             client.hide(group, channel, epoch, vec![seq]).await?;
             Done::Hidden(seq)
         }
-        Asked::Online(users) => Done::Told(presence::online(client, group, users).await?),
-        Asked::List => Done::Told(listed::list(client).await?),
-        Asked::ReadAll => Done::Told(listed::read_all(client).await?),
-        Asked::Notifications(command) => Done::Told(notifications::execute(client, place, command).await?),
-        Asked::Unread => Done::Told(unread(client, group).await?),
-        Asked::Read => {
+        Request::Online(users) => Done::Text(presence::online(client, group, users).await?),
+        Request::List => Done::Text(channel_list::list(client).await?),
+        Request::ReadAll => Done::Text(channel_list::read_all(client).await?),
+        Request::Notifications(command) => Done::Text(notifications::execute(client, place, command).await?),
+        Request::Unread => Done::Text(unread(client, group).await?),
+        Request::Read => {
             read_all(client, group, channel).await?;
-            Done::Told(format!("{} marked as read", piece(channel.as_str())))
+            Done::Text(format!("{} marked as read", piece(channel.as_str())))
         }
-        Asked::Block(user) => {
+        Request::Block(user) => {
             client.block(&user).await?;
-            Done::Told(format!("{} is blocked", piece(user.as_str())))
+            Done::Text(format!("{} is blocked", piece(user.as_str())))
         }
-        Asked::Unblock(user) => {
+        Request::Unblock(user) => {
             client.unblock(&user).await?;
-            Done::Told(format!("{} is unblocked", piece(user.as_str())))
+            Done::Text(format!("{} is unblocked", piece(user.as_str())))
         }
-        Asked::Kick(user) => {
+        Request::Kick(user) => {
             let what = format!("{} is kicked", piece(user.as_str()));
             fenced(what, &client.kick(group, &user).await?)
         }
-        Asked::Mute(user, Duration::ZERO) => {
+        Request::Mute(user, Duration::ZERO) => {
             let what = format!("{} may send again", piece(user.as_str()));
             fenced(what, &client.mute_until(group, &user, 0).await?)
         }
-        Asked::Mute(user, span) => {
+        Request::Mute(user, span) => {
             let what = format!("{} is muted for {}", piece(user.as_str()), when::span(span));
             fenced(what, &client.mute(group, &user, span).await?)
         }
@@ -165,7 +165,7 @@ fn fenced(what: String, fenced: &Fenced) -> Done {
         .iter()
         .map(|channel| piece(channel.as_str()))
         .collect();
-    Done::Told(match (fenced.is_done(), fenced.more) {
+    Done::Text(match (fenced.is_done(), fenced.more) {
         (true, _) => what,
         (false, 0) => format!("{what}, but not yet in {}", names.join(", ")),
         (false, more) => format!("{what}, but not yet in {} and {more} more", names.join(", ")),
@@ -182,14 +182,14 @@ pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read 
     );
     let place = format!("{seq} in {}", piece(channel.as_str()));
     if hidden.is_ok_and(|hidden| hidden.contains(&seq)) {
-        return Read::Told(vec![format!("{place} is hidden from you")]);
+        return Read::Text(vec![format!("{place} is hidden from you")]);
     }
     match read {
         Ok(mut page) => match page.entries.pop() {
             Some(entry) => Read::Original(place, Box::new(entry)),
-            None => Read::Told(vec![format!("{place} is gone")]),
+            None => Read::Text(vec![format!("{place} is gone")]),
         },
-        Err(error) => Read::Told(vec![format!("{place} cannot be read: {}", error.text)]),
+        Err(error) => Read::Text(vec![format!("{place} cannot be read: {}", error.text)]),
     }
 }
 
@@ -203,7 +203,7 @@ pub(super) async fn poll_hidden(client: Client, place: Room, from: Position) -> 
 /// The result of a background read.
 #[derive(Debug)]
 pub(super) enum Read {
-    Told(Vec<String>),
+    Text(Vec<String>),
     Original(String, Box<throng_client::Entry>),
     Mentions(Vec<Mention>),
     /// Messages that are printed again, or late, because of a skip.
@@ -214,11 +214,11 @@ pub(super) enum Read {
 
 /// Reads the messages up to a position, for `/history`.
 pub(super) async fn history_up_to(client: Client, place: Room, last: Position) -> Read {
-    match History::read(&client, &place.group, &place.channel, last, Early::default()).await {
+    match History::read(&client, &place.group, &place.channel, last, Prefetched::default()).await {
         Ok(history) => Read::History(last, history),
         Err(failure) => {
             let why = failure.why.unwrap_or(failure.what);
-            Read::Told(vec![format!("not done: /history\n     why: {why}")])
+            Read::Text(vec![format!("not done: /history\n     why: {why}")])
         }
     }
 }
@@ -294,7 +294,7 @@ pub(super) async fn groups(client: Client, place: Room) -> Read {
             Ok(found) => found,
             Err(error) => {
                 lines.push(format!("not done: /groups\n     why: {}", error.text));
-                return Read::Told(lines);
+                return Read::Text(lines);
             }
         };
         for group in &found.groups {
@@ -303,7 +303,7 @@ pub(super) async fn groups(client: Client, place: Room) -> Read {
         }
         after = found.groups.last().cloned();
         if !found.more {
-            return Read::Told(lines);
+            return Read::Text(lines);
         }
     }
 }
@@ -316,7 +316,7 @@ pub(super) async fn channels(client: Client, place: Room) -> Read {
             Ok(found) => found,
             Err(error) => {
                 lines.push(format!("not done: /channels\n     why: {}", error.text));
-                return Read::Told(lines);
+                return Read::Text(lines);
             }
         };
         for listed in &found.channels {
@@ -335,7 +335,7 @@ pub(super) async fn channels(client: Client, place: Room) -> Read {
         }
         after = found.channels.last().map(|listed| listed.channel.clone());
         if !found.more {
-            return Read::Told(lines);
+            return Read::Text(lines);
         }
     }
 }
@@ -346,7 +346,7 @@ pub(super) async fn mentions(client: Client, place: Room) -> Read {
     for _ in 0..MENTION_PAGES_MAX {
         let found = match client.mentions(&place.group, &since, MENTIONS).await {
             Ok(found) => found,
-            Err(error) => return Read::Told(vec![format!("not done: /mentions\n     why: {}", error.text)]),
+            Err(error) => return Read::Text(vec![format!("not done: /mentions\n     why: {}", error.text)]),
         };
         shown.extend(without_hidden(&client, &place.group, found.mentions).await);
         if !found.more || found.missing > 0 || shown.len() >= MENTIONS as usize {

@@ -16,7 +16,7 @@ pub fn binary() -> Result<PathBuf, Failure> {
 /// Formats a shell command that runs this program with `args`.
 pub fn command<'a>(args: impl IntoIterator<Item = &'a str>) -> String {
     let cargo = env::var_os("CARGO").is_some();
-    let called = Called {
+    let called = Invocation {
         name: env::args_os().next().map(PathBuf::from),
         binary: env::current_exe().ok(),
         folder: env::current_dir().ok(),
@@ -30,7 +30,7 @@ pub fn command<'a>(args: impl IntoIterator<Item = &'a str>) -> String {
 
 /// How this process was invoked.
 #[derive(Debug, Clone, Default)]
-struct Called {
+struct Invocation {
     /// `argv[0]`.
     name: Option<PathBuf>,
     /// The path of the executable.
@@ -42,7 +42,7 @@ struct Called {
     path: Vec<PathBuf>,
 }
 
-impl Called {
+impl Invocation {
     fn command<'a>(&self, args: impl IntoIterator<Item = &'a str>) -> String {
         let args = args.into_iter().map(|arg| format!(" {}", quoted(arg)));
         self.program() + &args.collect::<String>()
@@ -79,12 +79,12 @@ fn quoted(word: &str) -> String {
 mod tests {
     use super::*;
 
-    fn called(name: &str) -> Called {
-        Called {
+    fn called(name: &str) -> Invocation {
+        Invocation {
             name: Some(name.into()),
             binary: Some("/opt/my tools/throng".into()),
             folder: Some("/src/throng".into()),
-            ..Called::default()
+            ..Invocation::default()
         }
     }
 

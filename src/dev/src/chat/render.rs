@@ -14,14 +14,14 @@ use super::names::{Names, piece};
 
 /// Renders entries, and tracks the names, reactions and edits that this needs.
 #[derive(Debug, Default)]
-pub(super) struct Shown {
+pub(super) struct Renderer {
     names: Names,
     reactions: Reactions,
     /// Messages to mark as changed: an edit of them was seen, or they were read again and had a nonzero version.
     modified: BTreeSet<Seq>,
 }
 
-impl Shown {
+impl Renderer {
     /// Records an entry's effect on an earlier message: a reaction or an edit.
     pub(super) fn follow(&mut self, entry: &Entry) {
         self.reactions.follow(entry);
@@ -44,13 +44,13 @@ impl Shown {
     }
 
     /// The name to print for a user; see [`Names::of`].
-    pub(super) fn known_as(&mut self, user: &UserId, number: UserNumber) -> String {
+    pub(super) fn display_name(&mut self, user: &UserId, number: UserNumber) -> String {
         self.names.of(user, number)
     }
 
     /// A signal as a line.
-    pub(super) fn heard_as(&mut self, signal: &Signalled) -> String {
-        let sender = self.known_as(&signal.sender, signal.sender_number);
+    pub(super) fn signal_line(&mut self, signal: &Signalled) -> String {
+        let sender = self.display_name(&signal.sender, signal.sender_number);
         match (signal.content_type.as_str(), &signal.body[..]) {
             (TYPING, _) => format!("{sender} is typing"),
             (of, []) => format!("{sender} signals {}", piece(of)),
@@ -73,7 +73,7 @@ impl Shown {
         if entry.hole == Hole::NoPermission.number() {
             return "(a message you may not read)".to_owned();
         }
-        let sender = self.known_as(&entry.sender, entry.sender_number);
+        let sender = self.display_name(&entry.sender, entry.sender_number);
         if entry.target != Seq(0) {
             return format!("* {sender} {}", self.changed(entry));
         }
@@ -204,17 +204,17 @@ fn mentioned(mentions: &Mentions) -> impl Iterator<Item = String> + use<> {
 /// Renders a message body. Control characters, line separators and bidirectional controls are escaped.
 pub(super) fn plain(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
-    let steers =
+    let needs_escape =
         |c: char| matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let mut said = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
-            _ if c.is_control() => said.extend(c.escape_default()),
-            _ if steers(c) => said.extend(c.escape_unicode()),
-            _ => said.push(c),
+            _ if c.is_control() => escaped.extend(c.escape_default()),
+            _ if needs_escape(c) => escaped.extend(c.escape_unicode()),
+            _ => escaped.push(c),
         }
     }
-    said
+    escaped
 }
 
 /// Whether an entry is a message with content, rather than a change or a hole.
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn annotations_precede_the_senders_text() {
-        let mut shown = Shown::default();
+        let mut shown = Renderer::default();
         assert_eq!(shown.line_of(&entry(1, ("ann", 1), "hello")), "ann: hello");
         assert_eq!(
             shown.line_of(&entry(1, ("demo", 0), "hello")),
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn a_message_that_was_edited_in_a_skipped_range_is_marked() {
-        let mut shown = Shown::default();
+        let mut shown = Renderer::default();
         let mut message = entry(1, ("ann", 1), "hello");
         shown.refetched(&message);
         assert_eq!(shown.line_of(&message), "ann: hello");
@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_reaction_is_attributed_to_its_actual_sender() {
-        let mut shown = Shown::default();
+        let mut shown = Renderer::default();
         let (eve, app) = (("eve", 3), ("demo", 0));
         let forged = change(EntryKind::Expand, eve, &[("👍/bob", "")]);
         assert_eq!(shown.line_of(&forged), "* eve reacted to 1 with 👍");
@@ -339,11 +339,11 @@ mod tests {
             content_type: content_type.to_owned(),
             body: Bytes::from_static(body),
         };
-        let mut shown = Shown::default();
-        assert_eq!(shown.heard_as(&signal("typing", b"")), "bob is typing");
-        assert_eq!(shown.heard_as(&signal("call", b"")), "bob signals call");
+        let mut shown = Renderer::default();
+        assert_eq!(shown.signal_line(&signal("typing", b"")), "bob is typing");
+        assert_eq!(shown.signal_line(&signal("call", b"")), "bob signals call");
         assert_eq!(
-            shown.heard_as(&signal("call", b"\x1b[2J")),
+            shown.signal_line(&signal("call", b"\x1b[2J")),
             "bob signals call: \\u{1b}[2J"
         );
     }

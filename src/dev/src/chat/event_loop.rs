@@ -21,16 +21,16 @@ use tokio::io::{AsyncBufRead, BufReader};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::entering::Entered;
-use super::history::{Early, History, MESSAGES};
-use super::input::{Input, Typed};
+use super::open_channel::Entered;
+use super::history::{Prefetched, History, MESSAGES};
+use super::input::{Input, InputLine};
 use super::lines::{Line, read};
 use super::names::piece;
 use super::presence::Printed;
-use super::shown::{Shown, plain};
+use super::render::{Renderer, plain};
 use super::skips::{self, Outdated};
-use super::waiting::{Waiting, ask_now_and_then};
-use super::work::{self, Asked, Done, NotDone, Read, carry_out};
+use super::waiting::{Waiting, probe_periodically};
+use super::execute::{self, Request, Done, NotDone, Read, execute_request};
 use super::{Room, TYPING, commands, is_interactive, note, say};
 use crate::sdk;
 
@@ -56,14 +56,14 @@ const LAST_DELIVERY: Duration = Duration::from_secs(1);
 const CLOSE_REASON_WAIT: Duration = Duration::from_secs(2);
 
 /// An input line in the queue.
-struct Waits {
+struct QueuedLine {
     line: String,
     asked: Line,
     since: Instant,
 }
 
 /// The state of the event loop for one channel.
-pub(super) struct Talk {
+pub(super) struct EventLoop {
     client: Client,
     place: Room,
     user: UserId,
@@ -74,26 +74,26 @@ pub(super) struct Talk {
     on_screen: BTreeSet<Seq>,
     /// The user's hidden messages. Neither they nor their changes are printed.
     hidden: BTreeSet<Seq>,
-    shown: Shown,
+    shown: Renderer,
     outdated: Outdated,
     has_skipped: bool,
     reads: JoinSet<Read>,
-    lines: VecDeque<Waits>,
+    lines: VecDeque<QueuedLine>,
     /// The line in flight, and the future that executes it.
-    under_way: Option<(String, BoxFuture<'static, Done>)>,
+    in_flight: Option<(String, BoxFuture<'static, Done>)>,
     not_done: usize,
     /// The user's last acked entry until it is delivered, with the deadline for that.
     awaited: Option<(Seq, Instant)>,
 }
 
-impl Talk {
+impl EventLoop {
     /// Prints the recent history of a newly opened channel, and a usage hint.
     pub(super) async fn begin(client: &Client, entered: Entered) -> Result<Self, Failure> {
-        let Entered { place, live, early } = entered;
+        let Entered { place, live, prefetched } = entered;
         let (user, number) = client.user().expect("invariant: a subscription has a session");
-        let mut shown = Shown::default();
+        let mut shown = Renderer::default();
         // Register the user's own name first, so that a lookalike is marked from its first message on.
-        shown.known_as(&user, number);
+        shown.display_name(&user, number);
         let mut talk = Self {
             client: client.clone(),
             user,
@@ -105,13 +105,13 @@ impl Talk {
             has_skipped: false,
             reads: JoinSet::new(),
             lines: VecDeque::new(),
-            under_way: None,
+            in_flight: None,
             not_done: 0,
             awaited: None,
             place,
             live,
         };
-        talk.show_history(talk.live.start(), early).await?;
+        talk.show_history(talk.live.start(), prefetched).await?;
         let Room { group, channel } = &talk.place;
         let (group, channel) = (piece(group.as_str()), piece(channel.as_str()));
         note(format_args!(
@@ -126,9 +126,9 @@ impl Talk {
     }
 
     /// Prints the newest messages up to `start`, after which the subscription delivers.
-    async fn show_history(&mut self, start: Position, early: Early) -> Result<(), Failure> {
+    async fn show_history(&mut self, start: Position, prefetched: Prefetched) -> Result<(), Failure> {
         let Room { group, channel } = &self.place;
-        let history = History::read(&self.client, group, channel, start, early).await?;
+        let history = History::read(&self.client, group, channel, start, prefetched).await?;
         self.print_history(&history);
         Ok(())
     }
@@ -185,13 +185,13 @@ impl Talk {
             let is_seen = quote.channel.is_none() && self.on_screen.contains(&quote.position.seq);
             if !is_seen && self.reads.len() < READS_MAX {
                 self.reads
-                    .spawn(work::original(self.client.clone(), self.place.clone(), quote));
+                    .spawn(execute::original(self.client.clone(), self.place.clone(), quote));
             }
         }
     }
 
     /// Runs until the input has ended and all lines are executed, or until a signal arrives.
-    pub(super) async fn go_on(mut self, waiting: &mut Waiting, signals: &mut Signals) -> Result<(), Failure> {
+    pub(super) async fn run_until_end(mut self, waiting: &mut Waiting, signals: &mut Signals) -> Result<(), Failure> {
         let stdin = std::io::stdin();
         let is_terminal = stdin.is_terminal();
         let input = Input::new(BufReader::new(tokio::io::stdin()), is_terminal);
@@ -199,7 +199,7 @@ impl Talk {
         let outcome = tokio::select! {
             outcome = self.converse(input) => outcome,
             never = waiting.tell() => match never {},
-            () = ask_now_and_then(&client, &place.group, &place.channel) => Ok(()),
+            () = probe_periodically(&client, &place.group, &place.channel) => Ok(()),
             () = signals.next() => {
                 self.give_up("chat was interrupted");
                 return Ok(());
@@ -224,16 +224,16 @@ impl Talk {
     }
 
     async fn converse(&mut self, mut input: Input<impl AsyncBufRead + Unpin>) -> Result<(), Failure> {
-        let mut heard = self.client.signals();
+        let mut incoming_signals = self.client.signals();
         let (mut audience, mut printed) = (self.live.audience(), Printed::default());
         let mut has_ended = false;
         let mut hidden = self.poll_hidden();
         loop {
-            self.take_turn();
+            self.start_next_line();
             self.reread();
             // If stdout has failed, stop reading input, but still execute the queued lines.
             has_ended |= tell::said().is_err();
-            let is_idle = self.under_way.is_none() && self.reads.is_empty();
+            let is_idle = self.in_flight.is_none() && self.reads.is_empty();
             let until = self.awaited.map(|(_, until)| until);
             if has_ended && is_idle && until.is_none_or(|until| until <= Instant::now()) {
                 return Ok(());
@@ -241,7 +241,7 @@ impl Talk {
             let has_room = self.lines.len() < LINES_MAX && self.reads.len() < READS_MAX;
             tokio::select! {
                 update = self.live.recv_update() => match update {
-                    Some(Update::Event(event)) => self.happen(event).await?,
+                    Some(Update::Event(event)) => self.handle_event(event).await?,
                     Some(Update::Skipped(skip)) => self.skip(&skip).await,
                     Some(_) => {}
                     None => {
@@ -252,21 +252,21 @@ impl Talk {
                     }
                 },
                 typed = input.next(), if !has_ended && has_room => match typed {
-                    Ok(Typed::Line(line)) => {
+                    Ok(InputLine::Line(line)) => {
                         // A script's input does not mean that the user is watching.
                         self.client.set_active(input.is_terminal());
                         self.take(line);
                     }
-                    Ok(Typed::Spoilt(line, why)) => self.tell_not_done(&line, &why, "not sent"),
+                    Ok(InputLine::Invalid(line, why)) => self.report_failed_line(&line, &why, "not sent"),
                     // Queued lines are still executed.
-                    Ok(Typed::End) => has_ended = true,
+                    Ok(InputLine::End) => has_ended = true,
                     Err(error) => {
                         note(format_args!("cannot read input: {error}"));
                         has_ended = true;
                     }
                 },
-                done = async { self.under_way.as_mut().expect("invariant: guarded").1.as_mut().await },
-                    if self.under_way.is_some() => self.finish(done),
+                done = async { self.in_flight.as_mut().expect("invariant: guarded").1.as_mut().await },
+                    if self.in_flight.is_some() => self.finish(done),
                 Some(read) = self.reads.join_next() => if let Ok(read) = read {
                     self.show_read(read);
                 },
@@ -274,10 +274,10 @@ impl Talk {
                     self.hide(epoch, &seqs);
                     hidden = self.poll_hidden();
                 }
-                Some(signal) = heard.recv() => {
+                Some(signal) = incoming_signals.recv() => {
                     let Room { group, channel } = &self.place;
                     if signal.group == *group && signal.channel.as_ref().is_none_or(|of| of == channel) {
-                        note(self.shown.heard_as(&signal));
+                        note(self.shown.signal_line(&signal));
                     }
                 }
                 Ok(()) = audience.changed() => printed.update(&audience.borrow()).into_iter().for_each(note),
@@ -297,7 +297,7 @@ impl Talk {
             epoch: self.epoch,
             seq,
         };
-        Box::pin(work::poll_hidden(self.client.clone(), self.place.clone(), from))
+        Box::pin(execute::poll_hidden(self.client.clone(), self.place.clone(), from))
     }
 
     /// A terminal cannot take a line back, but edits of a hidden message and reactions to it are no longer printed.
@@ -311,7 +311,7 @@ impl Talk {
         }
     }
 
-    async fn happen(&mut self, event: Event) -> Result<(), Failure> {
+    async fn handle_event(&mut self, event: Event) -> Result<(), Failure> {
         match event {
             Event::Delivery(delivery) => {
                 let entry = delivery.entry();
@@ -329,7 +329,7 @@ impl Talk {
                 self.hidden.clear();
                 self.outdated.clear();
                 self.shown.forget_before(Seq(u64::MAX));
-                self.show_history(to, Early::default()).await?;
+                self.show_history(to, Prefetched::default()).await?;
             }
             Event::Gone { from, to } => note(format_args!(
                 "messages between {} and {} are no longer retained",
@@ -352,7 +352,7 @@ impl Talk {
         }
         // Deliveries continue even if the history is unavailable.
         if !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload)
-            && let Err(failure) = self.show_history(skip.to, Early::default()).await
+            && let Err(failure) = self.show_history(skip.to, Prefetched::default()).await
         {
             let why = failure.why.unwrap_or(failure.what);
             note(format_args!("cannot load the newest messages: {why}"));
@@ -376,16 +376,16 @@ impl Talk {
                 let seq = Seq(before.0.saturating_sub(1)).min(self.live.position().seq);
                 let epoch = self.epoch;
                 self.reads
-                    .spawn(work::history_up_to(client, place, Position { epoch, seq }));
+                    .spawn(execute::history_up_to(client, place, Position { epoch, seq }));
             }
-            Line::Mentions => drop(self.reads.spawn(work::mentions(client, place))),
-            Line::Channels => drop(self.reads.spawn(work::channels(client, place))),
-            Line::Groups => drop(self.reads.spawn(work::groups(client, place))),
+            Line::Mentions => drop(self.reads.spawn(execute::mentions(client, place))),
+            Line::Channels => drop(self.reads.spawn(execute::channels(client, place))),
+            Line::Groups => drop(self.reads.spawn(execute::groups(client, place))),
             Line::Help(command) => match commands::help(command.as_deref()) {
                 Some(lines) => note(lines.join("\n")),
                 None => note(commands::unknown(command.as_deref().unwrap_or_default())),
             },
-            asked => self.lines.push_back(Waits {
+            asked => self.lines.push_back(QueuedLine {
                 line,
                 asked,
                 since: Instant::now(),
@@ -394,23 +394,23 @@ impl Talk {
     }
 
     /// Starts the next queued line, unless one is in flight.
-    fn take_turn(&mut self) {
-        while self.under_way.is_none()
-            && let Some(Waits { line, asked, .. }) = self.lines.pop_front()
+    fn start_next_line(&mut self) {
+        while self.in_flight.is_none()
+            && let Some(QueuedLine { line, asked, .. }) = self.lines.pop_front()
         {
             match self.resolve(asked) {
                 Ok(asked) => {
-                    let work = carry_out(self.client.clone(), self.place.clone(), asked);
-                    self.under_way = Some((line, Box::pin(work)));
+                    let work = execute_request(self.client.clone(), self.place.clone(), asked);
+                    self.in_flight = Some((line, Box::pin(work)));
                 }
-                Err(why) => self.tell_not_done(&line, &why, "not done"),
+                Err(why) => self.report_failed_line(&line, &why, "not done"),
             }
         }
     }
 
     /// Handles the result of the line in flight.
     fn finish(&mut self, done: Done) {
-        let Some((line, _)) = self.under_way.take() else {
+        let Some((line, _)) = self.in_flight.take() else {
             return;
         };
         match done {
@@ -428,7 +428,7 @@ impl Talk {
                 self.hidden.remove(&seq);
                 self.hide(self.epoch, &[seq]);
             }
-            Done::Told(what) => note(what),
+            Done::Text(what) => note(what),
             Done::Nothing => {}
             Done::NotDone(NotDone {
                 why,
@@ -436,7 +436,7 @@ impl Talk {
                 is_outage,
             }) => {
                 let what = if is_unsure { "perhaps not done" } else { "not done" };
-                self.tell_not_done(&line, &why, what);
+                self.report_failed_line(&line, &why, what);
                 if is_outage {
                     let later = self
                         .lines
@@ -449,7 +449,7 @@ impl Talk {
         }
     }
 
-    fn tell_not_done(&mut self, line: &str, why: &str, what: &str) {
+    fn report_failed_line(&mut self, line: &str, why: &str, what: &str) {
         self.not_done += 1;
         note(format_args!(
             "{what}: {}\n     why: {why}",
@@ -459,12 +459,12 @@ impl Talk {
 
     /// Abandons the line in flight and all queued lines, and reports them.
     fn give_up(&mut self, why: &str) {
-        if let Some((line, _)) = self.under_way.take() {
-            self.tell_not_done(&line, why, "perhaps not done");
+        if let Some((line, _)) = self.in_flight.take() {
+            self.report_failed_line(&line, why, "perhaps not done");
         }
         let lines = std::mem::take(&mut self.lines);
         for waits in lines.iter().take(GIVEN_UP_SHOWN) {
-            self.tell_not_done(&waits.line, why, "not done");
+            self.report_failed_line(&waits.line, why, "not done");
         }
         if let Some(more @ 1..) = lines.len().checked_sub(GIVEN_UP_SHOWN) {
             self.not_done += more;
@@ -473,7 +473,7 @@ impl Talk {
     }
 
     /// Converts a parsed line into a request, and resolves its message number to a position.
-    fn resolve(&self, line: Line) -> Result<Asked, String> {
+    fn resolve(&self, line: Line) -> Result<Request, String> {
         let place = |seq| match self.on_screen.contains(&seq) {
             true => Ok(Position {
                 epoch: self.epoch,
@@ -481,42 +481,42 @@ impl Talk {
             }),
             false => Err("no message with that number is shown here".to_owned()),
         };
-        let send = |draft: Draft| Asked::Message(draft.into());
+        let send = |draft: Draft| Request::Message(draft.into());
         Ok(match line {
             Line::Message(text) => send(text.into()),
             Line::Mention(mentions, text) => send(Draft::from(text).mentioning(mentions)),
             Line::Low(text) => send(Draft::from(text).of_low_priority()),
             Line::Uncounted(text) => send(Draft::from(text).uncounted()),
-            Line::Silent(text) => Asked::Message(OutgoingMessage::new(text).silent()),
-            Line::Push { push_text, text } => Asked::Message(OutgoingMessage::new(text).push_text(push_text)),
+            Line::Silent(text) => Request::Message(OutgoingMessage::new(text).silent()),
+            Line::Push { push_text, text } => Request::Message(OutgoingMessage::new(text).push_text(push_text)),
             Line::To(users, text) => send(Draft::from(text).only_for(users)),
             Line::Quote(seq, text) => send(Draft::from(text).quoting(place(seq)?)),
-            Line::QuoteIn(channel, seq, text) => Asked::QuoteIn(channel, seq, text),
-            Line::Signal(users, of, text) => Asked::Signal(Signal {
+            Line::QuoteIn(channel, seq, text) => Request::QuoteIn(channel, seq, text),
+            Line::Signal(users, of, text) => Request::Signal(Signal {
                 users,
                 ..Signal::new(of).body(text)
             }),
-            Line::Typing => Asked::Signal(Signal::new(TYPING)),
+            Line::Typing => Request::Signal(Signal::new(TYPING)),
             Line::React(seq, reaction) => {
                 let change = Change::Expand {
                     set: vec![reactions::set(&reaction, self.user.as_str())],
                     remove: Vec::new(),
                 };
-                Asked::Change(place(seq)?, change)
+                Request::Change(place(seq)?, change)
             }
-            Line::Change(seq, change) => Asked::Change(place(seq)?, change),
-            Line::Hide(seq) => Asked::Hide(place(seq)?),
-            Line::Online(users) => Asked::Online(users),
-            Line::Block(user) => Asked::Block(user),
-            Line::Unblock(user) => Asked::Unblock(user),
-            Line::Kick(user) => Asked::Kick(user),
-            Line::Mute(user, span) => Asked::Mute(user, span),
+            Line::Change(seq, change) => Request::Change(place(seq)?, change),
+            Line::Hide(seq) => Request::Hide(place(seq)?),
+            Line::Online(users) => Request::Online(users),
+            Line::Block(user) => Request::Block(user),
+            Line::Unblock(user) => Request::Unblock(user),
+            Line::Kick(user) => Request::Kick(user),
+            Line::Mute(user, span) => Request::Mute(user, span),
             // These are queued, so that unread counts reflect an earlier `/read`.
-            Line::List => Asked::List,
-            Line::ReadAll => Asked::ReadAll,
-            Line::Unread => Asked::Unread,
-            Line::Read => Asked::Read,
-            Line::Notifications(command) => Asked::Notifications(command),
+            Line::List => Request::List,
+            Line::ReadAll => Request::ReadAll,
+            Line::Unread => Request::Unread,
+            Line::Read => Request::Read,
+            Line::Notifications(command) => Request::Notifications(command),
             Line::Wrong(why) => return Err(why),
             Line::History(_) | Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {
                 return Err("this command is not queued".to_owned());
@@ -526,7 +526,7 @@ impl Talk {
 
     fn show_read(&mut self, read: Read) {
         match read {
-            Read::Told(lines) => note(lines.join("\n")),
+            Read::Text(lines) => note(lines.join("\n")),
             Read::Original(place, entry) => note(format_args!(
                 "quoted message {place}: {}",
                 self.shown.line_of(&entry)
@@ -548,7 +548,7 @@ impl Talk {
             Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),
             // Print the newest last, like all other output.
             Read::Mentions(mentions) => mentions.iter().rev().for_each(|mention| {
-                let sender = self.shown.known_as(&mention.sender, mention.sender_number);
+                let sender = self.shown.display_name(&mention.sender, mention.sender_number);
                 let channel = piece(mention.channel.as_str());
                 note(format_args!(
                     "{sender} mentioned you in {channel}: {}",
