@@ -7,7 +7,7 @@
 mod differences;
 mod example;
 mod file;
-mod mistake;
+mod error;
 mod overlay;
 mod push;
 #[cfg(test)]
@@ -23,7 +23,7 @@ pub(crate) use differences::{Difference, differences};
 #[cfg(test)]
 pub(crate) use example::{parsed_example, uncommented};
 pub use file::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, TlsFiles};
-pub use mistake::Sources;
+pub use error::Sources;
 pub use overlay::Text;
 pub(crate) use overlay::{Overlay, parse_plain};
 pub use push::{Literal, ProviderKind, ProviderSettings, PushSettings};

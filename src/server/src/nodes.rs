@@ -1,9 +1,9 @@
 //! `throng core` and `throng gateway`: run one node from its configuration file until a signal stops it.
 
 mod check;
-mod data_folder;
+mod data_dir;
 mod new_ca;
-mod others;
+mod peers;
 mod ports;
 mod preflight;
 pub mod recover;
@@ -30,7 +30,7 @@ use tokio::time::Instant;
 
 pub use self::check::CheckArgs;
 pub(crate) use self::check::check;
-use self::data_folder::Owner;
+use self::data_dir::Owner;
 use self::ports::Ports;
 pub(crate) use self::ports::{server_api_in_use, server_api_unusable};
 pub use self::recover::RecoverArgs;
@@ -312,16 +312,16 @@ async fn say_ready(supervised: bool, serves: impl Future<Output = ()>) -> Infall
 
 /// This node's entry in `nodes`.
 fn own(file: &CoreFile) -> Result<&NodeEntry, Failure> {
-    the_one("nodes", &file.nodes, |node| node.id, file.id)
+    entry_with_id("nodes", &file.nodes, |node| node.id, file.id)
 }
 
 /// This edge's entry in `edges`.
 fn own_edge(file: &GatewayFile) -> Result<&EdgeEntry, Failure> {
-    the_one("edges", &file.edges, |edge| edge.id, file.id)
+    entry_with_id("edges", &file.edges, |edge| edge.id, file.id)
 }
 
 /// The entry of a list that has the id of this process.
-fn the_one<'a, T>(list: &str, entries: &'a [T], of: fn(&T) -> u64, id: u64) -> Result<&'a T, Failure> {
+fn entry_with_id<'a, T>(list: &str, entries: &'a [T], of: fn(&T) -> u64, id: u64) -> Result<&'a T, Failure> {
     entries.iter().find(|entry| of(entry) == id).ok_or_else(|| {
         let ids: Vec<String> = entries.iter().map(|entry| of(entry).to_string()).collect();
         Failure::usage(
@@ -512,7 +512,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let mut file: GatewayFile = crate::config::parsed_example();
         file.tls.development_ca = Some(dir.path().to_owned());
-        let told = async |listen: &str, advertise: Option<&str>| {
+        let redirects = async |listen: &str, advertise: Option<&str>| {
             let mut file = file.clone();
             file.edges[1].listen = listen.parse().expect("an address");
             file.edges[1].advertise = advertise.map(|text| text.parse().expect("an address"));
@@ -521,12 +521,12 @@ mod tests {
             (config.edges, unnamed(&file.edges).is_some())
         };
         let at = |address: &str| vec![address.to_owned()];
-        assert_eq!(told("10.0.0.5:7443", None).await, (at("10.0.0.5:7443"), false));
+        assert_eq!(redirects("10.0.0.5:7443", None).await, (at("10.0.0.5:7443"), false));
         let public = Some("edge-2.example:443");
         for listen in ["0.0.0.0:7443", "[::]:7443", "10.0.0.5:7443"] {
-            assert_eq!(told(listen, public).await, (at("edge-2.example:443"), false));
+            assert_eq!(redirects(listen, public).await, (at("edge-2.example:443"), false));
         }
-        assert_eq!(told("0.0.0.0:7443", None).await, (vec![], true));
-        assert_eq!(told("[::]:7443", None).await, (vec![], true));
+        assert_eq!(redirects("0.0.0.0:7443", None).await, (vec![], true));
+        assert_eq!(redirects("[::]:7443", None).await, (vec![], true));
     }
 }

@@ -33,9 +33,9 @@ const TAKE_OVER_PAUSE: Duration = Duration::from_millis(50);
 
 /// Adapts a core node to the Server API's [`Cluster`] trait.
 #[derive(Debug)]
-struct OfNode(BackEnds, UrlPolicy);
+struct NodeAdapter(BackEnds, UrlPolicy);
 
-impl Cluster for OfNode {
+impl Cluster for NodeAdapter {
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
         async move { self.0.ask(&request).await }.boxed()
     }
@@ -99,7 +99,7 @@ pub async fn listen(
 /// Spawns the task that serves the Server API on `port`.
 pub fn serve(port: TcpPort, back_ends: BackEnds, webhook_policy: UrlPolicy) -> Serving {
     let stop = CancellationToken::new();
-    let cluster = Arc::new(OfNode(back_ends, webhook_policy));
+    let cluster = Arc::new(NodeAdapter(back_ends, webhook_policy));
     let task = tokio::spawn(throng_server_api::serve(port, cluster, stop.clone()));
     Serving { stop, task }
 }

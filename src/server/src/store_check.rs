@@ -143,11 +143,11 @@ fn in_child(store: &Path, without_wal: bool) -> Result<Found, Failure> {
         return Ok(found);
     }
     if let Some(code) = output.status.code() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        let first = said.trim().lines().next();
+        let output_text = String::from_utf8_lossy(&output.stderr);
+        let first = output_text.trim().lines().next();
         let why = match first.and_then(|line| line.strip_prefix("error: ")) {
             Some(why) => why.to_owned(),
-            None => format!("{} (exit code {code})", said.trim()),
+            None => format!("{} (exit code {code})", output_text.trim()),
         };
         let next = match why.contains("in use by another process") {
             true => "stop the node first, or verify a backup: `throng ctl backup` works while the node runs",

@@ -15,7 +15,7 @@ use throng_transport::dev_ca::DevCa;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 use tokio::time::timeout;
 
-use super::data_folder::NOTE;
+use super::data_dir::OWNER_FILE;
 use crate::config::{CoreFile, GatewayFile, NodeEntry, TlsFiles};
 use crate::tls;
 
@@ -25,7 +25,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Refuses to start a core node that would generate a CA although it has peers.
 pub async fn check_core(file: &CoreFile) -> Result<(), Failure> {
     let peers = peers_of(file);
-    let note = file.folder().join(NOTE);
+    let note = file.folder().join(OWNER_FILE);
     if let Some(dir) = tls::missing_ca(&tls::node_source(&file.tls)?)
         && !peers.is_empty()
         && note.exists()
@@ -145,7 +145,7 @@ mod tests {
         file.tls.development_ca = Some(root.path().to_owned());
         file.data = root.path().join("data").display().to_string();
         std::fs::create_dir(file.folder()).expect("made");
-        std::fs::write(file.folder().join(NOTE), "{}").expect("written");
+        std::fs::write(file.folder().join(OWNER_FILE), "{}").expect("written");
         let refused = check_core(&file).await.expect_err("it has data");
         assert!(refused.what.contains("existing cluster"), "{refused}");
         std::fs::write(root.path().join("admin.pem"), "").expect("written");

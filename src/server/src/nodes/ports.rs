@@ -83,9 +83,9 @@ impl Ports {
     pub fn check(&self) -> Result<(), Failure> {
         let all = self.all();
         for (place, (protocol, key, addr)) in all.iter().enumerate() {
-            let meets =
-                |(other, _, at): &&(Protocol, &str, SocketAddr)| other == protocol && meet(*at, *addr);
-            if let Some((_, before, _)) = all[..place].iter().find(meets) {
+            let overlaps =
+                |(other, _, at): &&(Protocol, &str, SocketAddr)| other == protocol && overlap(*at, *addr);
+            if let Some((_, before, _)) = all[..place].iter().find(overlaps) {
                 return Err(Failure::usage(
                     format!("`{before}` and `{key}` are the same address"),
                     format!("{protocol} {addr}"),
@@ -200,13 +200,13 @@ fn unusable(protocol: Protocol, addr: SocketAddr, key: &str, why: &str) -> Failu
 /// Whether two addresses of one protocol are known to conflict without resolving a host name.
 pub fn conflict(one: &HostPort, other: &HostPort) -> bool {
     match (one.ip(), other.ip()) {
-        (Some(one), Some(other)) => meet(one, other),
+        (Some(one), Some(other)) => overlap(one, other),
         _ => one == other && one.is_a_place(),
     }
 }
 
 /// Whether two addresses cannot both be bound. Port 0 gets a new port each time.
-fn meet(one: SocketAddr, other: SocketAddr) -> bool {
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
     let covers =
         |all: SocketAddr, one: SocketAddr| all.ip().is_unspecified() && (all.is_ipv6() || one.is_ipv4());
     one.port() == other.port()
@@ -300,10 +300,10 @@ mod tests {
             let (address, found) = (address.parse().expect("valid"), found.parse().expect("valid"));
             unreachable(&address, found, OF_CORE[0])
         };
-        let told = advice("core-1.example:7101", "127.0.1.1:7101").expect("told");
+        let warning = advice("core-1.example:7101", "127.0.1.1:7101").expect("told");
         assert!(
-            told.contains("core-1.example:7101 (nodes.addr) to 127.0.1.1"),
-            "{told}"
+            warning.contains("core-1.example:7101 (nodes.addr) to 127.0.1.1"),
+            "{warning}"
         );
         assert_eq!(advice("core-1.example:7101", "10.0.0.1:7101"), None);
         assert_eq!(advice("127.0.0.1:7101", "127.0.0.1:7101"), None);

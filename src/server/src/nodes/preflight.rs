@@ -13,7 +13,7 @@ use throng_protocol::ids::{EdgeId, NodeId};
 use throng_transport::tcp::TcpTls;
 use throng_transport::{ClusterTls, ServerTls, TlsError};
 
-use super::data_folder::Owner;
+use super::data_dir::Owner;
 use super::{NodeArgs, own, ports, recover, validate};
 use crate::config::{CoreFile, GatewayFile, Sources, Text, TlsFiles};
 use crate::push;
@@ -34,7 +34,7 @@ pub fn core(args: &NodeArgs, text: &Text) -> Result<(CoreFile, Sources, push::Pr
         let owned = Owner::of(&file).check(&data);
         owned.map_err(|failure| validate::naming_path(failure, &sources, &file.tls, Some(data.clone())))?;
     }
-    recover::refuse_half(&data)?;
+    recover::refuse_interrupted_recovery(&data)?;
     cluster_certificate(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster, &sources)?;
     if own(&file)?.server_api.is_some() {
         public_certificate(&file.tls, TcpTls::load, &sources)?;

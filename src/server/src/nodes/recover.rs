@@ -20,14 +20,14 @@ use throng_output::tell;
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::NodeInfo;
 
-use super::data_folder::{self, Owner};
-use super::others::Others;
+use super::data_dir::{self, Owner};
+use super::peers::PeerClient;
 use super::{NodeArgs, Ports, core_failure, own};
 use crate::config::CoreFile;
 use crate::store_check::{Counts, shard_list, warn_without_quorum, whole_store};
 
 /// The name of the store during a recovery, so that a node does not start from an incomplete one.
-const HALF: &str = "store.recovering";
+const RECOVERING: &str = "store.recovering";
 
 /// The name of a backup while it is copied into the data directory.
 const COPYING: &str = "store.copying";
@@ -76,8 +76,8 @@ impl RecoverArgs {
 }
 
 /// Refuses to start a node on a data directory in which a recovery was interrupted.
-pub(crate) fn refuse_half(data: &Path) -> Result<(), Failure> {
-    let (half, copying) = (data.join(HALF), data.join(COPYING));
+pub(crate) fn refuse_interrupted_recovery(data: &Path) -> Result<(), Failure> {
+    let (half, copying) = (data.join(RECOVERING), data.join(COPYING));
     let (place, next) = match (
         half.exists(),
         copying.exists() && !data.join(STORE_FOLDER).exists(),
@@ -115,9 +115,9 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
     let client = match args.others_are_lost && !args.dry_run {
         true => {
             super::new_ca::check_recovery(&file).await?;
-            Some(Others::of(&file)?)
+            Some(PeerClient::of(&file)?)
         }
-        false => Others::read_only(&file)?,
+        false => PeerClient::read_only(&file)?,
     };
     // If another node still runs with data, refuse the recovery regardless of the local data.
     let others: BTreeMap<u64, String> = file
@@ -125,19 +125,19 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
         .iter()
         .map(|node| (node.id, node.address()))
         .collect_tree();
-    let mut silent = silent_ones(&file, client.as_ref(), &others).await?;
+    let mut silent = unreachable_nodes(&file, client.as_ref(), &others).await?;
     let merged = fill(&found, &args.fill_from)?;
     let sources = std::iter::once(&found).chain(&args.fill_from);
     let names: Vec<String> = sources.map(|dir| dir.display().to_string()).collect();
     let found = merged.as_ref().map_or(&*found, TempDir::path);
-    let (left, gaps) = tell_what_is_left(found, &names.join(" merged with "), args.options(), &ports)?;
+    let (left, gaps) = report_remaining_data(found, &names.join(" merged with "), args.options(), &ports)?;
     check_shards(&args, NodeId(file.id), &gaps)?;
     // A clone has another cluster id, so the original may keep running.
     if !args.new_cluster {
         refuse_running_original(client.as_ref(), &left.nodes, &others).await?;
         let known = left.nodes.iter().map(|node| (node.id.0, node.address.clone()));
         let unnamed = known.filter(|(id, _)| !others.contains_key(id));
-        silent.extend(silent_ones(&file, client.as_ref(), &unnamed.collect_tree()).await?);
+        silent.extend(unreachable_nodes(&file, client.as_ref(), &unnamed.collect_tree()).await?);
     }
     if client.is_none() && !silent.is_empty() {
         tell::note("the other core nodes were not queried, because this node has no valid certificate yet");
@@ -156,7 +156,7 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
             "make sure that this cannot happen, and pass --others-are-lost",
         ));
     }
-    let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
+    let (store, half) = (data.join(STORE_FOLDER), data.join(RECOVERING));
     let failed = |error: io::Error| Failure::io("preparing the recovery", &data, &error);
     match &args.copy {
         Some(_) => take(found, &data).map_err(failed)?,
@@ -262,7 +262,7 @@ fn check_shards(args: &RecoverArgs, node: NodeId, gaps: &ShardGaps) -> Result<()
 
 /// The store to recover from: the backup, an unfinished recovery, or the node's own.
 fn source(args: &RecoverArgs, data: &Path) -> Result<PathBuf, Failure> {
-    let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
+    let (store, half) = (data.join(STORE_FOLDER), data.join(RECOVERING));
     let has_data = store.exists() || half.exists() && !half.join(RESTORED).exists();
     match &args.copy {
         Some(_) if has_data => Err(Failure::usage(
@@ -277,7 +277,7 @@ fn source(args: &RecoverArgs, data: &Path) -> Result<PathBuf, Failure> {
         )),
         Some(copy) => Ok(copy.clone()),
         None if half.exists() => Ok(half),
-        None => refuse_half(data).map(|()| store),
+        None => refuse_interrupted_recovery(data).map(|()| store),
     }
 }
 
@@ -285,7 +285,7 @@ fn source(args: &RecoverArgs, data: &Path) -> Result<PathBuf, Failure> {
 fn is_unfinished(copy: &Path, data: &Path) -> bool {
     let real = |path: &Path| path.canonicalize().ok();
     real(copy).is_some_and(|copy| {
-        [HALF, COPYING]
+        [RECOVERING, COPYING]
             .iter()
             .any(|name| real(&data.join(name)).as_ref() == Some(&copy))
     })
@@ -294,7 +294,7 @@ fn is_unfinished(copy: &Path, data: &Path) -> bool {
 /// Refuses to write into another user's data directory: the node could not read the files.
 fn refuse_foreign(data: &Path) -> Result<(), Failure> {
     // The owner of the node's own files is the user that it runs as. Without them, use the nearest existing directory.
-    let places = [data.join(STORE_FOLDER), data.join(data_folder::NOTE)];
+    let places = [data.join(STORE_FOLDER), data.join(data_dir::OWNER_FILE)];
     let places = places.iter().map(PathBuf::as_path).chain(data.ancestors());
     let owner = places.into_iter().find_map(|place| fs::metadata(place).ok());
     let owner = owner.map_or(0, |folder| folder.uid());
@@ -319,7 +319,7 @@ fn refuse_foreign(data: &Path) -> Result<(), Failure> {
 }
 
 /// Prints the contents of a store, and which data may be missing. Refuses a clock that contradicts the store.
-fn tell_what_is_left(
+fn report_remaining_data(
     found: &Path,
     name: &str,
     options: RecoverOptions,
@@ -391,7 +391,7 @@ fn clock_failure(error: ClockError) -> Failure {
 /// Fails if a node of the data's map serves at an address that is not `configured`, as when a backup of production is restored
 /// with the configuration of staging. The recovered node would dial that address and halt the whole original cluster.
 async fn refuse_running_original(
-    client: Option<&Others>,
+    client: Option<&PeerClient>,
     nodes: &[NodeInfo],
     configured: &BTreeMap<u64, String>,
 ) -> Result<(), Failure> {
@@ -415,9 +415,9 @@ async fn refuse_running_original(
 }
 
 /// The unreachable ones among the other `nodes`. Fails if one is running and has data.
-async fn silent_ones(
+async fn unreachable_nodes(
     file: &CoreFile,
-    client: Option<&Others>,
+    client: Option<&PeerClient>,
     nodes: &BTreeMap<u64, String>,
 ) -> Result<Vec<String>, Failure> {
     let others = nodes.iter().filter(|(id, _)| **id != file.id);
@@ -451,7 +451,7 @@ async fn silent_ones(
 
 /// Copies a backup into the data directory, in place of an earlier attempt.
 fn take(copy: &Path, data: &Path) -> io::Result<()> {
-    let (copying, half) = (data.join(COPYING), data.join(HALF));
+    let (copying, half) = (data.join(COPYING), data.join(RECOVERING));
     fs::create_dir_all(data)?;
     if copying.exists() {
         fs::remove_dir_all(&copying)?;
@@ -469,7 +469,7 @@ fn take(copy: &Path, data: &Path) -> io::Result<()> {
 
 /// Gives the recovered store its final name.
 fn finish(data: &Path) -> io::Result<()> {
-    let half = data.join(HALF);
+    let half = data.join(RECOVERING);
     match fs::remove_file(half.join(RESTORED)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => sync(&half)?,
@@ -526,15 +526,15 @@ mod tests {
         fs::set_permissions(backup.join("FORMAT"), fs::Permissions::from_mode(0o444)).expect("set");
         fs::create_dir_all(data.join(COPYING)).expect("created");
         for _ in 0..2 {
-            assert!(refuse_half(&data).is_err());
+            assert!(refuse_interrupted_recovery(&data).is_err());
             take(&backup, &data).expect("copied");
-            let copied = data.join(HALF).join("FORMAT");
+            let copied = data.join(RECOVERING).join("FORMAT");
             assert_eq!(fs::read_to_string(&copied).expect("read"), "of the backup");
             assert_eq!(fs::metadata(&copied).expect("exists").mode() & 0o777, 0o600);
             fs::write(&copied, "half recovered").expect("written");
         }
         finish(&data).expect("renamed");
-        refuse_half(&data).expect("finished");
+        refuse_interrupted_recovery(&data).expect("finished");
         assert!(!data.join(STORE_FOLDER).join(RESTORED).exists());
     }
 }

@@ -4,9 +4,9 @@
 //! The settings and each certificate are reloaded independently. A part that is invalid keeps its old value, and the log gives the
 //! reason and the fix.
 
-mod endings;
-mod of_core;
-mod of_edge;
+mod expiry;
+mod core_node;
+mod edge;
 
 use std::convert::Infallible;
 use std::time::{Duration, UNIX_EPOCH};
@@ -18,13 +18,13 @@ use throng_protocol::settings::Reload;
 use throng_transport::CertificatesInUse;
 use tokio::time::{Instant, interval_at};
 
-use self::endings::Endings;
-pub use self::of_core::RunningCore;
-pub use self::of_edge::RunningEdge;
+use self::expiry::ExpiryWarnings;
+pub use self::core_node::RunningCore;
+pub use self::edge::RunningEdge;
 use crate::config::{Difference, NodeFile, TlsFiles, differences};
 
 /// Interval of the check for development certificates that expire within two days.
-const LOOK: Duration = Duration::from_secs(3_600);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// Which certificates are reloaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,19 +49,19 @@ pub trait Running {
 
 /// Reloads on every SIGHUP while the node runs.
 pub async fn keep(hangups: &mut Hangups, mut node: impl Running) -> Infallible {
-    let mut looks = interval_at(Instant::now() + LOOK, LOOK);
-    let (mut endings, mut anew) = (Endings::default(), true);
+    let mut renewals = interval_at(Instant::now() + RENEWAL_INTERVAL, RENEWAL_INTERVAL);
+    let (mut endings, mut force) = (ExpiryWarnings::default(), true);
     loop {
         let (in_use, tls) = node.certificates();
-        endings.look(in_use, tls, std::mem::take(&mut anew));
+        endings.look(in_use, tls, std::mem::take(&mut force));
         tokio::select! {
             () = hangups.next() => {
                 tracing::info!("SIGHUP: reloading the configuration and the certificates");
                 node.reconfigure().await;
                 node.renew(Which::All).await;
-                anew = true;
+                force = true;
             }
-            _ = looks.tick() => node.renew(Which::Development).await,
+            _ = renewals.tick() => node.renew(Which::Development).await,
         }
     }
 }
@@ -159,7 +159,7 @@ pub(super) fn line(failure: &Failure) -> String {
 }
 
 /// Runs work that may block on a disk or a file lock.
-async fn aside<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, String> {
     match tokio::task::spawn_blocking(work).await {
@@ -182,7 +182,7 @@ mod tests {
     use crate::nodes::{NodeArgs, gateway_config, own_edge};
 
     /// Whether a client that trusts the directory's current development CA can connect.
-    async fn is_believed(addr: SocketAddr, folder: &Path) -> bool {
+    async fn is_trusted(addr: SocketAddr, folder: &Path) -> bool {
         let trust = Trust::ca_file(&folder.join("ca.pem")).expect("a CA");
         let client = ClientEndpoint::new(&trust).expect("a port");
         client.connect(addr, "localhost").await.is_ok()
@@ -236,7 +236,7 @@ mod tests {
             now: file.clone(),
         };
         let addr = edge.listen_addr();
-        assert!(is_believed(addr, folder.path()).await);
+        assert!(is_trusted(addr, folder.path()).await);
 
         // A running node generates no CA, but follows one that was put in its place.
         std::fs::remove_file(&ca).expect("there");
@@ -245,7 +245,7 @@ mod tests {
         let new_ca = || throng_transport::dev_ca::DevCa::open(folder.path()).expect("a CA");
         new_ca();
         running.renew(Which::Development).await;
-        assert!(is_believed(addr, folder.path()).await);
+        assert!(is_trusted(addr, folder.path()).await);
 
         let named = |name: &str| Some(folder.path().join(name));
         (running.now.tls.client_cert, running.now.tls.client_key) =
@@ -253,7 +253,7 @@ mod tests {
         std::fs::remove_file(&ca).expect("there");
         new_ca();
         running.renew(Which::Development).await;
-        assert!(!is_believed(addr, folder.path()).await);
+        assert!(!is_trusted(addr, folder.path()).await);
     }
 
     #[test]

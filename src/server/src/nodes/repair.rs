@@ -22,7 +22,7 @@ use throng_output::failure::Failure;
 use throng_protocol::ids::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::others::Others;
+use super::peers::PeerClient;
 use super::{Ports, TAKE_OVER_PAUSE, core_failure};
 use crate::config::CoreFile;
 
@@ -36,7 +36,7 @@ const STALE_ASIDE: &str = "store.stale";
 const CLOSING: Duration = Duration::from_secs(30);
 
 /// Polling interval for the state of the peers or of this node.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The remedy for lost WAL files if no peers can replace the store.
 const WITHOUT_WAL: &str = "put the files `journal-*` back; if they are lost, stop all core nodes and run `throng ctl recover` on the one \
@@ -98,10 +98,10 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
 
 /// Waits until the peers can rebuild a damaged store. Returns false if the node has to start with the damage instead.
 async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Result<bool, Failure> {
-    let others = Others::of(file)?;
-    let mut said = None;
-    while let Some(lack) = missing(file, &others).await {
-        match (&lack, damage) {
+    let others = PeerClient::of(file)?;
+    let mut logged = None;
+    while let Some(blocker) = query_blocker(file, &others).await {
+        match (&blocker, damage) {
             (DiscardBlocker::OlderRelease, _) => {
                 tracing::error!(
                     "the other core nodes run an older release, so this one goes on with the damage until they are upgraded"
@@ -114,12 +114,12 @@ async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Resul
                 );
                 return Ok(false);
             }
-            (DiscardBlocker::NoMajority(nodes), _) if lacks_wal && said.as_ref() != Some(&lack) => {
+            (DiscardBlocker::NoMajority(nodes), _) if lacks_wal && logged.as_ref() != Some(&blocker) => {
                 tracing::warn!(
                     "waiting until {nodes}, to rebuild from the peers. If that cannot be, {WITHOUT_WAL}"
                 );
             }
-            (DiscardBlocker::NoMajority(nodes), Damage::Pages(_)) if said.as_ref() != Some(&lack) => {
+            (DiscardBlocker::NoMajority(nodes), Damage::Pages(_)) if logged.as_ref() != Some(&blocker) => {
                 tracing::warn!(
                     "waits until {nodes}, to get its data from the others. If that cannot be, stop this process, and start the node as it is \
                  with --set storage.check=false"
@@ -127,8 +127,8 @@ async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Resul
             }
             _ => {}
         }
-        said = Some(lack);
-        sleep(PAUSE).await;
+        logged = Some(blocker);
+        sleep(POLL_INTERVAL).await;
     }
     Ok(true)
 }
@@ -163,11 +163,11 @@ pub async fn due(file: &CoreFile, node: &CoreNode, known: Option<String>) -> Str
         None => node.damaged().await,
     };
     let own = file.clone();
-    let Ok(Ok(others)) = tokio::task::spawn_blocking(move || Others::of(&own)).await else {
+    let Ok(Ok(others)) = tokio::task::spawn_blocking(move || PeerClient::of(&own)).await else {
         return std::future::pending().await;
     };
-    while missing(file, &others).await.is_some() {
-        sleep(PAUSE).await;
+    while query_blocker(file, &others).await.is_some() {
+        sleep(POLL_INTERVAL).await;
     }
     reason
 }
@@ -176,11 +176,11 @@ pub async fn due(file: &CoreFile, node: &CoreNode, known: Option<String>) -> Str
 pub async fn resync_due(file: &CoreFile, node: &CoreNode) {
     node.found_stale().await;
     let own = file.clone();
-    let Ok(Ok(others)) = tokio::task::spawn_blocking(move || Others::of(&own)).await else {
+    let Ok(Ok(others)) = tokio::task::spawn_blocking(move || PeerClient::of(&own)).await else {
         return std::future::pending().await;
     };
-    while !(node.can_resync() && missing(file, &others).await.is_none() && node.can_resync()) {
-        sleep(PAUSE).await;
+    while !(node.can_resync() && query_blocker(file, &others).await.is_none() && node.can_resync()) {
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -213,7 +213,7 @@ pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
         }
         node.ready().await;
         while !node.unready().is_empty() {
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         match tokio::task::spawn_blocking(move || fs::remove_dir_all(aside)).await {
             Ok(Ok(())) => tracing::info!("this node has its data again; the {kind} store is removed"),
@@ -225,7 +225,7 @@ pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
 }
 
 /// Queries the peers for a reason why this node must not discard its store yet; `None` if it may.
-async fn missing(file: &CoreFile, others: &Others) -> Option<DiscardBlocker> {
+async fn query_blocker(file: &CoreFile, others: &PeerClient) -> Option<DiscardBlocker> {
     let configured = file.nodes.iter().filter(|node| node.id != file.id);
     let mut peers: BTreeMap<NodeId, String> = configured
         .map(|node| (NodeId(node.id), node.address()))

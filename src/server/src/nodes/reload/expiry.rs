@@ -9,17 +9,17 @@ use tokio::time::Instant;
 use crate::config::TlsFiles;
 
 /// Interval between repeated warnings.
-const AGAIN: Duration = Duration::from_secs(24 * 3_600);
+const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
 /// The time of the last warning.
 #[derive(Debug, Default)]
-pub struct Endings(Option<Instant>);
+pub struct ExpiryWarnings(Option<Instant>);
 
-impl Endings {
+impl ExpiryWarnings {
     /// Warns of the certificates that the operator must renew, at most once a day unless `anew` is set.
-    pub fn look(&mut self, in_use: &CertificatesInUse, tls: &TlsFiles, anew: bool) {
+    pub fn look(&mut self, in_use: &CertificatesInUse, tls: &TlsFiles, force: bool) {
         in_use.renews_itself(|purpose| renews_itself(purpose, tls));
-        if !anew && self.0.is_some_and(|told| told.elapsed() < AGAIN) {
+        if !force && self.0.is_some_and(|warned| warned.elapsed() < WARNING_INTERVAL) {
             return;
         }
         let problems = problems(in_use, about::now_s());
@@ -60,17 +60,17 @@ mod tests {
         let tls = ServerTls::load(&files.cert, &files.key).expect("valid");
         let in_use = CertificatesInUse::default();
         in_use.begin("clients", tls.certificate());
-        let told = |tls: &TlsFiles, days: u64| {
-            Endings::default().look(&in_use, tls, true);
+        let warned = |tls: &TlsFiles, days: u64| {
+            ExpiryWarnings::default().look(&in_use, tls, true);
             problems(&in_use, about::now_s() + days * 24 * 3_600)
         };
         let mut tls = TlsFiles {
             development_ca: Some(folder.path().to_owned()),
             ..TlsFiles::default()
         };
-        assert_eq!(told(&tls, 5), Vec::<String>::new());
+        assert_eq!(warned(&tls, 5), Vec::<String>::new());
         tls.client_cert = Some(files.cert);
-        let named = told(&tls, 5);
+        let named = warned(&tls, 5);
         assert_eq!(named.len(), 1, "{named:?}");
         assert!(
             named[0].contains("`clients` expires in 8 days 23 hours"),

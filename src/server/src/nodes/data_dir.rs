@@ -20,13 +20,13 @@ use throng_protocol::hex;
 use super::repair::ASIDE;
 use crate::config::{CoreFile, parse_plain};
 
-pub const NOTE: &str = "belongs-to.json";
+pub const OWNER_FILE: &str = "belongs-to.json";
 
 /// The configuration file that `up` writes into the data directory.
 const CONFIGURATION: &str = "config.toml";
 
 /// The entries that throng creates in a data directory, for its `.gitignore`.
-const OURS: &[&str] = &[STORE_FOLDER, ASIDE, NOTE, "belongs-to.tmp", CONFIGURATION];
+const OURS: &[&str] = &[STORE_FOLDER, ASIDE, OWNER_FILE, "belongs-to.tmp", CONFIGURATION];
 
 /// The owner of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ impl Owner {
     /// Refuses a directory with the data of another cluster or node. One without an owner record is accepted.
     pub fn check(&self, data: &Path) -> Result<(), Failure> {
         let Some(found) = read(data)? else { return Ok(()) };
-        let note = data.join(NOTE);
+        let note = data.join(OWNER_FILE);
         let refused = |what, next: String| {
             Err(Failure::usage(
                 what,
@@ -121,11 +121,11 @@ impl Owner {
     /// Writes the owner record and a `.gitignore`. The caller must hold the lock of the store.
     pub fn claim(&self, data: &Path) -> Result<(), Failure> {
         own_folder::ignore_itself(data, OURS);
-        if read_note(data)?.as_ref() == Some(self) {
+        if read_owner_file(data)?.as_ref() == Some(self) {
             return Ok(());
         }
         let (path, text) = (
-            data.join(NOTE),
+            data.join(OWNER_FILE),
             serde_json::to_vec_pretty(self).unwrap_or_default(),
         );
         write_private(&path, &text).map_err(|error| Failure::io("writing", &path, &error))
@@ -140,7 +140,7 @@ fn is_one_file(one: &Path, other: &Path) -> bool {
 
 /// The recorded owner of a data directory, if there is one.
 fn read(data: &Path) -> Result<Option<Owner>, Failure> {
-    if let Some(owner) = read_note(data)? {
+    if let Some(owner) = read_owner_file(data)? {
         return Ok(Some(owner));
     }
     // An older `up` wrote no owner record, but left the node's configuration beside the store.
@@ -150,8 +150,8 @@ fn read(data: &Path) -> Result<Option<Owner>, Failure> {
     Ok(file.as_ref().map(Owner::of))
 }
 
-fn read_note(data: &Path) -> Result<Option<Owner>, Failure> {
-    let path = data.join(NOTE);
+fn read_owner_file(data: &Path) -> Result<Option<Owner>, Failure> {
+    let path = data.join(OWNER_FILE);
     match fs::read(&path) {
         // A corrupt record counts as missing, and is rewritten.
         Ok(text) => Ok(serde_json::from_slice(&text).ok()),

@@ -5,7 +5,7 @@ use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::EdgeId;
 use throng_transport::CertificatesInUse;
 
-use super::{Running, Which, aside, line, report_rejected, report_renewed, report_settings};
+use super::{Running, Which, run_blocking, line, report_rejected, report_renewed, report_settings};
 use crate::config::{GatewayFile, TlsFiles};
 use crate::nodes::{NodeArgs, cores, other_edges};
 use crate::tls;
@@ -55,7 +55,7 @@ impl RunningEdge<'_> {
     async fn renew_public(&self) -> Result<bool, String> {
         let tls = self.now.tls.clone();
         let (cert, key) =
-            aside(move || tls::require_ca(&tls::public_source(&tls)?).and_then(|()| tls::public(&tls)))
+            run_blocking(move || tls::require_ca(&tls::public_source(&tls)?).and_then(|()| tls::public(&tls)))
                 .await?;
         let renewed = self.edge.renew_certificate(&ClientTlsFiles { cert, key });
         renewed.map_err(|error| error.to_string())
@@ -65,7 +65,7 @@ impl RunningEdge<'_> {
         // The certificate must match the id and cluster name that the edge started with.
         let (tls, me) = (self.now.tls.clone(), PeerId::Edge(EdgeId(self.began.id)));
         let cluster = self.began.cluster.clone();
-        let files = aside(move || {
+        let files = run_blocking(move || {
             tls::require_ca(&tls::node_source(&tls)?)?;
             tls::node(&tls, me, &cluster)
         });

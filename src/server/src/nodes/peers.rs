@@ -15,15 +15,15 @@ use crate::config::CoreFile;
 use crate::tls;
 
 /// Timeout of a query.
-const ANSWER: Duration = Duration::from_secs(3);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A client for other core nodes.
 #[derive(Debug)]
-pub struct Others {
+pub struct PeerClient {
     pool: ClusterPool,
 }
 
-impl Others {
+impl PeerClient {
     /// Authenticates with the certificate of the configured node.
     pub fn of(file: &CoreFile) -> Result<Self, Failure> {
         let files = tls::node(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster)?;
@@ -69,7 +69,7 @@ impl Others {
             node,
             address,
             &Request::Meta(MetaRequest::Map),
-            ANSWER,
+            QUERY_TIMEOUT,
         )
         .await
         {
@@ -82,7 +82,7 @@ impl Others {
     pub async fn look(&self, node: NodeId, address: &str) -> PeerReport {
         let request = Request::Node(NodeRequest::Nodes(NodesRequest::Look));
         let address = self.pool.look_up(address);
-        match ask_node(&self.pool, node, address, &request, ANSWER).await {
+        match ask_node(&self.pool, node, address, &request, QUERY_TIMEOUT).await {
             Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => PeerReport::Groups(groups),
             Ok(_) => PeerReport::Unclear,
             Err(Silence::Older) => PeerReport::OlderRelease,

@@ -6,9 +6,9 @@ use throng_protocol::ids::NodeId;
 use throng_transport::CertificatesInUse;
 use throng_transport::tcp::{TcpRenewal, TcpTls};
 
-use super::{Running, Which, aside, line, report_rejected, report_renewed, report_settings};
+use super::{Running, Which, run_blocking, line, report_rejected, report_renewed, report_settings};
 use crate::config::{self, CoreFile};
-use crate::nodes::data_folder::Owner;
+use crate::nodes::data_dir::Owner;
 use crate::nodes::{NodeArgs, nodes};
 use crate::server_api::{self, CERTIFICATE};
 use crate::tls;
@@ -72,7 +72,7 @@ impl RunningCore<'_> {
             ..self.began.clone()
         };
         let (owned, checked) = (file.clone(), !self.args.supervised);
-        let files = aside(move || {
+        let files = run_blocking(move || {
             // Refuse a CA that the data directory's owner record rejects, because the node could not restart with it.
             if checked {
                 Owner::of(&file).check(&file.folder())?;
@@ -84,7 +84,7 @@ impl RunningCore<'_> {
         let renewed = self.node.renew_certificate(&TlsFiles { ca, cert, key });
         let is_new = renewed.map_err(|error| error.to_string())?;
         // Record the CA even if it is unchanged, because the last attempt may have failed.
-        if let Err(why) = aside(move || Owner::of(&owned).claim(&owned.folder())).await {
+        if let Err(why) = run_blocking(move || Owner::of(&owned).claim(&owned.folder())).await {
             tracing::warn!(
                 "the CA could not be recorded in the data directory: {why}; then send SIGHUP again"
             );
@@ -96,7 +96,7 @@ impl RunningCore<'_> {
         // The certificate must cover both the listen addresses from the start and the addresses that are advertised now.
         let (tls, id) = (self.now.tls.clone(), self.began.id);
         let entries = [&self.began.nodes[..], &self.now.nodes[..]].concat();
-        let files = aside(move || {
+        let files = run_blocking(move || {
             tls::require_ca(&tls::public_source(&tls)?)?;
             server_api::certificate(&tls, id, &entries)
         });
@@ -138,12 +138,12 @@ mod tests {
                 .parse()
                 .expect("an address");
         }
-        let told = |new: &CoreFile| -> Vec<String> {
+        let addresses = |new: &CoreFile| -> Vec<String> {
             let places = places(&began, new).into_iter();
             places.map(|place| place.address).collect()
         };
-        assert_eq!(told(&new), ["127.0.0.1:7101", "127.0.0.2:7102", "127.0.0.2:7103"]);
+        assert_eq!(addresses(&new), ["127.0.0.1:7101", "127.0.0.2:7102", "127.0.0.2:7103"]);
         new.nodes[0].advertise = Some("core-1.example:7101".parse().expect("an address"));
-        assert_eq!(told(&new)[0], "core-1.example:7101");
+        assert_eq!(addresses(&new)[0], "core-1.example:7101");
     }
 }
