@@ -191,7 +191,7 @@ mod tests {
         let data = dir.path().join("core-1");
         fs::create_dir(&data).expect("made");
         let me = owner("one", 1, &ours);
-        assert_eq!(me.check(&data), Ok(()), "nothing says whose it is");
+        assert_eq!(me.check(&data), Ok(()), "no owner is recorded");
         me.claim(&data).expect("written");
         assert_eq!(me.check(&data), Ok(()));
         assert_eq!(fs::read_to_string(data.join(".gitignore")).expect("there"), "*\n");

@@ -300,7 +300,7 @@ mod tests {
             let (address, found) = (address.parse().expect("valid"), found.parse().expect("valid"));
             unreachable(&address, found, OF_CORE[0])
         };
-        let warning = advice("core-1.example:7101", "127.0.1.1:7101").expect("told");
+        let warning = advice("core-1.example:7101", "127.0.1.1:7101").expect("a warning");
         assert!(
             warning.contains("core-1.example:7101 (nodes.addr) to 127.0.1.1"),
             "{warning}"

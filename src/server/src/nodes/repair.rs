@@ -66,7 +66,7 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
     if bytes > LARGE {
         tracing::info!(
             megabytes = bytes / 1_000_000,
-            "reads the whole store before the node starts"
+            "verifying the whole store before the node starts"
         );
     }
     let looked = tokio::task::spawn_blocking(move || (closed.check(), closed)).await;
@@ -84,7 +84,7 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
     }
     if is_alone(file) {
         tracing::error!(
-            "no other core node has the data, so this one goes on with the damage, and may lack records: go back to a copy with \
+            "no other core node has the data, so this one continues with the damage and may lack records: restore a backup with \
              `throng ctl recover --copy`"
         );
         return Ok(None);
@@ -104,24 +104,24 @@ async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Resul
         match (&blocker, damage) {
             (DiscardBlocker::OlderRelease, _) => {
                 tracing::error!(
-                    "the other core nodes run an older release, so this one goes on with the damage until they are upgraded"
+                    "the other core nodes run an older release, so this one continues with the damage until they are upgraded"
                 );
                 return Ok(false);
             }
             (DiscardBlocker::NoMajority(nodes), Damage::Records(_)) => {
                 tracing::error!(
-                    "this node goes on with the damage, as it is needed until {nodes}, and refuses the records that it cannot read"
+                    "this node continues with the damage, as it is needed until {nodes}, and refuses the records that it cannot read"
                 );
                 return Ok(false);
             }
             (DiscardBlocker::NoMajority(nodes), _) if lacks_wal && logged.as_ref() != Some(&blocker) => {
                 tracing::warn!(
-                    "waiting until {nodes}, to rebuild from the peers. If that cannot be, {WITHOUT_WAL}"
+                    "waiting until {nodes}, to rebuild from the peers. If that is impossible, {WITHOUT_WAL}"
                 );
             }
             (DiscardBlocker::NoMajority(nodes), Damage::Pages(_)) if logged.as_ref() != Some(&blocker) => {
                 tracing::warn!(
-                    "waits until {nodes}, to get its data from the others. If that cannot be, stop this process, and start the node as it is \
+                    "waiting until {nodes}, to rebuild from the peers. If that is impossible, stop this process, and start the node as it is \
                  with --set storage.check=false"
                 )
             }
@@ -142,8 +142,8 @@ fn set_aside(data: &Path, name: &str, _closed: &ClosedStore) -> Result<(), Failu
     };
     moved
         .and_then(|()| fs::rename(&store, &aside))
-        .map_err(|error| Failure::io("putting the store aside", data, &error))?;
-    tracing::warn!("this node begins with an empty store, and gets its data from the others");
+        .map_err(|error| Failure::io("moving the store aside", data, &error))?;
+    tracing::warn!("this node starts with an empty store, and resyncs from its peers");
     Ok(())
 }
 
@@ -193,7 +193,7 @@ pub async fn set_stale_aside(data: &Path) -> Result<(), Failure> {
             Ok(Some(closed)) => return set_aside(data, STALE_ASIDE, &closed),
             Err(OpenError::Locked { .. }) if Instant::now() < until => sleep(TAKE_OVER_PAUSE).await,
             Err(error) => {
-                let what = format!("the stale store cannot be put aside: {error}");
+                let what = format!("the stale store cannot be moved aside: {error}");
                 return Err(Failure::new(
                     what,
                     store.display().to_string(),
@@ -216,7 +216,7 @@ pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
             sleep(POLL_INTERVAL).await;
         }
         match tokio::task::spawn_blocking(move || fs::remove_dir_all(aside)).await {
-            Ok(Ok(())) => tracing::info!("this node has its data again; the {kind} store is removed"),
+            Ok(Ok(())) => tracing::info!("the resync is complete; the {kind} store was removed"),
             Ok(Err(error)) => tracing::warn!(%error, "the {kind} store cannot be removed"),
             Err(_) => {}
         }
