@@ -211,7 +211,7 @@ fn edge_line(edge: &Edge) -> EdgeLine {
     }
 }
 
-/// The verdict, what to do, and a line for each process.
+/// Renders the verdict, the problems with their fixes, and a line for each process.
 fn text(seen: &Seen, placement: &Placement, status: &Status, shards: bool) -> String {
     let mut lines = vec![status.verdict.clone()];
     lines.extend(status.problems.iter().map(|problem| format!("  {problem}")));

@@ -16,7 +16,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 pub struct ExpiryWarnings(Option<Instant>);
 
 impl ExpiryWarnings {
-    /// Warns of the certificates that the operator must renew, at most once a day unless `anew` is set.
+    /// Warns of the certificates that the operator must renew, at most once a day unless `force` is set.
     pub fn look(&mut self, in_use: &CertificatesInUse, tls: &TlsFiles, force: bool) {
         in_use.renews_itself(|purpose| renews_itself(purpose, tls));
         if !force && self.0.is_some_and(|warned| warned.elapsed() < WARNING_INTERVAL) {
