@@ -13,7 +13,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the steps of a paused clock",
     ),
     (
-        "core/api/src/patient.rs",
+        "core/api/src/timeout_stream.rs",
         "tests the write timeout; the clock is paused",
     ),
     (
@@ -69,11 +69,11 @@ const ALLOWED: &[(&str, &str)] = &[
         "a server blocked by backpressure causes no event: two equal byte counts in a row show it",
     ),
     (
-        "clients/rust/tests/sdk/moves.rs",
+        "clients/rust/tests/sdk/failover.rs",
         "tests a client's behaviour over minutes and hours; the clock is paused",
     ),
     (
-        "clients/rust/tests/sdk/away.rs",
+        "clients/rust/tests/sdk/mobile.rs",
         "tests a client's behaviour over minutes and hours; the clock is paused",
     ),
     (
@@ -145,7 +145,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "measures time in steps, so that a pause of the process does not count",
     ),
     (
-        "gateway/tests/edge/way.rs",
+        "gateway/tests/edge/wan_link.rs",
         "simulates the latency and outages of the link to the core",
     ),
     (
@@ -185,7 +185,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "the length of an outage is the fault itself",
     ),
     (
-        "tests/cluster/src/crash/strike.rs",
+        "tests/cluster/src/crash/inject.rs",
         "how long a fault lasts, and when a starting process is hit, is the fault itself and chosen by seed",
     ),
     (
