@@ -8,6 +8,24 @@ use throng_protocol::fair::Priority;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef};
 use throng_protocol::model::Level;
 
+use super::{AppPushChange, Cause, ForgetStep, InboxCommand};
+use crate::devices::ownership::TokenStep;
+use crate::erasure::{JobCommand, Task};
+use crate::outbox::RosterChange;
+
+// The enums inside commands whose variants share the row of their command. Older replicas cannot decode a new variant, so give it a
+// row of its own before listing it. `throng_protocol::cluster::spec` lists the enums that requests carry too.
+throng_protocol::declared_variants! {
+    AppPushChange: SetPolicy, Pause;
+    Cause: Management, Message, Erase;
+    ForgetStep: Channels, Index, Checked;
+    InboxCommand: Store, Expire;
+    JobCommand: Begin, Advance;
+    RosterChange: Cap, Uncap, Put, Revoke, Touch;
+    Task: Mark, Leave, Flush, Release, Scrub;
+    TokenStep: Claim, Grant, Revoke, Release;
+}
+
 /// The declaration of one command.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spec<'a> {

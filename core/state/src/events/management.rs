@@ -142,7 +142,12 @@ fn single_event(
             AccessChange::SetList { channel, .. }
             | AccessChange::LetIn { channel, .. }
             | AccessChange::PutOut { channel, .. } => Some(channel),
-            _ => None,
+            AccessChange::PutUserGroup { .. }
+            | AccessChange::RemoveUserGroup { .. }
+            | AccessChange::Fill { .. }
+            | AccessChange::TakeOut { .. }
+            | AccessChange::SetDefault { .. }
+            | AccessChange::SetClosed { .. } => None,
         },
         _ => match command.spec().events {
             Events::Changed(channel) => channel,

@@ -288,10 +288,14 @@ impl LimitsRequest {
 }
 
 fn is_for_operators(change: &RuleChange) -> bool {
-    match change {
-        RuleChange::Set(named) => matches!(named.rule.target, Target::Operator(_)),
-        RuleChange::Remove { target, .. } => matches!(target, Target::Operator(_)),
-        RuleChange::RemoveGroup(_) | RuleChange::RemoveChannel(_) => false,
+    let target = match change {
+        RuleChange::Set(named) => &named.rule.target,
+        RuleChange::Remove { target, .. } => target,
+        RuleChange::RemoveGroup(_) | RuleChange::RemoveChannel(_) => return false,
+    };
+    match target {
+        Target::Operator(_) => true,
+        Target::Each(_) | Target::Group(..) | Target::Channel(..) | Target::User(..) => false,
     }
 }
 

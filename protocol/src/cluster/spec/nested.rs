@@ -1,0 +1,39 @@
+//! The enums inside requests whose variants share the row of their request.
+//!
+//! A new variant does not compile until it is listed here. Older nodes cannot decode it, so first give it a row of its own in
+//! `table.rs`, and in the `spec` of each command of `throng-state` that carries it.
+
+use crate::cluster::events::WebhookChange;
+use crate::cluster::push::{MemberSelection, MessageSelection};
+use crate::cluster::{
+    AccessQuestion, AppChange, MemberQuery, NodesChange, NotifyChange, Selection, ShardsChange,
+};
+use crate::model::{AccessChange, FenceKind, KeepChange};
+
+/// Fails to compile unless the lists name every variant of their enums.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! declared_variants {
+    ($($name:ident: $($variant:ident),+;)+) => {
+        $(const _: fn(&$name) = |value| match value {
+            $($name::$variant { .. })|+ => {}
+        };)+
+    };
+}
+
+declared_variants! {
+    AccessChange: SetList, LetIn, PutOut, PutUserGroup, RemoveUserGroup, Fill, TakeOut, DeleteChannel, SetDefault,
+        SetClosed, DeleteGroup;
+    AccessQuestion: List, Listed, UserGroups, UserGroup, Channel;
+    AppChange: Create, Delete, AddKey, RemoveKey, RemoveApiKey;
+    FenceKind: Kick, Left, Mute, Rights, Access, Channel;
+    KeepChange: Pin, Hide, Draft;
+    MemberQuery: Page, Find;
+    MemberSelection: Listed, Walk;
+    MessageSelection: Range, Listed;
+    NodesChange: Add, Replace, Remove;
+    NotifyChange: Global, QuietHours, Level;
+    Selection: All, Super, NoDirect, Named;
+    ShardsChange: Balance, Move, Add, SetClosed, Assign, Dissolve;
+    WebhookChange: Put, Delete, SetPaused, Seek, Rotate, Progress;
+}
