@@ -56,6 +56,17 @@ impl fmt::Display for CacheDir {
     }
 }
 
+/// The lock of a cache directory, held until dropped.
+#[derive(Debug)]
+pub struct DirLock(File);
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process has a copy of the descriptor between its fork and its exec, which keeps the lock.
+        let _ = self.0.unlock();
+    }
+}
+
 impl CacheDir {
     pub fn new(path: PathBuf, bytes: u64, ca: &Path) -> Self {
         Self {
@@ -79,8 +90,8 @@ impl CacheDir {
         (self.bytes / BLOCKS).clamp(least, most) / ALIGNED * ALIGNED
     }
 
-    /// Creates and locks the directory, and empties it if its contents are unusable. Dropping the returned file releases the lock.
-    pub async fn prepare(self) -> Result<(Self, File), String> {
+    /// Creates and locks the directory, and empties it if its contents are unusable.
+    pub async fn prepare(self) -> Result<(Self, DirLock), String> {
         self.blocking(|folder| {
             let lock = folder.lock()?;
             folder.check()?;
@@ -146,7 +157,7 @@ impl CacheDir {
         done.unwrap_or_else(|error| Err(error.to_string()))
     }
 
-    fn lock(&self) -> Result<File, String> {
+    fn lock(&self) -> Result<DirLock, String> {
         let made = make_private(&self.path);
         made.map_err(|error| format!("cannot create it: {error}"))?;
         self.check_no_foreign_files()?;
@@ -158,7 +169,7 @@ impl CacheDir {
             .open(path);
         let lock = lock.map_err(|error| format!("it is not writable: {error}"))?;
         match lock.try_lock() {
-            Ok(()) => Ok(lock),
+            Ok(()) => Ok(DirLock(lock)),
             Err(TryLockError::WouldBlock) => Err("another process uses it".to_owned()),
             Err(TryLockError::Error(error)) => Err(format!("it cannot be locked: {error}")),
         }
@@ -285,6 +296,16 @@ fn reserve(_: &File) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_lock_is_released_although_its_descriptor_has_a_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = CacheDir::new(dir.path().join("pages"), 1 << 26, &dir.path().join("ca.pem"));
+        let lock = folder.lock().unwrap();
+        let _copy = lock.0.try_clone().unwrap();
+        drop(lock);
+        folder.lock().unwrap();
+    }
 
     #[tokio::test]
     async fn only_block_files_are_checked_for_a_corrupt_header() {

@@ -1,7 +1,6 @@
 //! Storage of the history cache: memory, plus a disk tier if a directory is configured. The only user of
 //! foyer.
 
-use std::fs::File;
 use std::io::{Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::disk::CacheDir;
 use crate::cache::Coalesce;
 use crate::config::GatewayConfig;
-use crate::limits::{PAGE_DISK_READ_TIMEOUT, PAGE_DISK_OPENING, PAGE_DISK_PAUSE};
+use crate::limits::{PAGE_DISK_OPENING, PAGE_DISK_PAUSE, PAGE_DISK_READ_TIMEOUT};
 use crate::metrics::{PageCounts, gauge};
 
 /// The maximum number of lock shards of the memory tier. Smaller caches have fewer, so that each holds many entries.
@@ -62,7 +61,7 @@ struct Disk {
     /// When a read last timed out and the disk was paused.
     silent: Mutex<Option<Instant>>,
     /// Keeps other processes out of the directory.
-    _lock: File,
+    _lock: super::disk::DirLock,
 }
 
 /// Counters for the metrics.
