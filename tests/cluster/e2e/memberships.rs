@@ -8,7 +8,8 @@ use crate::support::{TempCluster, group};
 async fn a_user_finds_all_groups_on_a_new_device() {
     let cluster = TempCluster::up(2);
     let [phone, laptop] = cluster.devices("ann").await;
-    let names: Vec<String> = (0..12).map(|number| format!("group {number:02}")).collect();
+    // More than one page of the SDK.
+    let names: Vec<String> = (0..104).map(|number| format!("group {number:03}")).collect();
     let groups: Vec<_> = names.iter().map(|name| group(name)).collect();
     for group in &groups {
         phone.create_group(group).await.expect("created");
@@ -17,10 +18,10 @@ async fn a_user_finds_all_groups_on_a_new_device() {
     let rest = laptop.groups(Some(&groups[4])).await.expect("listed");
     assert_eq!((&rest.groups[..], rest.more), (&groups[5..], false));
 
-    let first = json!({"groups": names[..5], "next": "group 04"});
+    let first = json!({"groups": names[..5], "next": "group 004"});
     assert_eq!(cluster.get("users/ann/groups?limit=5"), first);
     assert_eq!(
-        cluster.get("users/ann/groups?after=group%2004")["groups"],
+        cluster.get("users/ann/groups?after=group%20004")["groups"],
         json!(names[5..])
     );
     assert_eq!(
