@@ -87,7 +87,10 @@ pub async fn run(args: ChangesArgs) -> Result<Outcome> {
     let cluster = args.program.start(&[])?;
     let factory = cluster.factory(1)?;
     let client = factory.client("owner").await?;
-    let (full, empty) = (create_target(&client, "full").await?, create_target(&client, "empty").await?);
+    let (full, empty) = (
+        create_target(&client, "full").await?,
+        create_target(&client, "empty").await?,
+    );
     Operator::of(cluster.dir())?
         .fill(&full.group, args.members)
         .await?;

@@ -97,7 +97,10 @@ impl Cluster {
 
     /// Stops all nodes, which flush their stores.
     pub fn stop(&mut self) -> Result<()> {
-        self.up.close(LIFECYCLE_TIMEOUT).map(drop).context("stopping the cluster")
+        self.up
+            .close(LIFECYCLE_TIMEOUT)
+            .map(drop)
+            .context("stopping the cluster")
     }
 
     /// Starts a stopped cluster again, without further flags.

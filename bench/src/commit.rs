@@ -3,8 +3,8 @@
 //! The ratio shows the gain from group commit: one client is bound by round trips and fsyncs, while many share them. `--dedupe-keys`
 //! measures the cost of many stored idempotency keys ([`dedupe_keys`]), and `--versus` compares with etcd or older builds ([`versus`]).
 
-mod etcd;
 mod dedupe_keys;
+mod etcd;
 mod load;
 mod versus;
 

@@ -35,7 +35,11 @@ const PROGRESS_EVERY: usize = 10_000;
 const PING_EVERY: Duration = Duration::from_secs(20);
 
 /// Connects members until there are `count`. Meanwhile those already connected are kept alive by staggered pings.
-async fn connect_members<F>(crowd: &mut Vec<Member>, count: usize, mut connect: impl FnMut(usize) -> F) -> Result<()>
+async fn connect_members<F>(
+    crowd: &mut Vec<Member>,
+    count: usize,
+    mut connect: impl FnMut(usize) -> F,
+) -> Result<()>
 where
     F: Future<Output = Result<Member>> + Send + 'static,
 {

@@ -13,7 +13,7 @@ use std::str::FromStr;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::Serialize;
 
-use self::model::{Model, Load, Projection};
+use self::model::{Load, Model, Projection};
 use crate::cluster::Program;
 use crate::fanout::machine::Halves;
 use crate::fanout::report::{Report, Row, Sample};
@@ -191,11 +191,7 @@ fn evaluate(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Res
         let scenario = point.scenario(args.size as usize, args.seconds);
         let report = Report::new(&scenario, &[Kind::Throng], samples);
         failures.extend(samples.iter().filter_map(verdict::of_deliveries));
-        let row = report
-            .rows
-            .into_iter()
-            .next()
-            .context("a point has no run")?;
+        let row = report.rows.into_iter().next().context("a point has no run")?;
         let wall_s = median(samples, |sample| sample.wall_s);
         measured.push(Measured {
             point,

@@ -20,7 +20,7 @@ use throng_harness::cluster_file::Node;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use self::corpus::{Place, Corpus};
+use self::corpus::{Corpus, Place};
 use crate::cluster::{Cluster, Program};
 use crate::fanout::load::run_bounded;
 use crate::fanout::load::throng::Factory;

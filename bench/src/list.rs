@@ -101,7 +101,11 @@ pub async fn run(args: ListArgs) -> Result<Outcome> {
     let some: Vec<_> = channels.iter().step_by(DAY).cloned().collect();
     write(&factory, &some, u32::try_from(some.len())?).await?;
     let known_device = reader.refresh(&mut list, u32::try_from(some.len())?).await?;
-    ensure!(known_device.rows == some.len(), "{} rows were received", known_device.rows);
+    ensure!(
+        known_device.rows == some.len(),
+        "{} rows were received",
+        known_device.rows
+    );
     let lively = &channels[..channels.len().min(args.changed as usize)];
     let mut away = Vec::new();
     for missed in &args.away {

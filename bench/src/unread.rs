@@ -4,11 +4,11 @@
 //! function as a node. Network, Raft log and quorum are left out, since their cost does not depend on a channel's length. The run also
 //! compares the writes per message in a group of two and in one of a million.
 
-mod queries;
+mod generator;
 mod groups;
+mod queries;
 mod replica;
 mod size;
-mod generator;
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ use throng_protocol::placement::Plane;
 use throng_raft_store::{NodeStore, StoreOptions};
 use throng_state::query;
 
-use queries::{QueryStats, QueryTarget, Cost, Read};
+use generator::Generator;
 use groups::{BEGIN_MS, CREATOR, Groups};
+use queries::{Cost, QueryStats, QueryTarget, Read};
 use replica::Replica;
 use size::{BySize, GroupSize, Written};
-use generator::Generator;
 
 use crate::report::{Findings, Outcome};
 

@@ -264,7 +264,12 @@ impl Requests {
     }
 
     /// Checks the user's access at the channel's shard. Returns the version up to which the shard knew the group's fences.
-    async fn check_access(&self, info: &ChannelInfo, granted: &mut Granted, by: Deadline) -> Result<u64, Refused> {
+    async fn check_access(
+        &self,
+        info: &ChannelInfo,
+        granted: &mut Granted,
+        by: Deadline,
+    ) -> Result<u64, Refused> {
         let page = self.page(info, PageQuery::newest(), granted, by).await?;
         Ok(page.fenced)
     }
@@ -318,7 +323,8 @@ impl Requests {
         let refused_version = granted.rights.version;
         self.renew(granted, group, by).await?;
         // The same grant would be refused again. But a coalesced renewal, which is not fresh, may predate this request.
-        let same = granted.fresh && granted.rights.version == refused_version && refused.code != Code::NotMember;
+        let same =
+            granted.fresh && granted.rights.version == refused_version && refused.code != Code::NotMember;
         if same { Err(refused) } else { Ok(()) }
     }
 

@@ -460,12 +460,14 @@ impl Upstream {
                 }
                 AttemptError::silent(error.to_string(), false)
             })?;
-            self.check_bound().map_err(|text| AttemptError::silent(text, false))?;
+            self.check_bound()
+                .map_err(|text| AttemptError::silent(text, false))?;
             let version = client.version();
             let payload = request.encode(version).map_err(|_| AttemptError::Older)?;
             sent.store(true, Ordering::Relaxed);
             let answer = client.call_until_dropped(payload).await;
-            let answer = answer.map_err(|error| AttemptError::silent(format!("core node {node}: {error}"), true))?;
+            let answer =
+                answer.map_err(|error| AttemptError::silent(format!("core node {node}: {error}"), true))?;
             self.record_reply(node);
             match cluster::decode_answer(&answer, version) {
                 Ok(Ok(reply)) => Ok(reply),

@@ -466,14 +466,9 @@ pub enum FeedRequest {
         fenced: u64,
     },
     /// Ends a channel's feed.
-    Unfollow {
-        channel: ChannelNumber,
-    },
+    Unfollow { channel: ChannelNumber },
     /// The number of the edge's subscriptions to a followed channel. It holds until the feed ends. From [`AUDIENCE_SINCE`] on.
-    Viewers {
-        channel: ChannelNumber,
-        count: u32,
-    },
+    Viewers { channel: ChannelNumber, count: u32 },
 }
 
 /// An event that a core node sends on an edge's feed lane.

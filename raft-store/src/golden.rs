@@ -59,11 +59,7 @@ fn compare(found: &[(String, Bytes)], golden: &str) {
             .into_iter()
             .fold(String::new(), |text, line| text + line + "\n")
     );
-    assert_eq!(
-        lines.len(),
-        expected.len(),
-        "a golden line matches no encoding"
-    );
+    assert_eq!(lines.len(), expected.len(), "a golden line matches no encoding");
 }
 
 fn unhex(text: &str) -> Vec<u8> {
@@ -141,7 +137,10 @@ async fn snapshot(commands: &[Command]) -> Bytes {
     let store = SimDisk::new(1).store();
     submit_and_wait(&*store, records()).await.unwrap();
     let node = NodeStore::in_memory(store);
-    let mut shard = node.shard(SHARD, Plane::Meta, Arc::new(NoObserver)).await.unwrap();
+    let mut shard = node
+        .shard(SHARD, Plane::Meta, Arc::new(NoObserver))
+        .await
+        .unwrap();
     let entries = (70_001..).zip(commands).map(|(index, command)| Entry {
         log_id: log_id(300, index),
         payload: EntryPayload::Normal(CommandBytes(command.encode(Level::FIRST))),

@@ -27,7 +27,7 @@ use throng_protocol::model::Level;
 use tokio::sync::watch;
 
 use crate::store::export::Selection;
-use crate::store::folder::{self, StoreDir, OpenError};
+use crate::store::folder::{self, OpenError, StoreDir};
 use crate::store::group_commit::Writer;
 use crate::store::metrics::StoreMetrics;
 use crate::store::{

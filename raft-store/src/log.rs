@@ -356,8 +356,9 @@ impl LogReader {
             self.check_missing(start, entries.first())?;
         }
         limit_bytes(&mut entries, bytes);
-        contiguous(&entries)
-            .map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, shared.health.report_damage(&reason)))?;
+        contiguous(&entries).map_err(|reason| {
+            io::Error::new(io::ErrorKind::InvalidData, shared.health.report_damage(&reason))
+        })?;
         Ok(entries)
     }
 

@@ -360,7 +360,11 @@ fn spool(state: &ShardState) -> io::Result<SpooledSnapshot> {
 
 type Spooling<T> = Result<io::Result<T>, StoreFailure>;
 
-fn write_state(state: &ShardState, reads: &dyn Reads, to: &mut StreamWriter) -> Spooling<(Level, SnapshotMeta)> {
+fn write_state(
+    state: &ShardState,
+    reads: &dyn Reads,
+    to: &mut StreamWriter,
+) -> Spooling<(Level, SnapshotMeta)> {
     let key = keys::meta(state.shard, Meta::Applied);
     let applied = match reads.get(Table::Meta, &key)? {
         Some(record) => match open(state, Table::Meta, &key, &record).and_then(decode_meta) {

@@ -66,16 +66,9 @@ pub enum Op {
         value: Bytes,
     },
     /// Removes a key; it may be absent.
-    Delete {
-        table: Table,
-        key: Bytes,
-    },
+    Delete { table: Table, key: Bytes },
     /// Removes all keys with `from <= key < to`.
-    DeleteRange {
-        table: Table,
-        from: Bytes,
-        to: Bytes,
-    },
+    DeleteRange { table: Table, from: Bytes, to: Bytes },
 }
 
 impl Op {

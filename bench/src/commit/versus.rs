@@ -18,8 +18,8 @@ use super::load::drive;
 use super::{CommitArgs, Load, connect, etcd};
 use crate::cluster::{Cluster, Pids};
 use crate::fanout::report::Skipped;
-use crate::fanout::systems::find_binary;
 use crate::fanout::round_order;
+use crate::fanout::systems::find_binary;
 use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Load before each measurement, to warm up caches and connections.

@@ -10,7 +10,7 @@ use serde::Serialize;
 use throng_protocol::limits::PING_INTERVAL_MS;
 use throng_protocol::session::client::ACK_DELAY_MS;
 
-use super::member::{Stats, Member};
+use super::member::{Member, Stats};
 use super::{connect_members, groups};
 use crate::cluster::{Pids, Program};
 use crate::fanout::machine;

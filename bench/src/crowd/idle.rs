@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde::Serialize;
 
-use super::member::{Stats, Member};
+use super::member::{Member, Stats};
 use super::{connect_members, groups};
 use crate::cluster::{Pids, Program};
 use crate::fanout::machine;

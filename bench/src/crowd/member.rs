@@ -344,10 +344,6 @@ mod tests {
             channel: ChannelNumber(2),
             ..deliver(0, &[1])
         });
-        assert_eq!(
-            counts(&lanes),
-            (2, 1, 1),
-            "other channels are not counted"
-        );
+        assert_eq!(counts(&lanes), (2, 1, 1), "other channels are not counted");
     }
 }

@@ -28,10 +28,9 @@ pub fn page(report: &Report, samples: &[Sample]) -> String {
         report.void_runs
     );
     let figures: [(&str, Figure<'_>); 5] = [
-        (
-            "CPU time per delivery, all server processes (µs)",
-            &|sample| sample.cpu_us_per_delivery,
-        ),
+        ("CPU time per delivery, all server processes (µs)", &|sample| {
+            sample.cpu_us_per_delivery
+        }),
         ("p99 delivery latency (ms)", &|sample| sample.seen.p99_ms),
         ("Last subscriber of the median message (ms)", &|sample| {
             sample.seen.last_ms

@@ -239,6 +239,10 @@ mod tests {
     fn the_error_for_a_missing_binary_names_it() {
         let reason = Kind::Throng.program(Path::new("/nowhere/throng")).unwrap_err();
         assert!(reason.contains("/nowhere/throng"));
-        assert!(find_binary("no-such-server").unwrap_err().contains("no-such-server"));
+        assert!(
+            find_binary("no-such-server")
+                .unwrap_err()
+                .contains("no-such-server")
+        );
     }
 }

@@ -113,7 +113,10 @@ impl Model {
 }
 
 /// Gauss-Jordan elimination with partial pivoting. Returns `None` if the system is singular.
-fn solve(mut lines: [[f64; COEFFICIENTS]; COEFFICIENTS], mut right: [f64; COEFFICIENTS]) -> Option<[f64; COEFFICIENTS]> {
+fn solve(
+    mut lines: [[f64; COEFFICIENTS]; COEFFICIENTS],
+    mut right: [f64; COEFFICIENTS],
+) -> Option<[f64; COEFFICIENTS]> {
     for step in 0..COEFFICIENTS {
         let size = |line: &usize| lines[*line][step].abs();
         let best = (step..COEFFICIENTS).max_by(|one, other| size(one).total_cmp(&size(other)))?;

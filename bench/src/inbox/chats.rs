@@ -12,7 +12,7 @@ use throng_protocol::message::Message;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::report::{Connected, NewDevice};
-use super::stage::{BODY, WAIT_TIMEOUT, Stage, await_entry, next_entry};
+use super::stage::{BODY, Stage, WAIT_TIMEOUT, await_entry, next_entry};
 
 /// Concurrent calls of the Server API.
 const CALLS_MAX: usize = 64;

@@ -11,7 +11,7 @@ use throng_protocol::placement::Plane;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::report::{CappedGroup, Latency, Percentiles, Writes};
-use super::stage::{BODY, CHANNEL, WAIT_TIMEOUT, Stage, await_entry};
+use super::stage::{BODY, CHANNEL, Stage, WAIT_TIMEOUT, await_entry};
 
 /// The messages of a burst, which are sent at once.
 const BURST: u32 = 100;

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::chats::{Chat, Seller};
 use super::report::Cost;
-use super::stage::{WAIT_TIMEOUT, Stage};
+use super::stage::{Stage, WAIT_TIMEOUT};
 use crate::lists::meter::Meter;
 
 /// A connection that is silent for this long has finished its handshake and its MTU probes. Each probe follows the ack of the previous

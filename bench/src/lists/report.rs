@@ -92,7 +92,9 @@ impl Report {
     /// Applies the thresholds to this build.
     pub fn evaluate(&mut self, args: &ListsArgs) {
         let findings = &mut self.findings;
-        self.scenes.iter().for_each(|scene| scene.evaluate(args, findings));
+        self.scenes
+            .iter()
+            .for_each(|scene| scene.evaluate(args, findings));
         self.bytes_ratio = bytes_ratio(&self.scenes);
         if let Some(ratio) = self.bytes_ratio {
             findings.at_most("busy: bytes relative to calm", ratio, BYTES_RATIO_MAX);

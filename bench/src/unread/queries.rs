@@ -100,7 +100,13 @@ impl QueryStats {
     }
 
     /// Runs and records one query with a random read position or join time.
-    pub fn ask(&mut self, reader: &StateReader, of: &QueryTarget, read: Read, random: &mut StdRng) -> Result<()> {
+    pub fn ask(
+        &mut self,
+        reader: &StateReader,
+        of: &QueryTarget,
+        read: Read,
+        random: &mut StdRng,
+    ) -> Result<()> {
         let head = of.recount.head();
         let place = Seq(random.random_range(0..=head.0));
         let epoch = of.epoch;

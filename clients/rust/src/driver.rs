@@ -3,11 +3,11 @@
 //! Its inputs are the handle's commands, frames and timers; each turn ends by executing the machine's effects. The
 //! driver owns reconnection, and the machine tracks in-flight requests and subscription positions.
 
-mod mobility;
 mod commands;
 mod connect;
 mod edges;
 mod failover;
+mod mobility;
 mod online;
 mod race;
 mod rate_limits;
@@ -49,9 +49,9 @@ use crate::signals::{Listeners, TypingThrottle};
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, SubscribeOptions, Subscription};
 use crate::unsent::UnsentMessage;
 
-use mobility::Mobility;
 use edges::Edges;
 use failover::{Failover, Returns};
+use mobility::Mobility;
 use rate_limits::RateLimits;
 pub(crate) use reports::ReadCalls;
 use reports::Reports;

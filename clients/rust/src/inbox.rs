@@ -124,7 +124,9 @@ impl Drop for Inbox {
         // Stops the updates. Queued under the lock, so that it precedes the read of the next inbox.
         if streams.is_empty() {
             let (asked, reply) = (ReadInbox::default().into(), oneshot::channel().0);
-            self.client.commands.call_detached(Command::Internal { asked, reply });
+            self.client
+                .commands
+                .call_detached(Command::Internal { asked, reply });
         }
     }
 }

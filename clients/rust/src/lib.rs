@@ -18,7 +18,6 @@
 //! that constructs or matches them.
 #![warn(missing_docs)]
 
-mod resume;
 mod address;
 mod calls;
 mod channels;
@@ -30,16 +29,15 @@ mod direct;
 mod driver;
 mod error;
 mod groups;
-mod timeline_access;
 mod hidden;
 mod inbox;
-mod offline_cache;
 mod list_updates;
 mod listing;
 mod live_list;
 mod members;
 mod mentions;
 mod notifications;
+mod offline_cache;
 mod outgoing;
 mod presence;
 mod profiles;
@@ -48,11 +46,13 @@ mod rate_limit;
 pub mod reactions;
 mod refresh;
 mod removals;
+mod resume;
 mod rights;
 mod session;
 mod signals;
 mod store;
 mod subscription;
+mod timeline_access;
 mod unread;
 mod unsent;
 

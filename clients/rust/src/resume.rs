@@ -8,8 +8,8 @@ use throng_protocol::timeline::Timeline;
 
 use crate::client::Client;
 use crate::error::RequestError;
-use crate::timeline_access::TimelineAccess;
 use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
+use crate::timeline_access::TimelineAccess;
 
 impl Client {
     /// Subscribes to a channel for display, continuing after the last entry of `timeline`, which may be empty.

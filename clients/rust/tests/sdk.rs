@@ -2,22 +2,20 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail their test")]
 
-#[path = "sdk/resume.rs"]
-mod resume;
-#[path = "sdk/mobile.rs"]
-mod mobile;
 #[path = "sdk/calls.rs"]
 mod calls;
 #[path = "sdk/devices.rs"]
 mod devices;
+#[path = "sdk/failover.rs"]
+mod failover;
 #[path = "sdk/hot.rs"]
 mod hot;
 #[path = "sdk/inbox.rs"]
 mod inbox;
 #[path = "sdk/lists.rs"]
 mod lists;
-#[path = "sdk/failover.rs"]
-mod failover;
+#[path = "sdk/mobile.rs"]
+mod mobile;
 #[path = "sdk/net.rs"]
 mod net;
 #[path = "sdk/offline.rs"]
@@ -28,6 +26,8 @@ mod profiles;
 mod readme;
 #[path = "sdk/reconcile.rs"]
 mod reconcile;
+#[path = "sdk/resume.rs"]
+mod resume;
 #[path = "sdk/server.rs"]
 mod server;
 #[path = "sdk/trust.rs"]
@@ -208,10 +208,7 @@ async fn a_slow_application_applies_backpressure_and_loses_no_delivery() {
         }
         written = now;
     }
-    assert!(
-        written < ENTRIES as u64,
-        "backpressure slows the server down"
-    );
+    assert!(written < ENTRIES as u64, "backpressure slows the server down");
     let other = ChannelId::new("other").unwrap();
     client.send(&group, &other, "answers still come").await.unwrap();
     assert_follows(0, &take(&mut entries, ENTRIES).await);

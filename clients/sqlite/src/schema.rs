@@ -73,7 +73,9 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
     match format {
         0 => {
             transaction.execute_batch(TABLES).map_err(at)?;
-            transaction.pragma_update(None, "user_version", FORMAT).map_err(at)?;
+            transaction
+                .pragma_update(None, "user_version", FORMAT)
+                .map_err(at)?;
             transaction
                 .execute("INSERT INTO about VALUES ('user', ?1)", [user.as_str()])
                 .map_err(at)?;

@@ -287,7 +287,9 @@ fn unacknowledged_messages_and_positions_survive_a_restart_in_order() {
     store
         .remove_send(&group, &channel, ClientMessageId(1))
         .expect("removed");
-    store.save_send(&send(1, Some(5))).expect("a no-op after the removal");
+    store
+        .save_send(&send(1, Some(5)))
+        .expect("a no-op after the removal");
     store.save_position(&read).expect("saved");
     drop(store);
     let stored = open(&path).load().expect("read");
@@ -358,7 +360,10 @@ fn a_foreign_newer_or_invalid_file_is_refused_with_the_reason() {
     bytes[63] = 9;
     std::fs::write(&path, &bytes).expect("written");
     let reason = refused(&path, "ann");
-    assert!(reason.contains("format 9") && reason.contains("newer"), "{reason}");
+    assert!(
+        reason.contains("format 9") && reason.contains("newer"),
+        "{reason}"
+    );
     std::fs::write(&path, "no database, but long enough to look like one").expect("written");
     let reason = refused(&path, "ann");
     assert!(
@@ -450,7 +455,9 @@ fn changes_since_a_later_entry_do_not_make_a_stored_range_current() {
     // The recall is delivered between two skips, and the second one requires revalidation.
     log.0.resize(20, Write::Message);
     log.0.push(Write::Recall(3));
-    store.save_page(&group, &channel, log.page(21, 21)).expect("saved");
+    store
+        .save_page(&group, &channel, log.page(21, 21))
+        .expect("saved");
     let (from, to, since) = (Seq(1), Seq(10), Seq(21));
     let unchanged = page(0, Seq(40), Vec::new());
     store

@@ -9,15 +9,15 @@ use throng_protocol::cluster::{
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId, UserNumber};
 
 use crate::Api;
-use crate::replies::Fenced;
-use crate::caller::Caller;
 use crate::access_requests::{Actor, ask, change_by, is_listed, numbered, page, unexpected_answer};
+use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::fields;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoChannel};
+use crate::replies::Fenced;
 use crate::user_numbers::known_number;
 
 /// A channel's access list, excluding individually listed members.

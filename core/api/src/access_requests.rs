@@ -9,11 +9,11 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 
-use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::limits::LOOKUPS_AT_ONCE;
 use crate::members::{Member, Members};
+use crate::replies::{Fenced, fenced};
 use crate::user_numbers::known_number;
 use crate::{Api, now_ms, unexpected};
 /// The actor of a channel management request.

@@ -113,8 +113,7 @@ pub async fn count_unread(
     Names(user): Names<UserId>,
     Parameters(options): Parameters<UnreadOptions>,
 ) -> Result<Json<Badge>, ApiError> {
-    let (number, app_default) =
-        try_join(number_or_zero(&api, &app, &user), app_default(&api, &app)).await?;
+    let (number, app_default) = try_join(number_or_zero(&api, &app, &user), app_default(&api, &app)).await?;
     let lists_channels = options.channels.unwrap_or(false);
     let mut badge = Badge {
         channels: lists_channels.then(Vec::new),

@@ -12,13 +12,13 @@ use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq, UserId};
 use throng_protocol::model::KeptChange;
 
 use crate::caller::Caller;
+use crate::channel_lookup::{self, channel_for_write, find_channel};
 use crate::content::{body, client_message_id};
 use crate::error::ApiError;
 use crate::fields;
-use crate::channel_lookup::{self, channel_for_write, find_channel};
-use crate::input::{Input, Names, Parameters, OptionalJson, non_null, pairs};
-use crate::user_numbers::by as authority;
+use crate::input::{Input, Names, OptionalJson, Parameters, non_null, pairs};
 use crate::qualities::Mentioned;
+use crate::user_numbers::by as authority;
 use crate::{Api, now_ms, unexpected};
 
 /// An edit of a message.

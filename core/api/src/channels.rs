@@ -11,15 +11,15 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::rate_limit::Target;
 
-use crate::replies::{Fenced, fenced};
-use crate::caller::Caller;
 use crate::access_requests::{Actor, ask, change_by, unexpected_answer};
-use crate::error::ApiError;
+use crate::caller::Caller;
 use crate::channel_lookup::find_channel;
+use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters, limit};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoChannel, NoGroup};
 use crate::rate_limits::remove_deleted;
+use crate::replies::{Fenced, fenced};
 use crate::retention::Kept;
 use crate::{Api, unexpected};
 
@@ -255,14 +255,7 @@ pub async fn set_default_channel(
     Parameters(actor): Parameters<Actor>,
     Input(DefaultChannel { channel }): Input<DefaultChannel>,
 ) -> Result<Json<Fenced>, ApiError> {
-    change_by(
-        &api,
-        caller,
-        group,
-        &actor,
-        AccessChange::SetDefault { channel },
-    )
-    .await
+    change_by(&api, caller, group, &actor, AccessChange::SetDefault { channel }).await
 }
 
 /// Archive a channel

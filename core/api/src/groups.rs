@@ -12,16 +12,16 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId};
 use throng_protocol::placement::{Plane, ShardInfo};
 
-use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{self, Input, Names, Parameters, clearable};
 use crate::list_updates::ListUpdates;
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup};
-use crate::user_numbers::number;
 use crate::presence::PresenceVisibility;
 use crate::rate_limits::remove_deleted;
+use crate::replies::{Fenced, fenced};
+use crate::user_numbers::number;
 use crate::{Api, unexpected};
 
 /// A group to create.

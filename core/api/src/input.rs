@@ -219,7 +219,9 @@ pub fn limit(given: Option<u32>, default: u32, max: u32) -> Result<u32, ApiError
 }
 
 /// Deserializes an optional field and rejects `null`, where omitting the field has a far-reaching meaning, such as acting as the app.
-pub fn non_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+pub fn non_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
 }
 

@@ -8,12 +8,12 @@ use throng_protocol::ids::GroupId;
 use throng_protocol::limits::LIST_INTERVALS_S;
 
 use crate::Api;
-use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Input, Names};
 #[cfg(test)]
 use crate::openapi::responses::NoGroup;
+use crate::replies::{Fenced, fenced};
 
 /// How a group updates the live channel lists of its members.
 #[derive(Debug, Deserialize, Serialize)]

@@ -7,13 +7,13 @@ use throng_protocol::cluster::{FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, Mem
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, RoleId, UserId, UserNumber};
 
-use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::limits::MUTE_SECONDS_MAX;
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup, NoMember};
+use crate::replies::{Fenced, fenced};
 use crate::user_numbers::{known_number, numbers};
 use crate::{Api, now_ms, unexpected};
 

@@ -12,13 +12,13 @@ use throng_protocol::ids::{AppId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::limits::MENTIONS_PAGE_MAX;
 use throng_protocol::mentions::{Ask, Cursor};
 
-use crate::replies::extent;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Names, Parameters, limit};
 use crate::limits::LOOKUPS_AT_ONCE;
 #[cfg(test)]
 use crate::openapi::responses::NoMember;
+use crate::replies::extent;
 use crate::user_numbers::{grant, number_or_zero};
 use crate::{Api, changes, unexpected};
 

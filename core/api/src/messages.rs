@@ -19,15 +19,15 @@ use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
 use crate::caller::Caller;
 use crate::changes;
+use crate::channel_lookup::{self, channel_for_write, find_channel};
 use crate::content::{body, client_message_id};
 use crate::error::ApiError;
 use crate::fields;
-use crate::channel_lookup::{self, channel_for_write, find_channel};
 use crate::input::{Input, Names, Parameters, limit, non_null, pairs};
 #[cfg(test)]
 use crate::openapi::responses::NoChannel;
-use crate::user_numbers::by;
 use crate::qualities::{MessageQualities, expansion};
+use crate::user_numbers::by;
 use crate::{Api, now_ms, unexpected};
 
 /// A message to send.

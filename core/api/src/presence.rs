@@ -18,8 +18,8 @@ use crate::input::{Input, Names};
 use crate::limits::{LOOKUPS_AT_ONCE, PRESENCE_TIMEOUT};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoGroup};
-use crate::user_numbers::number_or_zero;
 use crate::routes::{Routes, routes};
+use crate::user_numbers::number_or_zero;
 use crate::{Api, unexpected};
 
 pub const ROUTES: Routes = routes!["presence", set_presence_visibility, query_presence];

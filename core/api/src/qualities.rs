@@ -8,11 +8,11 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, RoleId, ShardId, UserGroupId, UserId};
 use throng_protocol::model::{Found, KeptMentions, KeptQualities};
 
-use crate::replies::extent;
 use crate::changes;
+use crate::channel_lookup::find_channel;
 use crate::error::ApiError;
 use crate::fields;
-use crate::channel_lookup::find_channel;
+use crate::replies::extent;
 use crate::user_numbers::number_or_zero;
 use crate::{Api, unexpected};
 

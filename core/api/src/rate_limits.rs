@@ -13,8 +13,8 @@ use throng_protocol::rate_limit::{Rule, Scope, Target};
 
 use self::json::{AppRateLimits, RateLimits, RateLimitsPatch};
 use crate::caller::Caller;
-use crate::error::ApiError;
 use crate::channel_lookup::find_channel;
+use crate::error::ApiError;
 use crate::input::{Input, Names};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};

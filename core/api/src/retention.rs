@@ -7,14 +7,14 @@ use throng_protocol::cluster::{FenceRequest, Retention};
 use throng_protocol::ids::{ChannelId, GroupId};
 
 use crate::Api;
-use crate::replies::{Fenced, fenced};
-use crate::caller::Caller;
 use crate::access_requests::Actor;
+use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::fields;
 use crate::input::{Input, Names, Parameters};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoChannel};
+use crate::replies::{Fenced, fenced};
 
 /// A channel's retention policy for entries (messages and changes). All bounds apply together.
 #[derive(Debug, Clone, Copy, Deserialize, Serialize)]

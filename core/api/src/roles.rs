@@ -8,7 +8,6 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::ids::{GroupId, RoleId, UserId};
 
-use crate::replies::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::fields;
@@ -16,6 +15,7 @@ use crate::input::{Input, Names, Parameters};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup};
 use crate::paging::NamesAfter;
+use crate::replies::{Fenced, fenced};
 use crate::user_numbers::known_number;
 use crate::{Api, unexpected};
 

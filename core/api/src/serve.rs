@@ -20,13 +20,13 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::body_drain::UnreadInput;
 use crate::error::ApiError;
 use crate::limits::{
-    BUFFER_BYTES, CONNECTIONS_MAX, EVENTS_WAIT_MAX, SHUTDOWN_GRACE, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT,
-    REQUEST_TIMEOUT, RETRY_AFTER_S, WRITE_TIMEOUT,
+    BUFFER_BYTES, CONNECTIONS_MAX, EVENTS_WAIT_MAX, HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, REQUEST_TIMEOUT,
+    RETRY_AFTER_S, SHUTDOWN_GRACE, WRITE_TIMEOUT,
 };
 use crate::timeout_stream::TimeoutStream;
-use crate::body_drain::UnreadInput;
 use crate::{Cluster, plain_http, router};
 
 /// Serves a port until `stop`, then gives in-flight requests a short grace period.
@@ -61,7 +61,10 @@ async fn accept(
     loop {
         let accepted = async {
             // At the limit, new connections wait in the accept queue. The semaphore is never closed.
-            let slot = Arc::clone(slots).acquire_owned().await.map_err(io::Error::other)?;
+            let slot = Arc::clone(slots)
+                .acquire_owned()
+                .await
+                .map_err(io::Error::other)?;
             Ok::<_, io::Error>((port.accept().await?, slot))
         };
         let accepted = tokio::select! {

@@ -11,10 +11,10 @@ use throng_protocol::placement::Plane;
 use throng_transport::hedge;
 
 use crate::caller::Caller;
+use crate::channel_lookup::{self, channel_for_write};
 use crate::content::body;
 use crate::error::ApiError;
 use crate::fields;
-use crate::channel_lookup::{self, channel_for_write};
 use crate::input::{Input, Names, non_null};
 use crate::limits::SIGNAL_HEDGE_DELAY;
 use crate::user_numbers::{by, number_or_zero};

@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::limits::{LINGER, LINGER_BYTES_MAX};
 use crate::body_drain::UnreadInput;
+use crate::limits::{LINGER, LINGER_BYTES_MAX};
 
 /// Size of the buffer for discarded input.
 const DRAIN_BUFFER_BYTES: usize = 4 * 1024;
@@ -44,7 +44,11 @@ impl<S> TimeoutStream<S> {
     }
 
     /// Clears the timeout on progress, or polls it while blocked.
-    fn poll_timeout<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn poll_timeout<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        written: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.is_blocked = false;
             return written;

@@ -7,15 +7,15 @@ use throng_protocol::cluster::{AccessAnswer, AccessChange, AccessQuestion, MEMBE
 use throng_protocol::ids::{GroupId, UserGroupId, UserId, UserNumber};
 
 use crate::Api;
-use crate::replies::Fenced;
-use crate::caller::Caller;
 use crate::access_requests::{ask, change, is_listed, numbered, page, unexpected_answer};
+use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup};
 use crate::paging::NamesAfter;
+use crate::replies::Fenced;
 use crate::user_numbers::known_number;
 
 /// A user group.

@@ -261,7 +261,10 @@ mod tests {
     async fn the_lower_id_initiates_and_the_higher_one_only_after_a_silence() {
         let (heartbeats, low, high) = (Heartbeats::default(), NodeId(1), NodeId(2));
         assert!(heartbeats.initiates(low, high, PERIOD));
-        assert!(heartbeats.initiates(high, low, PERIOD), "no request has arrived yet");
+        assert!(
+            heartbeats.initiates(high, low, PERIOD),
+            "no request has arrived yet"
+        );
         heartbeats.record_request(low);
         heartbeats.record_request(high);
         assert!(heartbeats.initiates(low, high, PERIOD));

@@ -214,7 +214,11 @@ async fn watch_peers(cluster: &Cluster) {
                 on_claim(cluster, PeerId::Core(*node), *claim);
             }
             if let Some(own) = identity.own() {
-                apply(cluster, own, verdict::evaluate(own, &identity.configured, &claims));
+                apply(
+                    cluster,
+                    own,
+                    verdict::evaluate(own, &identity.configured, &claims),
+                );
             }
         }
         sleep(SURVEY_INTERVAL).await;

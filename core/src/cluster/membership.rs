@@ -31,8 +31,8 @@ use throng_state::command::{Command, MetaCommand};
 use throng_state::{Reply as StateReply, query};
 
 use crate::cluster::Cluster;
-use crate::cluster::map::ClusterState;
 use crate::cluster::leader_placement::evacuate_all;
+use crate::cluster::map::ClusterState;
 use crate::limits::CALL_ATTEMPT_TIMEOUT;
 use crate::raft::Transport as _;
 use crate::refusal::{refused, unexpected};

@@ -86,7 +86,11 @@ impl NodeAddress {
 
     /// Handles a failed dial: switches to the source address if the node is alive and that differs. Returns it at the switch.
     fn on_unreachable(&mut self, tried: Option<SocketAddr>, alive: bool) -> Option<SocketAddr> {
-        let elsewhere = self.sources.last().copied().filter(|source| tried != Some(*source));
+        let elsewhere = self
+            .sources
+            .last()
+            .copied()
+            .filter(|source| tried != Some(*source));
         let found = elsewhere.filter(|_| alive && !self.moved)?;
         self.moved = true;
         Some(found)
@@ -349,7 +353,9 @@ impl Peers {
             Instant::now(),
             tokio::time::timeout(timeout, self.rpc(node, REQUEST_LANE)),
         );
-        let client = connecting.await.map_err(|_| PeerError::Rpc(RpcError::Timeout))??;
+        let client = connecting
+            .await
+            .map_err(|_| PeerError::Rpc(RpcError::Timeout))??;
         send_request(&client, node, request, timeout.saturating_sub(began.elapsed())).await
     }
 }
@@ -451,7 +457,11 @@ mod tests {
         );
         assert_eq!(entry.moved_to(), None);
         assert_eq!(entry.on_unreachable(Some(at(1)), true), Some(at(2)));
-        assert_eq!(entry.on_unreachable(Some(at(1)), true), None, "reported only once");
+        assert_eq!(
+            entry.on_unreachable(Some(at(1)), true),
+            None,
+            "reported only once"
+        );
         entry.sources.push(at(3));
         assert!(!entry.disconnected(at(2)));
         assert_eq!(entry.moved_to(), Some(at(3)));

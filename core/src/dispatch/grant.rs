@@ -26,14 +26,10 @@ pub enum GrantError {
     #[error("the grant's claims cannot be decoded: {0}")]
     Malformed(String),
     #[error("the grant is {age_ms} ms old, and has expired")]
-    Expired {
-        age_ms: u64,
-    },
+    Expired { age_ms: u64 },
     /// The issue time is further ahead than the tolerated clock skew.
     #[error("the grant was issued {ahead_ms} ms in the future")]
-    FromFuture {
-        ahead_ms: u64,
-    },
+    FromFuture { ahead_ms: u64 },
 }
 
 impl GrantError {

@@ -397,7 +397,9 @@ pub(super) async fn grant(
     replica.linearize().await?;
     let standing = replica.read(|view| query::standing(view, app, group, number))?;
     let of = GroupRef { app, group };
-    Ok(Reply::Grant(issue_grant(ctx, &replica, of, user, number, standing)?))
+    Ok(Reply::Grant(issue_grant(
+        ctx, &replica, of, user, number, standing,
+    )?))
 }
 
 /// Seals a grant from a user's standing in a group; refuses a non-member.

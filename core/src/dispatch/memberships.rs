@@ -12,7 +12,7 @@ use throng_state::query::{self, Standing};
 use tokio::task::yield_now;
 
 use super::Context;
-use super::management::{issue_grant, group_unknown};
+use super::management::{group_unknown, issue_grant};
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
 

@@ -16,15 +16,10 @@ pub enum CoreError {
     Config(String),
     /// A listen address is already bound.
     #[error("{address} is in use: another process listens there; stop it or choose another address")]
-    AddressInUse {
-        address: SocketAddr,
-    },
+    AddressInUse { address: SocketAddr },
     /// Binding a listen address failed for another reason.
     #[error("cannot listen on {address}: {reason}")]
-    Listen {
-        address: SocketAddr,
-        reason: String,
-    },
+    Listen { address: SocketAddr, reason: String },
     /// A certificate or key cannot be loaded.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -40,9 +35,7 @@ pub enum CoreError {
     },
     /// Another process holds the lock of the data directory.
     #[error("{path} is locked: another process uses this data directory; stop it first")]
-    Locked {
-        path: PathBuf,
-    },
+    Locked { path: PathBuf },
     /// The data directory has a format that this build does not support.
     #[error(
         "{path} has format {found}, but this build supports up to {known}; run the build that wrote it or a newer one"
@@ -66,21 +59,13 @@ pub enum CoreError {
     },
     /// The disk is full, or a quota is exceeded.
     #[error("the disk of {path} is full; free space and start again")]
-    DiskFull {
-        path: PathBuf,
-    },
+    DiskFull { path: PathBuf },
     /// The store cannot be opened for another reason.
     #[error("the store in {path} cannot be opened: {reason}")]
-    Store {
-        path: PathBuf,
-        reason: String,
-    },
+    Store { path: PathBuf, reason: String },
     /// A shard's replica failed to start.
     #[error("shard {shard} cannot be started: {reason}")]
-    Shard {
-        shard: u32,
-        reason: String,
-    },
+    Shard { shard: u32, reason: String },
 }
 
 impl CoreError {

@@ -153,8 +153,9 @@ impl Listener {
             }
             (NODE_HEARTBEAT_LANE, PeerId::Core(from)) => {
                 let cluster = &self.ctx.cluster;
-                let handler =
-                    |heartbeat: Bytes| std::future::ready(heartbeats::respond(cluster, from, version, &heartbeat));
+                let handler = |heartbeat: Bytes| {
+                    std::future::ready(heartbeats::respond(cluster, from, version, &heartbeat))
+                };
                 let served = serve_rpc(writer, reader, handler, HEARTBEATS_IN_FLIGHT_PER_LANE).await;
                 served.map_err(|error| error.to_string())
             }

@@ -39,9 +39,7 @@ use crate::limits::{
 pub(crate) enum ProposeError {
     /// This replica is not the leader; the request had no effect.
     #[error("another node leads the shard")]
-    NotLeader {
-        leader: Option<NodeId>,
-    },
+    NotLeader { leader: Option<NodeId> },
     /// The entry was appended here, and then overwritten by a new leader's log. It may still be committed through another replica.
     #[error("leadership changed; the command may or may not be committed")]
     Discarded,

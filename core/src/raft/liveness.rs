@@ -84,7 +84,8 @@ impl Liveness {
     pub fn is_silent(&self) -> bool {
         let contact = self.contact.lock();
         let over = |last: Option<Instant>, limit| last.is_none_or(|last| last.elapsed() > limit);
-        over(contact.last_message, self.timing.patience()) || over(contact.last_raft_message, self.timing.election_max)
+        over(contact.last_message, self.timing.patience())
+            || over(contact.last_raft_message, self.timing.election_max)
     }
 }
 

@@ -208,8 +208,11 @@ impl Group {
     /// Completes a change that was interrupted between its two steps.
     async fn leave_joint(&self, target: &Target) -> Result<(), String> {
         let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
-        self.within(self.raft.change_membership(no_change, !target.learners.is_empty()))
-            .await
+        self.within(
+            self.raft
+                .change_membership(no_change, !target.learners.is_empty()),
+        )
+        .await
     }
 
     /// A joint configuration with a dead majority would stop the shard.

@@ -35,10 +35,7 @@ pub enum Effect {
         head: Seq,
     },
     /// A group has a new fence, which the feeds of its channels must deliver.
-    Fenced {
-        app: AppId,
-        group: GroupId,
-    },
+    Fenced { app: AppId, group: GroupId },
     /// The channel lists of some of a group's members are outdated, for example by a change of access.
     Listed {
         app: AppId,

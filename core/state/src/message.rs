@@ -2,7 +2,6 @@
 //! whether an entry is appended runs when the command is applied, so log order alone decides the outcome.
 
 pub(crate) mod access;
-pub(crate) mod mention_history;
 mod admit;
 pub(crate) mod append;
 pub(crate) mod change;
@@ -11,25 +10,26 @@ pub(crate) mod dedupe;
 mod deliver;
 pub(crate) mod erase;
 pub(crate) mod fence;
+pub(crate) mod fence_order;
 pub(crate) mod journal;
 pub(crate) mod last;
-pub(crate) mod shard_clock;
 pub(crate) mod mention;
-pub(crate) mod unread_mentions;
+pub(crate) mod mention_history;
 pub(crate) mod open;
 pub(crate) mod page;
-pub(crate) mod search;
 mod quote;
-pub(crate) mod unread_backfill;
 pub(crate) mod retention;
 pub(crate) mod rights;
 mod roster;
+pub(crate) mod search;
+pub(crate) mod shard_clock;
 pub(crate) mod signal;
 mod sums;
 pub(crate) mod unquote;
 pub(crate) mod unread;
+pub(crate) mod unread_backfill;
+pub(crate) mod unread_mentions;
 pub(crate) mod versions;
-pub(crate) mod fence_order;
 
 use throng_protocol::model::Level;
 

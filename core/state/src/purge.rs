@@ -8,7 +8,7 @@ use crate::effect::Effects;
 use crate::keys::Key;
 use crate::limits::{PURGED_BYTES_MAX, PURGED_LOGS_MAX, PURGED_MAX, PURGED_SCANS_MAX, PURGED_SMALL_MAX};
 use crate::management::membership;
-use crate::message::{At, fence, mention, unread_backfill, unquote};
+use crate::message::{At, fence, mention, unquote, unread_backfill};
 use crate::outcome::Outcome;
 use crate::record::{DoomedRecord, EntryRecord, FenceRecord, Record};
 use crate::{ApplyError, Reply, View, keys};

@@ -11,6 +11,7 @@ mod feed;
 mod forecast;
 mod hidden;
 mod inbox;
+mod list_update;
 mod management;
 mod member_index;
 mod members;
@@ -19,7 +20,6 @@ mod mentions;
 mod message;
 mod meta;
 mod missed;
-mod list_update;
 mod notifications;
 mod outbox;
 mod past_nodes;
@@ -58,6 +58,7 @@ pub use feed::{FeedPosition, FeedStep, feed_step, fence_table, fence_table_since
 pub use forecast::{Forecast, forecast};
 pub use hidden::hidden;
 pub use inbox::{inbox_expiry_ms, inbox_page, inbox_version, inbox_watermarks};
+pub use list_update::{UpdateRange, channel_update, is_fenced_since, losses_since};
 pub use management::{
     Extent, NumberStock, Standing, channel_by_name, channels, channels_on, extent, group_info, groups,
     is_private, members, members_among, number_stock, roles, standing, user_number,
@@ -73,7 +74,6 @@ pub use message::{
 pub(crate) use meta::app_history;
 pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms, placement};
 pub use missed::{MissedBudget, missed};
-pub use list_update::{UpdateRange, channel_update, is_fenced_since, losses_since};
 pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};
 pub use outbox::{
     OutboxStatus, Pending, coalesce, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,

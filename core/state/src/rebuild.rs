@@ -295,7 +295,11 @@ impl Remains {
             keys,
             outboxes: self.outboxes,
             inboxes: self.inboxes,
-            unmanaged: self.on_message_shards.difference(&self.managed).cloned().collect(),
+            unmanaged: self
+                .on_message_shards
+                .difference(&self.managed)
+                .cloned()
+                .collect(),
             created: self.created,
             erasures: self.erasures,
             tokens: self.tokens,

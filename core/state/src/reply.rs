@@ -37,10 +37,7 @@ pub enum Reply {
         first: bool,
     },
     /// To `LeaseNumbers`: the range `start..end`.
-    Leased {
-        start: u64,
-        end: u64,
-    },
+    Leased { start: u64, end: u64 },
     /// To `RegisterUser`.
     User(UserNumber),
     /// To `RegisterUser` and `RegisterUsers`, if the shard has too few free numbers. The proposer must lease and add a range, and retry.

@@ -162,7 +162,9 @@ async fn a_node_on_a_replaced_disk_is_not_ready_and_reports_why() {
     cluster.ready().await;
     cluster.kill(0).await;
     cluster.restore_store(0).await;
-    cluster.until_reports(0, "older than the one that replaced it").await;
+    cluster
+        .until_reports(0, "older than the one that replaced it")
+        .await;
     cluster.kill(0).await;
     cluster.wipe(0).await;
     cluster.start_node(0).await;

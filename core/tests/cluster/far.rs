@@ -101,7 +101,8 @@ async fn distant_nodes_exchange_heartbeats_open_feeds_and_transfer_leadership() 
                 .await
             {
                 Some(Ok(Reply::Leaders(status))) => assert!(
-                    status.nodes
+                    status
+                        .nodes
                         .iter()
                         .all(|node| node.round_trip_ms.is_none_or(|ms| ms >= 200)),
                     "{status:?}"

@@ -57,7 +57,10 @@ async fn leadership_moves_to_the_preferred_node_and_returns_after_its_restart() 
     all_led_by(&cluster, 1).await;
 
     let (before, beats) = (terms(&cluster, 1), cluster.node(1).beats_heard());
-    until("40 heartbeats later", || cluster.node(1).beats_heard() > beats + 40).await;
+    until("40 heartbeats later", || {
+        cluster.node(1).beats_heard() > beats + 40
+    })
+    .await;
     assert_eq!(terms(&cluster, 1), before, "no shard has changed hands");
     let grant = edge.grant("town", "ann", ann).await.unwrap();
     edge.append(&hall, &grant, 1, "before").await.unwrap();

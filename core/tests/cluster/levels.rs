@@ -109,7 +109,10 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
     }
     let tool = cluster.peer_speaking(PeerId::Admin, versions);
     let answer = tool.ask(&Request::Node(NodeRequest::Status)).await;
-    assert!(matches!(answer, Ok(Reply::Status(_))), "scripts go on: {answer:?}");
+    assert!(
+        matches!(answer, Ok(Reply::Status(_))),
+        "scripts go on: {answer:?}"
+    );
     let (_writer, mut backup) = tool.lane(0, BACKUP_LANE).await;
     let event = decode(&backup.next().await.unwrap().unwrap()).unwrap();
     assert!(

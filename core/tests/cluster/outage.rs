@@ -7,7 +7,7 @@ use throng_protocol::ids::{ChannelId, NodeId, ShardId};
 use tokio::time::{Duration, timeout};
 
 use crate::support::{
-    TIMEOUT, SESSION, TestCluster, http, join, kick, message_of, metric, new_channel, quick_failover,
+    SESSION, TIMEOUT, TestCluster, http, join, kick, message_of, metric, new_channel, quick_failover,
     until_async,
 };
 

@@ -94,7 +94,9 @@ async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
     // The second time, all of them have restarted.
     for _ in 0..2 {
         cluster.start_node(2).await;
-        cluster.until_reports(2, "`throng ctl recover` on core node 3").await;
+        cluster
+            .until_reports(2, "`throng ctl recover` on core node 3")
+            .await;
         for index in [0, 1] {
             let node = cluster.node(index);
             until("a stale node halts", || reports(node, "went back in time")).await;

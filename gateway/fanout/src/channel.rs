@@ -26,11 +26,11 @@ use throng_protocol::model::{DeliveryPolicy, Fence};
 
 use crate::LINGER_MS;
 use crate::copies::Copies;
-use crate::partition::{Partitions, Seat, WorkerNumber};
 use crate::effect::Effect;
 use crate::fences::{Fences, GrantCheck, Rights};
 use crate::frames;
 use crate::pacer::{Pacer, Source};
+use crate::partition::{Partitions, Seat, WorkerNumber};
 use crate::policy::Mode;
 use crate::ring::{Revision, Ring, RingLimits};
 use crate::subscriber::{Backlog, Lag, Subscriber};
@@ -474,10 +474,12 @@ impl ChannelFanout {
         let head = self.open.as_ref().map_or(Seq(0), |open| open.ring.head());
         let partition = self.partitions.partition_mut(worker);
         let pacer = &self.pacer;
-        partition.is_some_and(|partition| match self.open.as_ref().filter(|_| pacer.is_active()) {
-            Some(open) => partition.step(|subscriber| pacer.is_due(&open.ring, subscriber), each),
-            None => partition.step(|subscriber| subscriber.is_due(head), each),
-        })
+        partition.is_some_and(
+            |partition| match self.open.as_ref().filter(|_| pacer.is_active()) {
+                Some(open) => partition.step(|subscriber| pacer.is_due(&open.ring, subscriber), each),
+                None => partition.step(|subscriber| subscriber.is_due(head), each),
+            },
+        )
     }
 
     /// Takes a session's next frames, up to about `budget` bytes. `copies` belongs to the session's worker.

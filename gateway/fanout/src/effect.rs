@@ -9,13 +9,9 @@ use crate::partition::{Seat, WorkerNumber};
 pub enum Effect {
     /// Sessions of a worker have something to take, so it must start a round with [`crate::ChannelFanout::step`].
     /// Not emitted again for that worker until the round is over.
-    News {
-        worker: WorkerNumber,
-    },
+    News { worker: WorkerNumber },
     /// One session has something to take.
-    Wake {
-        seat: Seat,
-    },
+    Wake { seat: Seat },
     /// Open a feed that continues after a position. The default position means the log's head.
     Follow {
         /// The last entry that the edge already has.

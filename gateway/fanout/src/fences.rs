@@ -267,7 +267,11 @@ mod tests {
             fences.record(Seq(version * 10), fence(version, number, FenceKind::Kick));
         }
         assert_eq!((fences.floor, fences.users.len()), (3, 2));
-        assert_eq!(fences.check_grant(rights(9, 2, 0)), GrantCheck::Stale, "the floor applies to every user");
+        assert_eq!(
+            fences.check_grant(rights(9, 2, 0)),
+            GrantCheck::Stale,
+            "the floor applies to every user"
+        );
         assert_eq!(fences.check_grant(rights(9, 3, 0)), GrantCheck::Valid(Seq(0)));
         assert_eq!(
             fences.check_grant(rights(1, 4, 3)),
@@ -294,7 +298,10 @@ mod tests {
             fenced: vec![old(4, 12)],
         };
         assert_eq!(fences.take(&behind), vec![]);
-        assert_eq!((fences.known_version(), fences.check_grant(rights(1, 6, 0))), (7, GrantCheck::Stale));
+        assert_eq!(
+            (fences.known_version(), fences.check_grant(rights(1, 6, 0))),
+            (7, GrantCheck::Stale)
+        );
         let ahead = FenceTable {
             oldest: Seq(1),
             private: false,

@@ -16,11 +16,11 @@
 mod audience;
 mod channel;
 mod copies;
-mod partition;
 mod effect;
 mod fences;
 mod frames;
 mod pacer;
+mod partition;
 mod policy;
 mod ring;
 mod signal;
@@ -30,11 +30,11 @@ mod subscription;
 pub use audience::{AudienceFanout, ViewerReports};
 pub use channel::ChannelFanout;
 pub use copies::Copies;
-pub use partition::{Seat, WorkerNumber};
 pub use effect::Effect;
 pub use fences::{FENCES_MAX, Rights};
 pub use frames::{client_entry, empty};
 pub use pacer::Deliveries;
+pub use partition::{Seat, WorkerNumber};
 pub use policy::{COALESCE_INTERVAL_MS, COALESCE_RATE, COALESCE_SUBSCRIBERS, Mode, NOTICE_INTERVAL_MS};
 pub use ring::{RING_BYTES_MAX, RING_FRAMES_MAX, Ring, RingLimits};
 pub use signal::{

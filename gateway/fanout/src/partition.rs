@@ -120,7 +120,9 @@ impl Partitions {
     }
 
     pub fn get_mut(&mut self, seat: Seat) -> Option<&mut Subscriber> {
-        self.partition_mut(seat.worker)?.subscribers.get_mut(&seat.session)
+        self.partition_mut(seat.worker)?
+            .subscribers
+            .get_mut(&seat.session)
     }
 
     fn partition(&self, worker: WorkerNumber) -> Option<&Partition> {
@@ -174,7 +176,8 @@ impl Partitions {
         mut each: impl FnMut(SessionId),
     ) -> Option<SessionId> {
         let mut visited = 0;
-        for (scanned, (&session, subscriber)) in self.partition(worker)?.subscribers.range(from..).enumerate() {
+        for (scanned, (&session, subscriber)) in self.partition(worker)?.subscribers.range(from..).enumerate()
+        {
             if scanned == SCAN_MAX || visited == most {
                 return Some(session);
             }
@@ -187,7 +190,9 @@ impl Partitions {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Subscriber> {
-        self.partitions.iter().flat_map(|partition| partition.subscribers.values())
+        self.partitions
+            .iter()
+            .flat_map(|partition| partition.subscribers.values())
     }
 
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (Seat, &mut Subscriber)> {

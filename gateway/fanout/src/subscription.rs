@@ -5,8 +5,8 @@ use smallvec::SmallVec;
 use throng_protocol::ids::{Epoch, Position, Seq, Ts};
 use throng_protocol::message::{RequestId, Start};
 
-use crate::partition::Seat;
 use crate::fences::Rights;
+use crate::partition::Seat;
 
 /// Where a new subscription's deliveries begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

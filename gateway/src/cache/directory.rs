@@ -20,8 +20,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Cache, Coalesce};
 use crate::limits::{
-    CACHED_MIN, CACHED_PER_CONNECTION, CHANNEL_NAMES_MAX, EARLY_LOOK_UPS_MAX, CHANNEL_REFRESH_RETRY, FALLBACK_WAIT,
-    USER_READS_MAX,
+    CACHED_MIN, CACHED_PER_CONNECTION, CHANNEL_NAMES_MAX, CHANNEL_REFRESH_RETRY, EARLY_LOOK_UPS_MAX,
+    FALLBACK_WAIT, USER_READS_MAX,
 };
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream};
@@ -303,7 +303,10 @@ impl Directory {
         {
             return Ok(held);
         }
-        match self.ask_channel(key.clone(), |_| true, by.at_most(FALLBACK_WAIT)).await {
+        match self
+            .ask_channel(key.clone(), |_| true, by.at_most(FALLBACK_WAIT))
+            .await
+        {
             Err(refused) if refused.code.class() == Class::Retryable => {
                 // Skip further refreshes for `CHANNEL_REFRESH_RETRY`.
                 let unanswered = Some(Instant::now());

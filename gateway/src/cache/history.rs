@@ -29,8 +29,8 @@ pub use store::PageStore;
 
 use super::{Cache, Coalesce};
 use crate::limits::{
-    CATCH_UP_QUEUE, CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_TTL, PAGE_CORE_READ, PAGE_ENDS_MAX,
-    PAGE_FILL_QUEUE, PAGE_VOLATILE_TTL, PAGE_ROUNDS_MAX, PAGE_FILL_WAIT_MAX, PAGE_BLOCKS_TRACKED_MAX,
+    CATCH_UP_QUEUE, CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_TTL, PAGE_BLOCKS_TRACKED_MAX,
+    PAGE_CORE_READ, PAGE_ENDS_MAX, PAGE_FILL_QUEUE, PAGE_FILL_WAIT_MAX, PAGE_ROUNDS_MAX, PAGE_VOLATILE_TTL,
 };
 use crate::metrics::Metrics;
 use crate::refused::Refused;
@@ -194,7 +194,12 @@ impl HistoryCache {
             beside: Vec::new(),
         };
         for unit in self.near(info.number, ask).into_iter().flatten() {
-            asked.add(store.get_in_memory(&unit).iter().flat_map(|kept| kept.depends_on()));
+            asked.add(
+                store
+                    .get_in_memory(&unit)
+                    .iter()
+                    .flat_map(|kept| kept.depends_on()),
+            );
         }
         let until = by.at() - PAGE_CORE_READ;
         for round in 0..PAGE_ROUNDS_MAX {

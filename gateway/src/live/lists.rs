@@ -36,7 +36,7 @@ pub(crate) use cause::Cause;
 use follower::Follower;
 pub(crate) use outage::Outage;
 use recovery::Recovery;
-pub(crate) use watch::{ListAttempt, Revocation, Notification, Watch};
+pub(crate) use watch::{ListAttempt, Notification, Revocation, Watch};
 
 use crate::upstream::Upstream;
 

@@ -54,7 +54,9 @@ impl Requests {
         let joined = self.group_command(id, &group, &request).await;
         // A cached grant may belong to an earlier membership.
         let Identity { app, number, .. } = &self.member.who;
-        self.context.directory.mark_grant_for_renewal(app, &group, *number);
+        self.context
+            .directory
+            .mark_grant_for_renewal(app, &group, *number);
         joined
     }
 

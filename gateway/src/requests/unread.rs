@@ -30,7 +30,8 @@ impl Requests {
     pub(super) async fn mark_read(&self, mark: MarkRead) -> Result<Answer, Refused> {
         let by = Deadline::start();
         let (mut granted, info) = self.readable(&mark.group, &mark.channel, by).await?;
-        self.check_position(&info, mark.read.position, &mut granted, by).await?;
+        self.check_position(&info, mark.read.position, &mut granted, by)
+            .await?;
         let who = &self.member.who;
         if mark.back && !self.context.directory.is_down(&who.app, &mark.group) {
             Box::pin(self.refuse_history_mark(&mark, by)).await?;

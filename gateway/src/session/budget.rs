@@ -139,7 +139,10 @@ mod tests {
         let mut budget = Budget::default();
         let pings = (0..CONTROL_FRAMES_RATE.burst).map(|_| budget.frame(0, 20)).max();
         assert_eq!(pings, Some(0));
-        assert_eq!(budget.frame(0, 20), 1_000 / u64::from(CONTROL_FRAMES_RATE.per_second));
+        assert_eq!(
+            budget.frame(0, 20),
+            1_000 / u64::from(CONTROL_FRAMES_RATE.per_second)
+        );
         assert!(budget.frame(0, 100) > 0, "an unknown type is charged like a ping");
         assert_eq!(budget.frame(0, 10), 0, "sends go on");
         let channel = ChannelNumber(1);

@@ -62,6 +62,9 @@ mod tests {
             Duration::from_secs(4),
             "they need time to leave"
         );
-        assert!(spread(10, 8) < Duration::from_millis(1), "a few clients are notified at once");
+        assert!(
+            spread(10, 8) < Duration::from_millis(1),
+            "a few clients are notified at once"
+        );
     }
 }

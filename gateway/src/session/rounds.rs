@@ -212,7 +212,11 @@ impl Step {
     }
 
     /// Sends a signal to its next recipients. Returns it if any remain.
-    fn deliver_signal(&mut self, worker: WorkerNumber, passing: PendingSignal<Recipients>) -> Option<PendingSignal<Recipients>> {
+    fn deliver_signal(
+        &mut self,
+        worker: WorkerNumber,
+        passing: PendingSignal<Recipients>,
+    ) -> Option<PendingSignal<Recipients>> {
         let PendingSignal { to, signal, .. } = passing;
         let left = match to {
             Recipients::Of(channel, from) => {

@@ -41,7 +41,11 @@ impl Upstream {
     async fn ahead_of(&self, clock: Clock, node: NodeId) -> Option<i64> {
         let (asked_ms, asked) = (clock.resampled().now_ms(), Instant::now());
         let Ok(Reply::Clock(theirs_ms)) = self
-            .ask(node, &Request::Node(NodeRequest::Clock), asked + LEADER_POLL_TIMEOUT)
+            .ask(
+                node,
+                &Request::Node(NodeRequest::Clock),
+                asked + LEADER_POLL_TIMEOUT,
+            )
             .await
         else {
             return None;

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Upstream;
-use crate::limits::{PROBE_INTERVAL, PROBES_MAX, LEADER_POLL_TIMEOUT, RENEW_FROM};
+use crate::limits::{LEADER_POLL_TIMEOUT, PROBE_INTERVAL, PROBES_MAX, RENEW_FROM};
 
 /// The nodes that are being probed, because a reply was late.
 #[derive(Debug, Default)]

@@ -24,7 +24,8 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{AttemptError, Upstream};
 use crate::limits::{
-    ELECTION_GRACE, LEADER_POLL_TIMEOUT, LEADER_POLL_INTERVAL, LEADER_POLL_INTERVAL_FAST, LEADER_REPORT_TTL, CORE_SILENCE_TIMEOUT,
+    CORE_SILENCE_TIMEOUT, ELECTION_GRACE, LEADER_POLL_INTERVAL, LEADER_POLL_INTERVAL_FAST,
+    LEADER_POLL_TIMEOUT, LEADER_REPORT_TTL,
 };
 
 /// Nodes and shards named in one line; the rest are counted.
@@ -134,7 +135,8 @@ impl NodeReports {
     fn all_silent(&self, nodes: &[NodeId], wait: Duration, now: Instant) -> bool {
         let is_silent = |node: &NodeId| {
             let last_seen = self.last_seen.get(node);
-            last_seen.is_none_or(|last_seen| now.duration_since(last_seen.at) > wait + last_seen.round_trip * 2)
+            last_seen
+                .is_none_or(|last_seen| now.duration_since(last_seen.at) > wait + last_seen.round_trip * 2)
         };
         nodes.iter().all(is_silent)
     }
@@ -150,7 +152,8 @@ impl NodeReports {
 
     /// When the silence ended, if that was within [`LEADER_REPORT_TTL`].
     fn back(&self, now: Instant) -> Option<Instant> {
-        self.back.filter(|back| now.duration_since(*back) <= LEADER_REPORT_TTL)
+        self.back
+            .filter(|back| now.duration_since(*back) <= LEADER_REPORT_TTL)
     }
 
     /// Whether the core is lost, as opposed to lacking leaders that an election may still replace.
@@ -394,7 +397,10 @@ impl Upstream {
     /// Whether a node has answered lately.
     pub(super) fn is_reached(&self, node: NodeId) -> bool {
         let reports = self.reach.reports.lock();
-        reports.nodes.get(&node).is_some_and(|at| at.elapsed() <= LEADER_REPORT_TTL)
+        reports
+            .nodes
+            .get(&node)
+            .is_some_and(|at| at.elapsed() <= LEADER_REPORT_TTL)
     }
 
     /// The core nodes of the map, or those of the configuration while there is none.
@@ -554,7 +560,9 @@ mod tests {
             for node in 1..=3 {
                 reports.take(NodeId(node), &leads(&map, &[]), at(ms));
             }
-            let serves = reports.lack(Some(&map), &[], at(ms)).is_none_or(|lack| lack.serves);
+            let serves = reports
+                .lack(Some(&map), &[], at(ms))
+                .is_none_or(|lack| lack.serves);
             (serves, reports.is_lost(Some(&map), &[], at(ms)))
         };
         assert_eq!(after(2_900), (true, false));
@@ -570,7 +578,8 @@ mod tests {
         let lack = |places: &[usize]| {
             let mut reports = NodeReports::default();
             reports.take(NodeId(1), &leads(&map, places), now);
-            reports.lack(Some(&map), &[], now)
+            reports
+                .lack(Some(&map), &[], now)
                 .map(|lack| (lack.serves, lack.shards))
         };
         assert_eq!(lack(&[0, 1, 2, 3]), None);
@@ -625,7 +634,11 @@ mod tests {
         let mut reports = NodeReports::default();
         reports.take(NodeId(1), &Err(Refusal::NoAccess), now);
         assert_eq!(reports.lack(Some(&map), &[], now), None);
-        assert!(reports.lack(Some(&map), &[], now + LEADER_REPORT_TTL * 2).is_some());
+        assert!(
+            reports
+                .lack(Some(&map), &[], now + LEADER_REPORT_TTL * 2)
+                .is_some()
+        );
     }
 
     #[tokio::test]

@@ -28,7 +28,10 @@ impl Silences {
     /// Records a missing reply that became late at `late`. Returns whether the node is silent: it is not if it has answered
     /// another request since.
     pub fn missed(&mut self, node: NodeId, late: Instant) -> bool {
-        let silent = self.last_reply.get(&node).is_none_or(|last_reply| *last_reply < late);
+        let silent = self
+            .last_reply
+            .get(&node)
+            .is_none_or(|last_reply| *last_reply < late);
         if silent {
             self.silent.insert(node, Instant::now());
         }

@@ -186,10 +186,7 @@ async fn messages_of_an_inaccessible_channel_are_no_permission_holes() {
         assert_eq!(holes, [(Seq(1), 4), (Seq(3), 4)]);
         answers.push(message::Page { request: 0, ..page });
     }
-    assert_eq!(
-        answers[0], answers[1],
-        "the channel's existence is not revealed"
-    );
+    assert_eq!(answers[0], answers[1], "the channel's existence is not revealed");
 }
 
 #[tokio::test]
@@ -300,7 +297,11 @@ async fn making_a_channel_private_ends_all_subscriptions_and_only_listed_users_r
     for client in [&mut ann, &mut bob] {
         let (ended, seqs) = client.take_to_end().await;
         assert_eq!(ended.position, at(20));
-        assert_eq!(ended.code, Code::Unavailable.number(), "the client must resubscribe");
+        assert_eq!(
+            ended.code,
+            Code::Unavailable.number(),
+            "the client must resubscribe"
+        );
         assert_eq!(seqs, (1..=20).collect::<Vec<_>>());
     }
     ann.subscribe(1, Some(20)).await;

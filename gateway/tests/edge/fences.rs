@@ -54,7 +54,11 @@ async fn kicking_or_muting_an_unknown_user_is_refused_and_assigns_no_number() {
     let mut bob = Client::open(&edge, "bob").await;
     assert_eq!(code(&kick(&mut ann, "bbo").await), 302);
     assert_eq!(code(&mute(&mut ann, "bbo", DONE).await), 302);
-    assert_eq!(code(&kick(&mut bob, "bbo").await), 303, "bob lacks the permission");
+    assert_eq!(
+        code(&kick(&mut bob, "bbo").await),
+        303,
+        "bob lacks the permission"
+    );
     assert_eq!(edge.core.known(&user("bbo")), None);
     assert!(edge.core.known(&user("bob")).is_some());
 }

@@ -95,7 +95,11 @@ async fn an_edge_reports_its_region_and_its_link_to_each_core_node() {
     let _ann = Client::open(&edge, "ann").await;
     let mut place = edge.core.presence.place.subscribe();
     let reported = timeout(wait_max(), place.wait_for(Option::is_some)).await;
-    let reported = reported.expect("the edge reports its location").unwrap().clone().unwrap();
+    let reported = reported
+        .expect("the edge reports its location")
+        .unwrap()
+        .clone()
+        .unwrap();
     assert_eq!(reported.region.map(String::from).as_deref(), Some("europe"));
     assert_eq!(reported.address, Some(edge.addr.to_string()));
     let metrics = edge.metrics().await;

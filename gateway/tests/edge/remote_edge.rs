@@ -78,7 +78,10 @@ async fn expect_recovery_after(away: Duration) {
     signal_until_received(&mut ann, "bob", &bob).await;
     let signalled = back.elapsed();
     println!("after {away:?}: sent {sent:?}, delivered {delivered:?}, signalled {signalled:?}");
-    assert!(sent <= BACK + SPARE, "a send is acknowledged {sent:?} after the return");
+    assert!(
+        sent <= BACK + SPARE,
+        "a send is acknowledged {sent:?} after the return"
+    );
     assert!(
         delivered <= BACK + SPARE,
         "it is delivered {delivered:?} after the return"

@@ -100,7 +100,10 @@ async fn reloaded_settings_apply_immediately() {
     let (cores, edges) = (|| edge.config.cores.clone(), || vec!["new:7443".to_owned()]);
     assert!(gateway.reconfigure(&limits(0), cores(), edges(), &[]).is_err());
     assert!(gateway.reconfigure(&limits(9), vec![], edges(), &[]).is_err());
-    assert!(can_connect(&edge, &edge.ca).await, "invalid settings are not applied");
+    assert!(
+        can_connect(&edge, &edge.ca).await,
+        "invalid settings are not applied"
+    );
     gateway.reconfigure(&limits(1), cores(), edges(), &[]).unwrap();
     assert!(!can_connect(&edge, &edge.ca).await, "ann is the one client");
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(9)));

@@ -39,7 +39,8 @@ impl Client {
     /// Sends the three requests with which a client opens a channel.
     async fn ask_for_channel(&mut self) {
         let request = self.next_request();
-        self.write_frame(frames::subscribe(request, 1, Position::default())).await;
+        self.write_frame(frames::subscribe(request, 1, Position::default()))
+            .await;
         self.ask_for_page().await;
         let request = self.next_request();
         self.write_frame(ReadHidden {

@@ -151,7 +151,10 @@ async fn an_edge_whose_known_core_nodes_are_gone_falls_back_to_the_configured_on
     *edge.core.map.lock() = next;
     let begun = Instant::now();
     while !matches!(ann.send(1, 1, "x").await, Message::Ack(_)) {
-        assert!(begun.elapsed() < Duration::from_secs(30), "the edge does not recover");
+        assert!(
+            begun.elapsed() < Duration::from_secs(30),
+            "the edge does not recover"
+        );
     }
 }
 

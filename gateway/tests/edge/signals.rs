@@ -130,7 +130,10 @@ async fn a_client_without_datagrams_receives_signals_on_the_volatile_lane() {
     for content_type in ["typing", "typing still"] {
         ann.signal(Some(HALL), &[], content_type).await;
         let (kind, received) = bob.signalled().await;
-        assert_eq!((kind, &received.content_type[..]), (STREAM_VOLATILE, content_type));
+        assert_eq!(
+            (kind, &received.content_type[..]),
+            (STREAM_VOLATILE, content_type)
+        );
         assert_eq!(received.channel, Some(channel(HALL)));
     }
 }

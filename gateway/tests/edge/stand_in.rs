@@ -425,7 +425,11 @@ impl State {
     }
 
     /// The feed events for the `followed` channels from the signals after the cursor, which it advances.
-    fn signals_to(&self, followed: &BTreeMap<ChannelNumber, FeedCursor>, cursor: &mut usize) -> Vec<FeedEvent> {
+    fn signals_to(
+        &self,
+        followed: &BTreeMap<ChannelNumber, FeedCursor>,
+        cursor: &mut usize,
+    ) -> Vec<FeedEvent> {
         let signals = self.signals.lock();
         let new = signals.iter().skip(std::mem::replace(cursor, signals.len()));
         let event = |(channel, signal): &(Option<ChannelNumber>, FedSignal)| {

@@ -53,10 +53,7 @@ impl Client {
         .await;
         match self.recv_frame().await {
             Message::Unread(unread) => {
-                let row = unread
-                    .channels
-                    .iter()
-                    .find(|row| row.channel == channel(number));
+                let row = unread.channels.iter().find(|row| row.channel == channel(number));
                 row.map(|row| row.unread)
             }
             other => panic!("expected counts, got {other:?}"),

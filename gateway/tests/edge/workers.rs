@@ -64,7 +64,11 @@ async fn clients_of_all_workers_receive_every_entry_once_across_migrations() {
         last += CLIENTS;
     }
     let metrics = edge.metrics().await;
-    assert_eq!(connections(&metrics), of_each, "no connection has changed its worker");
+    assert_eq!(
+        connections(&metrics),
+        of_each,
+        "no connection has changed its worker"
+    );
     assert!(handed(&metrics, "handed") > 0);
     assert_eq!(handed(&metrics, "lost"), 0);
     assert_eq!(

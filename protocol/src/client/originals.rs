@@ -265,7 +265,11 @@ mod tests {
         originals.read(&wanted, &[message(5, 9)]);
         assert_eq!(seqs(&originals), [] as [u64; 0]);
         originals.follow(OWN, &[changed(4, 5, 9)]);
-        assert_eq!(seqs(&originals), [] as [u64; 0], "the fetched copy includes that change");
+        assert_eq!(
+            seqs(&originals),
+            [] as [u64; 0],
+            "the fetched copy includes that change"
+        );
         originals.follow(OWN, &[changed(5, 5, 12)]);
         assert_eq!(seqs(&originals), [5]);
         originals.read(&wanted, &[message(5, 12)]);

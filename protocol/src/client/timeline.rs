@@ -343,7 +343,10 @@ fn apply(held: &mut Entry, change: &Entry) {
     }
     if change.kind == EntryKind::Modify.number() {
         held.body = change.body.clone();
-        let mentions = change.qualities.as_deref().map(|options| options.mentions.clone());
+        let mentions = change
+            .qualities
+            .as_deref()
+            .map(|options| options.mentions.clone());
         let mut qualities = held.qualities.take().map(|held| *held).unwrap_or_default();
         qualities.mentions = mentions.unwrap_or_default();
         held.qualities = qualities.boxed();

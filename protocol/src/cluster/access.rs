@@ -18,9 +18,7 @@ pub const MEMBER_USER_GROUPS_MAX: usize = 50;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessQuestion {
     /// A channel's access list, without its individual members.
-    List {
-        channel: ChannelId,
-    },
+    List { channel: ChannelId },
     /// A page of the individual members on a channel's access list, by ascending user number.
     Listed {
         channel: ChannelId,
@@ -40,9 +38,7 @@ pub enum AccessQuestion {
         limit: u32,
     },
     /// One channel's [`ListedChannel`].
-    Channel {
-        channel: ChannelId,
-    },
+    Channel { channel: ChannelId },
 }
 
 /// The answer to an [`AccessQuestion`].

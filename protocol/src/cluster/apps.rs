@@ -23,10 +23,7 @@ pub enum AppsRequest {
         after: Option<AppId>,
     },
     /// Changes an app. Idempotent; admin only.
-    Change {
-        app: AppId,
-        change: AppChange,
-    },
+    Change { app: AppId, change: AppChange },
 }
 
 /// One atomic change of an app. It is stored in the Raft log, so the order of variants and fields is fixed.

@@ -40,10 +40,7 @@ pub enum ErasureRequest {
         messages: bool,
     },
     /// The last erasure under a name, at the meta shard. Linearizable; not from edges.
-    Status {
-        app: AppId,
-        user: UserId,
-    },
+    Status { app: AppId, user: UserId },
     /// A page of notices, from any replica of the meta shard.
     Notices {
         /// The position of the last notice that the edge has; 0 for none.
@@ -57,9 +54,7 @@ pub enum ErasureRequest {
     },
     /// Answered with `Step(None)` by the leader of a shard, unless it holds its log for a replica that is being refilled, or a
     /// backup is being gathered. Core nodes only.
-    LogReleased {
-        shard: ShardId,
-    },
+    LogReleased { shard: ShardId },
 }
 
 /// The reply to an [`ErasureRequest`].

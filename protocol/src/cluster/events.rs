@@ -196,10 +196,7 @@ pub enum EventsRequest {
     /// To the receiving node: the active webhooks on the shards that it leads.
     ActiveWebhooks,
     /// Whether a shard's leader records an app's events.
-    IsRecording {
-        shard: ShardId,
-        app: AppId,
-    },
+    IsRecording { shard: ShardId, app: AppId },
     /// A page of an app's events. Answered with `Page`, `Expired` or `Ahead`.
     Read {
         shard: ShardId,

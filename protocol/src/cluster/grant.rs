@@ -60,8 +60,5 @@ pub enum By {
     /// A member, proven by a grant.
     Member(Grant),
     /// The app's back end. Not accepted from edges.
-    App {
-        app: AppId,
-        group: GroupId,
-    },
+    App { app: AppId, group: GroupId },
 }

@@ -168,8 +168,8 @@ impl Cursor {
             None => postcard::to_stdvec(&(VERSION, &self.sources)),
             Some(incarnation) => postcard::to_stdvec(&(RECOVERED_VERSION, incarnation, &self.sources)),
         };
-        let bytes = bytes
-            .expect("invariant: a cursor holds no sequences of unknown length, and the buffer grows");
+        let bytes =
+            bytes.expect("invariant: a cursor holds no sequences of unknown length, and the buffer grows");
         let mut text = String::with_capacity(2 * bytes.len());
         for byte in bytes {
             // Writing to a string does not fail.

@@ -113,18 +113,14 @@ impl DeviceReads {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PresenceRequest {
     /// Selects the lane's session shard. It must be the first request, and occurs only once.
-    Open {
-        shard: ShardId,
-    },
+    Open { shard: ShardId },
     /// These users of the shard now have sessions on this edge.
     Online {
         /// Added to the users reported earlier.
         users: Vec<UserNumber>,
     },
     /// These users no longer have a session on this edge.
-    Offline {
-        users: Vec<UserNumber>,
-    },
+    Offline { users: Vec<UserNumber> },
     /// The edge's location. Only to nodes that speak [`EDGE_PLACE_SINCE`].
     At(EdgePlace),
     /// Read positions reported here, for the users' devices on other edges. Only to nodes that speak [`EDGE_PLACE_SINCE`].

@@ -187,14 +187,9 @@ pub enum ProfileRequest {
         after: u64,
     },
     /// An app's settings. Not from edges.
-    Settings {
-        app: AppId,
-    },
+    Settings { app: AppId },
     /// Updates an app's settings. Answered with `Settings`; not from edges.
-    SetSettings {
-        app: AppId,
-        update: AppSettingsUpdate,
-    },
+    SetSettings { app: AppId, update: AppSettingsUpdate },
 }
 
 impl ProfileRequest {

@@ -81,10 +81,7 @@ pub enum Reply {
         expected: u64,
     },
     /// Reply to `LeaseNumbers`: the range `start..end`.
-    Leased {
-        start: u64,
-        end: u64,
-    },
+    Leased { start: u64, end: u64 },
     /// Reply to `Clock`: Unix milliseconds.
     Clock(u64),
     /// To a [`FenceRequest`](super::FenceRequest) other than `Remove`.

@@ -41,10 +41,7 @@ pub enum Request {
         request: ChannelRequest,
     },
     /// To the leader of the given shard.
-    Shard {
-        shard: ShardId,
-        request: ShardRequest,
-    },
+    Shard { shard: ShardId, request: ShardRequest },
     /// To the shard that holds a user's directory entry or session state.
     User(UserRequest),
     /// To the receiving node itself.
@@ -71,9 +68,7 @@ pub enum MetaRequest {
     /// Reads the cluster map. Any node answers from its local copy.
     Map,
     /// An app's token keys, from the leader; older releases answer from any replica.
-    App {
-        app: AppId,
-    },
+    App { app: AppId },
     /// Registers an app or replaces its keys. Admin only.
     PutApp {
         app: AppId,
@@ -94,9 +89,7 @@ pub enum MetaRequest {
         kid: String,
     },
     /// Reads an app's Server API keys. Linearizable; not from edges.
-    ApiKeys {
-        app: AppId,
-    },
+    ApiKeys { app: AppId },
     /// Lists or changes apps, or polls their token keys.
     Apps(super::AppsRequest),
 }
@@ -125,23 +118,13 @@ pub enum GroupRequest {
         private: bool,
     },
     /// Joins a group. Idempotent.
-    Join {
-        user: UserId,
-        number: UserNumber,
-    },
+    Join { user: UserId, number: UserNumber },
     /// Leaves a group. Idempotent.
-    Leave {
-        number: UserNumber,
-    },
+    Leave { number: UserNumber },
     /// Issues a grant for a member.
-    Grant {
-        user: UserId,
-        number: UserNumber,
-    },
+    Grant { user: UserId, number: UserNumber },
     /// Resolves a channel by name. Linearizable.
-    Channel {
-        channel: ChannelId,
-    },
+    Channel { channel: ChannelId },
     /// Reads the [`GroupInfo`](super::GroupInfo). Linearizable; not from edges.
     Info,
     /// A page of the group's members, by ascending user number. Linearizable; not from edges.
@@ -171,9 +154,7 @@ pub enum GroupRequest {
         user: Option<UserId>,
     },
     /// Queries the group's access lists and user groups. Linearizable; not from edges.
-    ReadAccess {
-        question: AccessQuestion,
-    },
+    ReadAccess { question: AccessQuestion },
     /// Filters channels down to those that a member can access. Linearizable.
     Accessible {
         number: UserNumber,
@@ -286,9 +267,7 @@ pub enum FenceRequest {
         permissions: Permissions,
     },
     /// Removes a role. Not from edges.
-    RemoveRole {
-        role: RoleId,
-    },
+    RemoveRole { role: RoleId },
     /// Replaces a member's roles. Not from edges.
     AssignRoles {
         user: UserId,
@@ -502,9 +481,7 @@ pub enum ShardRequest {
         until: u64,
     },
     /// Makes a session shard notify these users' devices that their channel lists have changed. Not from edges.
-    Listed {
-        users: Vec<UserNumber>,
-    },
+    Listed { users: Vec<UserNumber> },
     /// Revalidates cached history pages on one message shard and authorizes their readers, confirmed by a quorum. Answered with `Pages`.
     Pages {
         /// At most [`PAGE_READERS_MAX`](super::PAGE_READERS_MAX) readers in total.
@@ -559,15 +536,9 @@ impl ShardRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserRequest {
     /// Returns a user's number, and issues one on the first call.
-    Number {
-        app: AppId,
-        user: UserId,
-    },
+    Number { app: AppId, user: UserId },
     /// Looks up a user's number without issuing one. Linearizable.
-    KnownNumber {
-        app: AppId,
-        user: UserId,
-    },
+    KnownNumber { app: AppId, user: UserId },
     /// Hides messages of a channel for one user, on the user's session shard. The sender has verified that the user may read the channel
     /// and that the messages exist. Idempotent.
     Hide {

@@ -17,9 +17,7 @@ pub enum UpgradeRequest {
     /// The node's release, data format and known edges. Core nodes only.
     Look,
     /// Prepares the node for a cluster version: it may then store that version's data, and rejects older nodes. Core nodes only.
-    Hold {
-        level: u16,
-    },
+    Hold { level: u16 },
     /// Lists the releases of all nodes, and the nodes that block an upgrade. Admin only.
     Survey {
         /// Edges that do not block the upgrade if they are unreachable.

@@ -241,10 +241,7 @@ mod tests {
         assert!(!none.shrink_to(&none) && !bodies(10).shrink_to(&bodies(11)));
         assert!(!none.shrink_to(&none.whole()));
         assert!(bodies(10).shrink_to(&bodies(9)) && none.shrink_to(&bodies(9)));
-        assert!(
-            bodies(10).shrink_to(&none),
-            "the cluster's default may be lower"
-        );
+        assert!(bodies(10).shrink_to(&none), "the cluster's default may be lower");
     }
 
     #[test]

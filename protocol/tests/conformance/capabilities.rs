@@ -10,7 +10,7 @@ use throng_protocol::session::server::ServerSession;
 use super::malformed::{Malformed, field};
 use super::raw::Value;
 use super::samples::{Sample, group};
-use super::support::{Client, authenticate, frame_of, hello, drain_frames, welcome};
+use super::support::{Client, authenticate, drain_frames, frame_of, hello, welcome};
 
 pub fn samples() -> Vec<Sample> {
     let listed = |requests| Capabilities { requests }.into();

@@ -81,7 +81,11 @@ fn a_client_respects_the_in_flight_limit_of_welcome() {
         client.machine.join(0, group_number(number)).expect("taken");
     }
     let transmitted = client.transmitted();
-    assert_eq!(transmitted.len(), 2, "the table of SPEC.md allows 64, this welcome 2");
+    assert_eq!(
+        transmitted.len(),
+        2,
+        "the table of SPEC.md allows 64, this welcome 2"
+    );
     client.feed(
         1,
         Done {

@@ -176,7 +176,11 @@ fn an_empty_page_delays_the_next_sync() {
     );
     assert_eq!(syncs(&client.transmitted()), []);
     client.machine.handle_timeout(600 + GAP_WAIT_MS);
-    assert_eq!(syncs(&client.transmitted()), [at(1, 10)], "something is still missing");
+    assert_eq!(
+        syncs(&client.transmitted()),
+        [at(1, 10)],
+        "something is still missing"
+    );
 }
 
 #[test]

@@ -101,7 +101,16 @@ fn list(groups: Vec<ListGroup>, all: Option<&[&str]>, more: bool) -> Message {
 }
 
 pub fn samples() -> Vec<Sample> {
-    [requests_and_updates(), responses(), kept(), titled(), leveled(), personal(), capped()].concat()
+    [
+        requests_and_updates(),
+        responses(),
+        kept(),
+        titled(),
+        leveled(),
+        personal(),
+        capped(),
+    ]
+    .concat()
 }
 
 fn capped() -> Vec<Sample> {

@@ -15,7 +15,7 @@ use throng_protocol::session::server::{ServerEvent, ServerSession};
 use super::raw::{Value, framed, text};
 use super::samples::{channel, group};
 use super::support::{
-    drain_events, at, authenticate, frame_of, hello, open_server, subscribed, drain_frames, welcome,
+    at, authenticate, drain_events, drain_frames, frame_of, hello, open_server, subscribed, welcome,
 };
 
 fn places(count: usize) -> Vec<Place> {

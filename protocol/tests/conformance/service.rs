@@ -14,8 +14,8 @@ use super::malformed::{Malformed, field};
 use super::raw::{Table, Value, text};
 use super::samples::{Sample, channel, group};
 use super::support::{
-    Client, drain_events, authenticate, deliver, error, frame_of, hello, open_server, request_of, drain_frames,
-    welcome,
+    Client, authenticate, deliver, drain_events, drain_frames, error, frame_of, hello, open_server,
+    request_of, welcome,
 };
 
 fn intent(channel: Option<ChannelId>) -> Intent {
@@ -133,7 +133,10 @@ fn service_is_sent_neither_before_welcome_nor_without_a_change() {
     assert_eq!(drain_frames(&mut session), []);
     session.authenticated(0, welcome());
     session.service(&service(false));
-    assert_eq!(drain_frames(&mut session), [welcome().into(), service(false).into()]);
+    assert_eq!(
+        drain_frames(&mut session),
+        [welcome().into(), service(false).into()]
+    );
     let mut served = open_server();
     served.service(&service(true));
     assert_eq!(drain_frames(&mut served), []);

@@ -165,14 +165,15 @@ impl Client {
 
     pub fn sends(&mut self) -> Vec<Send> {
         let transmitted = self.transmitted().into_iter();
-        transmitted.filter_map(|message| {
-            if let Message::Send(send) = message {
-                Some(send)
-            } else {
-                None
-            }
-        })
-        .collect()
+        transmitted
+            .filter_map(|message| {
+                if let Message::Send(send) = message {
+                    Some(send)
+                } else {
+                    None
+                }
+            })
+            .collect()
     }
 
     /// Drains the events; returns the seqs of the delivered entries.

@@ -93,21 +93,13 @@ impl Trust {
 pub enum ConnectError {
     /// The address or the server's name cannot be used, or the endpoint is closed.
     #[error("cannot connect to {addr}: {reason}")]
-    Start {
-        addr: SocketAddr,
-        reason: String,
-    },
+    Start { addr: SocketAddr, reason: String },
     /// The server did not respond in time.
     #[error("no answer from {addr}; is the server running, and does the firewall allow UDP?")]
-    Timeout {
-        addr: SocketAddr,
-    },
+    Timeout { addr: SocketAddr },
     /// The handshake failed.
     #[error("cannot connect to {addr}: {reason}")]
-    Closed {
-        addr: SocketAddr,
-        reason: LinkClosed,
-    },
+    Closed { addr: SocketAddr, reason: LinkClosed },
 }
 
 /// A client's UDP socket, which can carry many links.

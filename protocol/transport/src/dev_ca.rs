@@ -43,24 +43,15 @@ const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 pub enum DevCaError {
     /// A file or directory could not be read or written.
     #[error("cannot use {path}: {source}; check this user's permissions on that directory")]
-    Io {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
     /// A file of the CA is corrupt, or its key does not match its certificate.
     #[error(
         "{path} is not usable: {reason}; restore ca.pem and ca.key from another node, or remove the directory to create a new CA"
     )]
-    Damaged {
-        path: PathBuf,
-        reason: String,
-    },
+    Damaged { path: PathBuf, reason: String },
     /// A name is not valid in a certificate.
     #[error("no certificate for {name}: {reason}")]
-    Name {
-        name: String,
-        reason: String,
-    },
+    Name { name: String, reason: String },
 }
 
 /// The PEM files of a leaf certificate.

@@ -21,6 +21,8 @@
 mod ack_frequency;
 #[cfg(feature = "server")]
 mod admission;
+#[cfg(feature = "server")]
+mod amplification;
 #[cfg(feature = "bare")]
 pub mod bare;
 mod by_host;
@@ -38,22 +40,20 @@ mod connection_ids;
 #[cfg(feature = "server")]
 pub mod dev_ca;
 #[cfg(feature = "server")]
+mod dns;
+#[cfg(feature = "server")]
 mod fair_gate;
 pub mod framing;
+mod gso;
 #[cfg(feature = "server")]
 mod hedge;
 #[cfg(feature = "server")]
 mod in_use;
 pub mod link;
 #[cfg(feature = "server")]
-mod dns;
-#[cfg(feature = "server")]
 mod networks;
 #[cfg(feature = "server")]
 mod origins;
-#[cfg(test)]
-#[cfg(feature = "server")]
-mod simulation;
 #[cfg(feature = "server")]
 pub mod pool;
 mod quic;
@@ -62,15 +62,15 @@ pub mod rpc;
 #[cfg(feature = "server")]
 pub mod server;
 pub mod settings;
+#[cfg(test)]
+#[cfg(feature = "server")]
+mod simulation;
 mod socket;
 #[cfg(feature = "server")]
 pub mod tcp;
 pub mod tls;
 #[cfg(feature = "server")]
 mod tls_session;
-mod gso;
-#[cfg(feature = "server")]
-mod amplification;
 #[cfg(feature = "server")]
 pub mod web_socket;
 #[cfg(feature = "server")]
@@ -80,6 +80,8 @@ mod worker;
 
 #[cfg(feature = "server")]
 pub use admission::HandshakeCounts;
+#[cfg(feature = "server")]
+pub use amplification::AMPLIFICATION_MAX;
 pub use carrier::{Carrier, ConnectFailure, Established, Incoming};
 pub use client::{ClientEndpoint, ConnectError, Trust};
 #[cfg(feature = "server")]
@@ -110,8 +112,6 @@ pub use server::{
 pub use settings::{Limits, NetworkLimits};
 pub use socket::BindError;
 pub use tls::TlsError;
-#[cfg(feature = "server")]
-pub use amplification::AMPLIFICATION_MAX;
 #[cfg(feature = "server")]
 pub use web_socket::WebSocketPort;
 #[cfg(feature = "server")]

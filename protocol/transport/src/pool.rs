@@ -18,8 +18,8 @@ use tokio::sync::watch;
 
 use self::dial::{Dial, DialState, dial};
 use crate::cluster::{ClusterConnectError, ClusterConnection, ClusterEndpoint, PathStats};
-use crate::link::LinkClosed;
 use crate::dns::DnsCache;
+use crate::link::LinkClosed;
 use crate::rpc::RpcClient;
 
 /// The close code of a connection that a newer one has replaced.

@@ -178,13 +178,15 @@ impl ServerPort {
         let addr = sockets.first().map_or(Ok(addr), UdpSocket::local_addr);
         let addr = addr.map_err(|source| BindError::new(socket::unspecified(), source))?;
         let (gate, open) = (Gate::new(limits), Arc::default());
-        let workers = Router::all(workers).zip(sockets).map(|(router, socket)| PortWorker {
-            socket,
-            router,
-            tls: tls.clone(),
-            gate: Arc::clone(&gate),
-            open: Arc::clone(&open),
-        });
+        let workers = Router::all(workers)
+            .zip(sockets)
+            .map(|(router, socket)| PortWorker {
+                socket,
+                router,
+                tls: tls.clone(),
+                gate: Arc::clone(&gate),
+                open: Arc::clone(&open),
+            });
         Ok(Self {
             addr,
             workers: workers.collect(),

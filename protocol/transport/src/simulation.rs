@@ -134,7 +134,9 @@ impl World {
     /// Both endpoints before the first packet.
     pub fn before_handshake(acks: Acks, one_way: Duration, params: &HandshakeParams) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let leaf = DevCa::open(folder.path()).unwrap().server("server", &params.names);
+        let leaf = DevCa::open(folder.path())
+            .unwrap()
+            .server("server", &params.names);
         let leaf = leaf.unwrap();
         let tls = ServerTls::load(&leaf.cert, &leaf.key).unwrap().with_acks(acks);
         let now = Instant::now();

@@ -10,8 +10,8 @@ use rand::RngCore;
 use ring::hmac;
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::settings::RESET_INTERVAL;
 use crate::gso::GsoRuntime;
+use crate::settings::RESET_INTERVAL;
 
 /// The kernel buffer per socket and direction, which absorbs the burst of a whole fan-out. Linux
 /// caps it at `net.core.rmem_max` and `wmem_max`.
@@ -26,15 +26,10 @@ pub(crate) const CID_BYTES: usize = 8;
 pub enum BindError {
     /// Another process listens there.
     #[error("UDP {addr} is in use by another process; stop it or choose another port")]
-    InUse {
-        addr: SocketAddr,
-    },
+    InUse { addr: SocketAddr },
     /// The address is not local, or the system refuses it.
     #[error("cannot listen on UDP {addr}: {source}")]
-    Io {
-        addr: SocketAddr,
-        source: io::Error,
-    },
+    Io { addr: SocketAddr, source: io::Error },
 }
 
 impl BindError {

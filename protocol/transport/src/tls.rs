@@ -27,15 +27,10 @@ use crate::by_host;
 pub enum TlsError {
     /// A file cannot be read.
     #[error("cannot read {path}: {source}; check the path and this user's permissions")]
-    Read {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Read { path: PathBuf, source: io::Error },
     /// A file holds no certificate.
     #[error("{path} holds no certificate; a PEM file with BEGIN CERTIFICATE is needed")]
-    NoCertificate {
-        path: PathBuf,
-    },
+    NoCertificate { path: PathBuf },
     /// The system has no usable CA certificates.
     #[error(
         "this machine has no certificate authorities: install the package `ca-certificates`, or correct SSL_CERT_FILE and \
@@ -44,9 +39,7 @@ pub enum TlsError {
     NoAuthority,
     /// A file holds no private key.
     #[error("{path} holds no private key; a PEM file with BEGIN PRIVATE KEY is needed")]
-    NoKey {
-        path: PathBuf,
-    },
+    NoKey { path: PathBuf },
     /// A certificate has expired or is not valid yet.
     #[error("the certificate in {path} is valid from {from} to {until}; renew it, or set the clock")]
     NotValidNow {
@@ -65,16 +58,10 @@ pub enum TlsError {
     },
     /// A CA certificate is not usable as a trust anchor.
     #[error("the certificate in {path} cannot serve as a CA: {reason}")]
-    Ca {
-        path: PathBuf,
-        reason: String,
-    },
+    Ca { path: PathBuf, reason: String },
     /// A node's own certificate does not name a node of its cluster.
     #[error("{path}: {reason}; issue a node certificate for this cluster")]
-    Identity {
-        path: PathBuf,
-        reason: String,
-    },
+    Identity { path: PathBuf, reason: String },
     /// A configuration error that concerns no file.
     #[error("TLS cannot be configured: {0}")]
     Config(String),

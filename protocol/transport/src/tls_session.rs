@@ -29,9 +29,9 @@ use rustls::quic::{KeyChange, PacketKeySet, Secrets, ServerConnection, Version};
 #[cfg(any(test, feature = "bare"))]
 use crate::ack_frequency::Acks;
 use crate::ack_frequency::client_parameters;
+use crate::amplification::validation;
 use crate::connection_ids;
 use crate::settings::CLIENT_ACK_DELAY;
-use crate::amplification::validation;
 
 /// Connections of other QUIC versions use quinn's own session.
 const QUIC_V1: u32 = 1;

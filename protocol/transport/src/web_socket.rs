@@ -186,7 +186,10 @@ async fn upgrade(
 
 /// Selects the subprotocol, or refuses with a 400 response that names it.
 #[expect(clippy::result_large_err, reason = "the type is that of the library")]
-fn select_subprotocol(offered: Option<&HeaderValue>, mut response: Response) -> Result<Response, ErrorResponse> {
+fn select_subprotocol(
+    offered: Option<&HeaderValue>,
+    mut response: Response,
+) -> Result<Response, ErrorResponse> {
     let offered = offered
         .and_then(|offered| offered.to_str().ok())
         .unwrap_or_default();

@@ -129,7 +129,11 @@ async fn request(stream: &mut dyn RecvHalf) -> Result<(ConnectRequest, BytesMut)
 }
 
 /// Reads capsules until the session ends, and records the reason.
-async fn read_capsules(mut stream: Box<dyn RecvHalf>, mut bytes: BytesMut, ended: watch::Sender<Option<LinkClosed>>) {
+async fn read_capsules(
+    mut stream: Box<dyn RecvHalf>,
+    mut bytes: BytesMut,
+    ended: watch::Sender<Option<LinkClosed>>,
+) {
     let closed = loop {
         match find_close(&mut bytes) {
             Ok(Some(closed)) => break closed,

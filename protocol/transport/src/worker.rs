@@ -6,8 +6,6 @@
 //! and datagrams are sent in batches. A worker implements the same [`Carrier`](crate::Carrier) trait and is
 //! tested against quinn. It only accepts connections; clients use quinn.
 
-#[cfg(test)]
-mod test_server;
 mod batch;
 mod browser;
 mod carrier;
@@ -17,6 +15,8 @@ mod link;
 mod ready;
 mod slab;
 mod steering;
+#[cfg(test)]
+mod test_server;
 mod timers;
 mod waits;
 
@@ -30,14 +30,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use quinn_proto::{ConnectionHandle, Endpoint, Incoming, Transmit};
 
-#[cfg(test)]
-pub(crate) use test_server::TestServer;
 pub(crate) use carrier::WorkerCarrier;
 use connection::{Connection, State};
 use ready::Ready;
 use slab::Slab;
 pub use steering::HandedCounts;
 pub(crate) use steering::Router;
+#[cfg(test)]
+pub(crate) use test_server::TestServer;
 
 /// Most datagrams per GSO batch, as in quinn.
 const SEGMENTS_MAX: usize = 10;

@@ -485,7 +485,8 @@ impl DiskWriter {
 impl Medium for DiskWriter {
     fn hold(&mut self, level: Level) -> Result<(), StoreFailure> {
         let raised = self.disk.folder.raise_format(level);
-        raised.and_then(|()| self.disk.open_wal())
+        raised
+            .and_then(|()| self.disk.open_wal())
             .map_err(|error| match error.kind() {
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => full::failure(&error),
                 _ => StoreFailure::new(

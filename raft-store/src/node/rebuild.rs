@@ -302,7 +302,12 @@ fn add_log(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut R
 }
 
 /// Rewrites the records of a shard in batches of about `bytes`. Returns the last batch, which the caller submits.
-async fn rewrite_records(store: &NodeStore, end: &End, rebuild: &mut Rebuild, bytes: usize) -> io::Result<Batch> {
+async fn rewrite_records(
+    store: &NodeStore,
+    end: &End,
+    rebuild: &mut Rebuild,
+    bytes: usize,
+) -> io::Result<Batch> {
     let (shard, generation) = (end.shard, end.applied.generation);
     let add = |batch: &mut Batch, effects: Vec<Effect>| {
         for effect in effects {

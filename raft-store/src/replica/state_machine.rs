@@ -43,10 +43,7 @@ pub enum Notice {
         head: Seq,
     },
     /// A group has a new fence.
-    Fenced {
-        app: AppId,
-        group: GroupId,
-    },
+    Fenced { app: AppId, group: GroupId },
     /// A group's set of channels, or the access to them, has changed.
     Listed {
         app: AppId,

@@ -78,7 +78,11 @@ impl ReadCache {
     }
 
     /// On a hit, passes the last numbered record with this prefix to `to`, or `None` if no such record exists. Returns `None` on a miss.
-    pub fn lookup_last<R>(&mut self, prefix: &[u8], to: impl FnOnce(Option<(&[u8], &[u8])>) -> R) -> Option<R> {
+    pub fn lookup_last<R>(
+        &mut self,
+        prefix: &[u8],
+        to: impl FnOnce(Option<(&[u8], &[u8])>) -> R,
+    ) -> Option<R> {
         let record = |last: &Option<Record>| to(last.as_ref().map(|(key, value)| (&key[..], &value[..])));
         self.lasts.lookup(prefix, record)
     }

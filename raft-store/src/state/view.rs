@@ -247,7 +247,10 @@ impl View for ApplyView<'_> {
         }
         let prefix = &key[..key.len().saturating_sub(NUMBER)];
         let is_after = |last: Option<(&[u8], &[u8])>| last.is_none_or(|(last, _)| key > last);
-        let cached = self.cache.borrow_mut().lookup_last_tracking_misses(prefix, is_after);
+        let cached = self
+            .cache
+            .borrow_mut()
+            .lookup_last_tracking_misses(prefix, is_after);
         let is_new = match cached {
             Lookup::First => false,
             Lookup::Again => {

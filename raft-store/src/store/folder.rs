@@ -27,9 +27,7 @@ pub(crate) const DATA: &str = "data";
 pub enum OpenError {
     /// Another process has it open.
     #[error("{dir} is in use by another process")]
-    Locked {
-        dir: PathBuf,
-    },
+    Locked { dir: PathBuf },
     /// A newer build wrote it.
     #[error("{dir} has format {found}; this build reads up to {known}")]
     NewerFormat {
@@ -47,33 +45,19 @@ pub enum OpenError {
     },
     /// The destination of a backup is not empty.
     #[error("{dir} is not empty: a backup needs a directory of its own")]
-    NotEmpty {
-        dir: PathBuf,
-    },
+    NotEmpty { dir: PathBuf },
     /// The store is corrupt.
     #[error("{dir} is damaged: {reason}")]
-    Damaged {
-        dir: PathBuf,
-        reason: String,
-    },
+    Damaged { dir: PathBuf, reason: String },
     /// An error of the operating system.
     #[error("{path}: {error}")]
-    Io {
-        path: PathBuf,
-        error: io::Error,
-    },
+    Io { path: PathBuf, error: io::Error },
     /// LMDB cannot open its environment.
     #[error("{path}: {reason}")]
-    Lmdb {
-        path: PathBuf,
-        reason: String,
-    },
+    Lmdb { path: PathBuf, reason: String },
     /// A shard's records cannot be read.
     #[error("shard {shard}: {reason}")]
-    Shard {
-        shard: u32,
-        reason: String,
-    },
+    Shard { shard: u32, reason: String },
 }
 
 impl OpenError {

@@ -173,7 +173,11 @@ struct ReadingObserver {
 impl Observer for ReadingObserver {
     fn applied(&self, _: ShardId, index: u64, notices: Vec<Notice>) {
         let reader = self.reader.get().unwrap();
-        assert_eq!(reader.applied_index(), index, "the entry is readable during the notification");
+        assert_eq!(
+            reader.applied_index(),
+            index,
+            "the entry is readable during the notification"
+        );
         self.notified.lock().push((index, notices));
     }
 

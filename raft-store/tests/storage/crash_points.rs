@@ -18,7 +18,7 @@ use throng_raft_store::sim_disk::Image;
 use throng_raft_store::types::{Entry, LogId, Vote};
 use throng_raft_store::{NodeStore, SimDisk, Table, inspect};
 
-use run::{Change, Recorded, History};
+use run::{Change, History, Recorded};
 
 /// The expected durable log of a replica after some batches.
 #[derive(Default)]
@@ -149,7 +149,10 @@ async fn reopen(image: &Image, histories: &[History], models: &[Model], point: u
         let reached = applied.max(model.committed).map_or(0, |id| id.index);
         assert_eq!(shard.reader.applied_index(), reached, "after batch {point}");
         let reached = usize::try_from(reached).unwrap();
-        assert!(dump(&shard.reader) == history.states[reached], "after batch {point}");
+        assert!(
+            dump(&shard.reader) == history.states[reached],
+            "after batch {point}"
+        );
     }
     drop(node);
     disk.closed().await;
@@ -160,9 +163,9 @@ async fn reopen(image: &Image, histories: &[History], models: &[Model], point: u
 fn check_generations(image: &Image, histories: &[History], point: u64) {
     for history in histories {
         let generation = inspect::shard(image, history.id).unwrap().generation;
-        let stale = image
-            .records(Table::State)
-            .filter(|(key, _)| key[..4] == history.id.0.to_be_bytes() && key[4..8] != generation.to_be_bytes());
+        let stale = image.records(Table::State).filter(|(key, _)| {
+            key[..4] == history.id.0.to_be_bytes() && key[4..8] != generation.to_be_bytes()
+        });
         assert_eq!(stale.count(), 0, "after batch {point}");
     }
 }

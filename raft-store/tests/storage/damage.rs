@@ -78,7 +78,9 @@ async fn a_bit_flip_is_detected_or_harmless() {
     for flip in 0..FLIPS {
         let at = match flip % 2 {
             0 => random.random_range(0..bytes.len()),
-            _ => inner_pages[random.random_range(0..inner_pages.len())] * 4_096 + random.random_range(0..4_096),
+            _ => {
+                inner_pages[random.random_range(0..inner_pages.len())] * 4_096 + random.random_range(0..4_096)
+            }
         };
         let bit = random.random_range(0..8);
         let place = format!("seed {seed}: bit {bit} of byte {at}, page {}", at / 4_096);

@@ -82,11 +82,7 @@ async fn a_lingering_batch_shares_the_next_commit_or_is_written_after_a_delay() 
     let started = Instant::now();
     drop(store);
     disk.closed().await;
-    assert_eq!(
-        durable(&disk),
-        [0, 1, 2, 3, 4],
-        "closing drains the queue"
-    );
+    assert_eq!(durable(&disk), [0, 1, 2, 3, 4], "closing drains the queue");
     assert!(started.elapsed() < LINGER / 2, "closing does not linger");
 }
 
@@ -161,10 +157,7 @@ fn dropping_the_runtime_is_a_crash() {
             disk.closed().await;
             let store = disk.store();
             let found = durable(&disk);
-            assert!(
-                found.len() <= 5,
-                "queued batches never reach the disk: {found:?}"
-            );
+            assert!(found.len() <= 5, "queued batches never reach the disk: {found:?}");
             submit_and_wait(&*store, batch(9)).await.unwrap();
             kept.insert(found.len());
         });

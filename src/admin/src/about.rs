@@ -49,7 +49,10 @@ impl About {
                 what: series.labels.get("certificate")?.clone(),
                 // Whole seconds, possibly written as 1.8e9.
                 ends_s: series.value.parse::<f64>().ok()? as u64,
-                renews_itself: series.labels.get("renews").is_some_and(|renewer| renewer == "itself"),
+                renews_itself: series
+                    .labels
+                    .get("renews")
+                    .is_some_and(|renewer| renewer == "itself"),
             })
         };
         Self {

@@ -118,7 +118,9 @@ impl Connection {
                 let answer = sender.send_request(request).await;
                 let answer = answer.map_err(|error| error.to_string())?;
                 let status = answer.status();
-                let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX).collect().await;
+                let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX)
+                    .collect()
+                    .await;
                 Ok::<_, String>((status, body.map_err(|error| error.to_string())?.to_bytes()))
             };
             let answered = timeout(REQUEST_TIMEOUT, asked).await;

@@ -444,7 +444,11 @@ impl Admin {
     }
 
     fn failure(&self, why: &str, next: &str) -> Failure {
-        Failure::new(format!("the cluster did not respond: {why}"), self.addresses(), next)
+        Failure::new(
+            format!("the cluster did not respond: {why}"),
+            self.addresses(),
+            next,
+        )
     }
 
     fn addresses(&self) -> String {

@@ -131,7 +131,11 @@ impl Leadership {
                 }
             }
         }
-        Self { reports, shards, placed }
+        Self {
+            reports,
+            shards,
+            placed,
+        }
     }
 
     /// Whether the map gives a node a vote in a shard.

@@ -1,19 +1,19 @@
 //! `throng chat`: a line-based terminal client.
 
+mod channel_list;
 mod commands;
-mod open_channel;
+mod event_loop;
+mod execute;
 mod history;
 mod input;
 mod lines;
-mod channel_list;
 mod names;
 mod notifications;
+mod open_channel;
 mod presence;
 mod render;
 mod skips;
-mod event_loop;
 mod waiting;
-mod execute;
 
 use std::fmt;
 use std::io::IsTerminal;
@@ -30,8 +30,8 @@ use throng_output::signals::Signals;
 use throng_output::tell;
 
 use crate::sdk::Sdk;
-use open_channel::{Target, enter};
 use event_loop::EventLoop;
+use open_channel::{Target, enter};
 use waiting::Waiting;
 
 /// How long the first connection and each request are retried before chat reports a failure.

@@ -181,7 +181,11 @@ async fn run_system(
 }
 
 /// Forwards each SIGHUP to all nodes, which then reload.
-async fn forward_hangups(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &LockedDir) -> Infallible {
+async fn forward_hangups(
+    hangups: &mut Hangups,
+    to_nodes: &watch::Sender<()>,
+    held: &LockedDir,
+) -> Infallible {
     loop {
         hangups.next().await;
         to_nodes.send_replace(());

@@ -80,7 +80,10 @@ fn filter(chosen: &OsStr) -> Result<EnvFilter, String> {
     let unknown = chosen.split(',').map(str::trim).find(|word| {
         let is_level = word.parse::<tracing::level_filters::LevelFilter>().is_ok();
         let is_name = word.chars().all(|c| c.is_alphanumeric() || c == '_');
-        is_name && !word.is_empty() && !is_level && !TARGET_PREFIXES.iter().any(|module| word.starts_with(module))
+        is_name
+            && !word.is_empty()
+            && !is_level
+            && !TARGET_PREFIXES.iter().any(|module| word.starts_with(module))
     });
     if let Some(word) = unknown {
         return Err(format!(

@@ -129,6 +129,10 @@ mod tests {
             assert_eq!(missing_patterns(&below, OF_CA), None, "{enough}");
         }
         fs::remove_file(below.join(IGNORE_FILE)).expect("removed");
-        assert_eq!(missing_patterns(&below, OF_CA), None, "throng writes one of its own");
+        assert_eq!(
+            missing_patterns(&below, OF_CA),
+            None,
+            "throng writes one of its own"
+        );
     }
 }

@@ -65,7 +65,9 @@ fn write(line: impl fmt::Display) -> io::Result<()> {
 
 /// Fails if an earlier write to stdout has failed. For commands that run for long, or must then undo a change.
 pub fn said() -> Result<(), Failure> {
-    STDOUT_ERROR.get().map_or(Ok(()), |(_, why)| Err(write_failure(why)))
+    STDOUT_ERROR
+        .get()
+        .map_or(Ok(()), |(_, why)| Err(write_failure(why)))
 }
 
 /// Whether stdout is `/dev/null`, which would lose output that is shown only once. This includes a closed stdout, in whose place the
@@ -99,7 +101,9 @@ fn write_failure(why: &str) -> Failure {
 /// Combines a command's result with any recorded write error. A broken pipe is no failure: a reader such as `head` closes it on purpose.
 pub fn outcome(ended: Result<Exit, Failure>) -> Result<Exit, Failure> {
     match (ended, STDOUT_ERROR.get()) {
-        (Err(failure), Some((io::ErrorKind::BrokenPipe, why))) if failure == write_failure(why) => Ok(Exit::Holds),
+        (Err(failure), Some((io::ErrorKind::BrokenPipe, why))) if failure == write_failure(why) => {
+            Ok(Exit::Holds)
+        }
         (Ok(_), Some((kind, why))) if *kind != io::ErrorKind::BrokenPipe => Err(write_failure(why)),
         (ended, _) => ended,
     }

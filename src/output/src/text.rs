@@ -45,7 +45,9 @@ pub fn not_text(path: &Path, line: usize) -> Failure {
 /// Converts the input to UTF-8 without a byte order mark. UTF-16 is decoded as it is read; any other input is passed through.
 pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
     let mut start = Vec::new();
-    text.by_ref().take(BYTE_ORDER_MARK.len() as u64).read_to_end(&mut start)?;
+    text.by_ref()
+        .take(BYTE_ORDER_MARK.len() as u64)
+        .read_to_end(&mut start)?;
     let unit: fn([u8; 2]) -> u16 = match start[..] {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,
@@ -53,7 +55,11 @@ pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
         [_, 0, ..] => u16::from_le_bytes,
         [0, ..] => u16::from_be_bytes,
         _ => {
-            let rest = if start == BYTE_ORDER_MARK { Vec::new() } else { start };
+            let rest = if start == BYTE_ORDER_MARK {
+                Vec::new()
+            } else {
+                start
+            };
             return Ok(Box::new(Cursor::new(rest).chain(text)));
         }
     };

@@ -5,9 +5,9 @@
 //! page and the reload report from those declarations.
 
 mod differences;
+mod error;
 mod example;
 mod file;
-mod error;
 mod overlay;
 mod push;
 #[cfg(test)]
@@ -20,10 +20,10 @@ use throng_output::tell;
 
 use crate::nodes;
 pub(crate) use differences::{Difference, differences};
+pub use error::Sources;
 #[cfg(test)]
 pub(crate) use example::{parsed_example, uncommented};
 pub use file::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, TlsFiles};
-pub use error::Sources;
 pub use overlay::Text;
 pub(crate) use overlay::{Overlay, parse_plain};
 pub use push::{Literal, ProviderKind, ProviderSettings, PushSettings};

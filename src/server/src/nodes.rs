@@ -521,7 +521,10 @@ mod tests {
             (config.edges, unnamed(&file.edges).is_some())
         };
         let at = |address: &str| vec![address.to_owned()];
-        assert_eq!(redirects("10.0.0.5:7443", None).await, (at("10.0.0.5:7443"), false));
+        assert_eq!(
+            redirects("10.0.0.5:7443", None).await,
+            (at("10.0.0.5:7443"), false)
+        );
         let public = Some("edge-2.example:443");
         for listen in ["0.0.0.0:7443", "[::]:7443", "10.0.0.5:7443"] {
             assert_eq!(redirects(listen, public).await, (at("edge-2.example:443"), false));

@@ -36,7 +36,10 @@ fn a_cluster_is_restored_by_copying_one_backup_to_all_core_nodes() {
     post(&cluster, "before");
     let back_up = || cluster.ctl_with("backup core-2", &[&copy.display().to_string()]);
     back_up().prints(0, "groups 1, channels 1, messages and changes");
-    let mode = std::fs::metadata(&copy).expect("a directory").permissions().mode();
+    let mode = std::fs::metadata(&copy)
+        .expect("a directory")
+        .permissions()
+        .mode();
     assert_eq!(mode & 0o777, 0o700, "secrets are in it");
     // The target is no longer empty.
     back_up().exits(2);

@@ -222,7 +222,9 @@ fn open_default(town: Town<'_>, user: &str) -> Finished {
 
 fn chat_joins_only_where_the_policy_and_access_list_allow(town: Town<'_>) {
     chat(town, "ann", "hall", "hello\n").ok();
-    open_default(town, "ann").fails("has no default channel").fails("hall");
+    open_default(town, "ann")
+        .fails("has no default channel")
+        .fails("hall");
     api(town, "PUT", "/default-channel", json!({"channel": "hall"}));
     // Bob joins on his first run, and is a member on his second.
     for user in ["ann", "bob", "bob"] {
@@ -239,7 +241,12 @@ fn chat_joins_only_where_the_policy_and_access_list_allow(town: Town<'_>) {
         seen.ok();
     }
     api(town, "PUT", "/policy", json!({"join": "closed"}));
-    assert_eq!(open_default(town, "eve").fails("the group cannot be joined").stdout, "");
+    assert_eq!(
+        open_default(town, "eve")
+            .fails("the group cannot be joined")
+            .stdout,
+        ""
+    );
     assert!(open_default(town, "bob").is_ok(), "existing members keep access");
     api(town, "PUT", "/channels/hall/access", json!({"private": true}));
     assert_eq!(chat(town, "bob", "hall", "").fails("").stdout, "");

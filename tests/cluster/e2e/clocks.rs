@@ -67,7 +67,10 @@ fn sends_and_deduplication_work_across_restarts_with_a_wrong_clock() {
         }
         // Clients take the time from their edge.
         let printed = chat_at(&clock, ahead_s, &data, "by a client\n");
-        assert!(printed.status.success(), "run {run}, {ahead_s} s ahead: {printed:?}");
+        assert!(
+            printed.status.success(),
+            "run {run}, {ahead_s} s ahead: {printed:?}"
+        );
         system.signal(Signal::TERM).expect("signalled");
         system.wait(START).expect("it ends");
     }

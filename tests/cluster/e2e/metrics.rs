@@ -278,10 +278,7 @@ pub fn check_all(system: &[Process]) {
     let used: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();
     assert!(used.len() > 15, "{used:?}");
     let unknown: Vec<_> = used.iter().filter(|name| !samples.contains(**name)).collect();
-    assert!(
-        unknown.is_empty(),
-        "used in deploy/ but missing: {unknown:?}"
-    );
+    assert!(unknown.is_empty(), "used in deploy/ but missing: {unknown:?}");
     let listed = GAUGES.iter().chain(DOCUMENTED);
     let gone: Vec<_> = listed.filter(|name| !seen.contains(**name)).collect();
     assert!(gone.is_empty(), "listed but missing: {gone:?}");

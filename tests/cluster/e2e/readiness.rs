@@ -53,9 +53,15 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
     all[1].signal(Signal::STOP);
     let (core, edge) = (&all[2], &all[3]);
     let printed = core.await_ready(503, PROMPTLY);
-    assert!(printed.contains("do not answer: 1, 2. 2 of 3 must run"), "{printed}");
+    assert!(
+        printed.contains("do not answer: 1, 2. 2 of 3 must run"),
+        "{printed}"
+    );
     let printed = edge.await_ready(503, PROMPTLY);
-    assert!(printed.contains("have no leader that this edge reaches"), "{printed}");
+    assert!(
+        printed.contains("have no leader that this edge reaches"),
+        "{printed}"
+    );
     assert_eq!(core.get("/healthz"), Some((200, "ok\n".to_owned())));
     // It reports the shards as leaderless one by one, as each one's timeout expires.
     core.await_readyz_text("none of the 10 shards has a leader", PROMPTLY);
@@ -80,7 +86,11 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
     system.wait(START).expect("it ends");
     let log = std::fs::read_to_string(log).expect("a log");
     let reported = |text: &str| log.lines().filter(|line| line.contains(text)).count();
-    assert_eq!((reported("core node 3 starts"), reported(" stopped")), (1, 1), "{log}");
+    assert_eq!(
+        (reported("core node 3 starts"), reported(" stopped")),
+        (1, 1),
+        "{log}"
+    );
     // A node that takes more than a few seconds to start also logs what it waits for.
     let is_starting = |line: &&str| !line.contains("status_log: ready: ");
     let running: Vec<&str> = log.lines().skip_while(is_starting).collect();

@@ -135,7 +135,10 @@ fn a_backup_is_recovered_as_a_single_node_cluster_that_can_grow_again() {
     }
     run(&with_copy).fails("no answer from core-2, core-3");
     let printed = run([&with_copy[..], &["--others-are-lost"]].concat()).ok();
-    assert!(printed.contains("core-1 is now a single-node cluster"), "{printed}");
+    assert!(
+        printed.contains("core-1 is now a single-node cluster"),
+        "{printed}"
+    );
     nodes.start_core(1).expect("it serves");
     // Every message keeps its seq. Its id has a new epoch, from which clients learn that the log was rebuilt.
     let after = exported(&nodes.cluster(), "town");

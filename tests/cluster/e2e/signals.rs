@@ -24,7 +24,11 @@ async fn next_of_type(signals: &mut Signals, content_type: &str) -> Signalled {
 }
 
 /// Repeats a signal until it arrives: one may be lost on the way, or while feeds move to a leader.
-async fn until_received(signals: &mut Signals, content_type: &str, mut signal: impl AsyncFnMut()) -> Signalled {
+async fn until_received(
+    signals: &mut Signals,
+    content_type: &str,
+    mut signal: impl AsyncFnMut(),
+) -> Signalled {
     let tried = async {
         loop {
             signal().await;
@@ -85,7 +89,10 @@ async fn typing_crosses_edges(cluster: &Cluster, room: &Room, ann: &Client, bob:
             .expect("accepted")
     };
     assert_eq!(
-        until_received(&mut to_bob, "typing", &types).await.sender.as_str(),
+        until_received(&mut to_bob, "typing", &types)
+            .await
+            .sender
+            .as_str(),
         "ann"
     );
     let seen = async {
@@ -144,7 +151,8 @@ async fn a_signal_reaches_an_unsubscribed_member_after_a_session_shard_failover(
     };
     call("first call").await;
     for shard in SESSION_SHARDS {
-        let status = status::await_whole(system.binary(), &cluster.dir, PATIENCE).expect("all replicas catch up");
+        let status =
+            status::await_whole(system.binary(), &cluster.dir, PATIENCE).expect("all replicas catch up");
         let leader = status.leader(shard).expect("it has a leader");
         let leader = usize::try_from(leader).expect("a small number");
         system.kill_core(leader).expect("killed");

@@ -17,14 +17,14 @@ use serde::Serialize;
 use throng_protocol::ids::ShardId;
 
 pub use self::fault::{Fault, plan};
-use self::inject::{Injector, Injected};
+use self::inject::{Injected, Injector};
 use crate::figures::Gaps;
 use crate::ledger::ChannelIndex;
 use crate::load::Load;
 use crate::logs;
 use crate::process::Binary;
-use crate::system::{Shape, System};
 use crate::progress;
+use crate::system::{Shape, System};
 use crate::{PATIENCE, audit};
 
 /// Rounds per cluster: by default one of each fault. With more, the logs would get too long to compare after every round.
@@ -168,13 +168,7 @@ struct Run {
 
 impl Run {
     /// Runs rounds on a new cluster, and returns how many ran. Its directory is kept after a violation.
-    async fn system(
-        &mut self,
-        orders: &Orders,
-        dir: &Path,
-        first: usize,
-        rounds: &[Fault],
-    ) -> Result<usize> {
+    async fn system(&mut self, orders: &Orders, dir: &Path, first: usize, rounds: &[Fault]) -> Result<usize> {
         let mut random = fault::of_round(orders.seed, first);
         let mut system = System::start(&orders.binary, dir, random.random(), SHAPE).await?;
         // A node with a wiped store can rejoin only from cluster version 2 on.

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use crate::process::Binary;
 use crate::status::Status;
 use crate::system::{Shape, System};
-use crate::{PATIENCE, sdk, progress};
+use crate::{PATIENCE, progress, sdk};
 
 /// Logs that have not grown for this long are idle: longer than the retry interval of an outbox.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);

@@ -15,8 +15,8 @@ use crate::audit;
 use crate::figures::Gaps;
 use crate::load::{APP, GROUP, Load};
 use crate::process::Binary;
-use crate::system::{CORES, Shape, System};
 use crate::progress;
+use crate::system::{CORES, Shape, System};
 
 /// Each user sends to every channel.
 const USERS: usize = 2;

@@ -21,8 +21,8 @@ use serde::Serialize;
 use self::checker::RoundVerdict;
 use self::recording::Recording;
 use crate::process::Binary;
-use crate::system::blocking;
 use crate::progress;
+use crate::system::blocking;
 
 /// The file name of a round's history, in the round's directory.
 const HISTORY: &str = "history.jsonl";
@@ -74,7 +74,10 @@ pub struct Report {
 impl Report {
     /// Whether all rounds ran and passed.
     pub fn holds(&self, requested: usize) -> bool {
-        self.rounds == requested && self.linearizable == requested && requested > 0 && self.failures.is_empty()
+        self.rounds == requested
+            && self.linearizable == requested
+            && requested > 0
+            && self.failures.is_empty()
     }
 
     /// Checks a round and counts it. Returns whether it passed.

@@ -46,8 +46,7 @@ pub fn read(dirs: &[impl AsRef<Path>]) -> Result<Vec<Vec<Replica>>> {
 }
 
 fn read_one(dir: &Path) -> Result<Vec<Replica>> {
-    let store =
-        HeedStore::open(dir, MAP_BYTES).with_context(|| format!("opening {}", dir.display()))?;
+    let store = HeedStore::open(dir, MAP_BYTES).with_context(|| format!("opening {}", dir.display()))?;
     inspect::replicas(&store).with_context(|| format!("reading {}", dir.display()))
 }
 

@@ -19,8 +19,8 @@ use crate::figures::Gaps;
 use crate::load::Load;
 use crate::nodes::Nodes;
 use crate::process::{Binary, Running};
-use crate::status::{self, Status};
 use crate::progress;
+use crate::status::{self, Status};
 use crate::{PATIENCE, audit};
 
 /// Each user sends to every channel.
@@ -84,7 +84,10 @@ impl Report {
 
     /// [`Self::holds`] without the bound on gaps, which a busy machine can exceed.
     pub fn is_sound(&self, requested: usize) -> bool {
-        self.rounds == requested && self.acked > 0 && self.lost + self.doubled == 0 && self.violations.is_empty()
+        self.rounds == requested
+            && self.acked > 0
+            && self.lost + self.doubled == 0
+            && self.violations.is_empty()
     }
 }
 

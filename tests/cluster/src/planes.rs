@@ -28,7 +28,7 @@ use self::watcher::Watcher;
 use crate::deployment::{App, Deployment, SHARDS_PER_PLANE, eventually};
 use crate::load::{APP, GROUP, Load};
 use crate::process::Binary;
-use crate::{PATIENCE, audit, shards, status, progress};
+use crate::{PATIENCE, audit, progress, shards, status};
 
 const MANAGEMENT_NODES: &[usize] = &[1, 2, 3];
 const MESSAGE_NODES: &[usize] = &[4, 5, 6];

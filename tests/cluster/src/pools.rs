@@ -15,7 +15,7 @@ use crate::ledger::Ledger;
 use crate::load::{APP, GROUP, Load};
 use crate::logs::{self, ReplicaWrites};
 use crate::process::Binary;
-use crate::{audit, shards, progress};
+use crate::{audit, progress, shards};
 
 const SHARED_NODES: [usize; 3] = [1, 2, 3];
 const POOL_NODES: [usize; 3] = [4, 5, 6];

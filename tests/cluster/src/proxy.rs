@@ -26,7 +26,7 @@ pub use self::link::{Fate, Link, Weather};
 
 mod delay_queue;
 
-use self::delay_queue::{DelayedPacket, DelayQueue};
+use self::delay_queue::{DelayQueue, DelayedPacket};
 
 const PACKET_BYTES_MAX: usize = 65_536;
 
@@ -225,7 +225,11 @@ async fn serve(shared: Arc<Shared>, front: Arc<UdpSocket>, target: Target, of: O
             };
             if let Some(party) = of {
                 shared.parties.lock().insert(from, party);
-                shared.first_packets.lock().entry(party).or_insert_with(Instant::now);
+                shared
+                    .first_packets
+                    .lock()
+                    .entry(party)
+                    .or_insert_with(Instant::now);
             }
             if !senders.contains_key(&from) {
                 if senders.len() >= SENDERS_MAX {
@@ -270,10 +274,7 @@ async fn open(
             }
         }
     });
-    Ok(Sender {
-        back,
-        _guard: guard,
-    })
+    Ok(Sender { back, _guard: guard })
 }
 
 async fn bind(address: SocketAddr) -> Result<UdpSocket> {
@@ -327,7 +328,9 @@ mod tests {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(SOON, counted).await.expect("dropped in time");
+        tokio::time::timeout(SOON, counted)
+            .await
+            .expect("dropped in time");
     }
 
     async fn next(socket: &UdpSocket) -> (Vec<u8>, SocketAddr) {

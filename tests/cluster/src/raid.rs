@@ -16,9 +16,9 @@ use throng_harness::observe::Metrics;
 use crate::ctl::Ctl;
 use crate::figures::Gaps;
 use crate::process::Binary;
+use crate::progress;
 use crate::proxy::{Party, Weather};
 use crate::system::{CORES, Shape, System};
-use crate::progress;
 
 /// The threshold for the mean size of an outbox batch.
 const RECORDS_PER_ROUND_TRIP_MIN: f64 = 50.0;

@@ -19,10 +19,10 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-use self::phases::PhaseRunner;
-use self::topology::{Topology, REGIONS};
 use self::clients::Clients;
+use self::phases::PhaseRunner;
 pub use self::report::Report;
+use self::topology::{REGIONS, Topology};
 use crate::PATIENCE;
 use crate::process::Binary;
 use crate::system::{Shape, System};
@@ -156,12 +156,21 @@ pub async fn run(orders: &Orders) -> Result<Report> {
 }
 
 /// Runs phases on a new cluster, whose clients send throughout.
-async fn run_phases(orders: &Orders, report: &mut Report, topology: Topology, phases: &[Phase]) -> Result<()> {
+async fn run_phases(
+    orders: &Orders,
+    report: &mut Report,
+    topology: Topology,
+    phases: &[Phase],
+) -> Result<()> {
     if phases.is_empty() {
         return Ok(());
     }
     let dir = orders.dir.join(topology.name());
-    let shape = if topology == Topology::SPREAD { SPREAD } else { SHAPE };
+    let shape = if topology == Topology::SPREAD {
+        SPREAD
+    } else {
+        SHAPE
+    };
     let mut system = System::start(&orders.binary, &dir, orders.seed, shape).await?;
     topology.heal(&system.net);
     let edges: Vec<usize> = (1..=REGIONS).collect();

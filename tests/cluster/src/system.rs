@@ -212,7 +212,9 @@ impl System {
             self.net.front(addresses.front(id), core, node, None).await?;
             for edge in 1..=self.shape.edges {
                 let of = Some(Party::Edge(edge));
-                self.net.front(addresses.front_of(edge, id), core, node, of).await?;
+                self.net
+                    .front(addresses.front_of(edge, id), core, node, of)
+                    .await?;
             }
         }
         for (region, edge) in self.client_fronts() {
@@ -294,9 +296,15 @@ impl System {
 
     /// Writes a `cluster.json` with which a region's clients reach these edges through the proxy, and returns its directory.
     pub fn cluster_of(&self, region: usize, edges: &[usize]) -> Result<PathBuf> {
-        let client_fronts: Vec<SocketAddr> = edges.iter().map(|edge| self.addresses.client_front(region, *edge)).collect();
+        let client_fronts: Vec<SocketAddr> = edges
+            .iter()
+            .map(|edge| self.addresses.client_front(region, *edge))
+            .collect();
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
-        self.adopt(&format!("cluster-of-{region}-at-{}", names.join("-")), client_fronts)
+        self.adopt(
+            &format!("cluster-of-{region}-at-{}", names.join("-")),
+            client_fronts,
+        )
     }
 
     pub fn binary(&self) -> &Binary {

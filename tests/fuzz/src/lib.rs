@@ -3,10 +3,7 @@
 //! `fuzz/` builds a libFuzzer binary for each. This package's test replays the committed corpora through the same functions on the stable
 //! toolchain, so every finding stays a regression test. A target is a pure function of its input: no clock, randomness or files.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a target reports a violation by panicking"
-)]
+#![expect(clippy::unwrap_used, reason = "a target reports a violation by panicking")]
 
 pub mod base64;
 pub mod cluster;

@@ -197,7 +197,9 @@ impl Running {
             match self.next_line(deadline) {
                 Ok(line) => text = text + &line + "\n",
                 Err(RecvTimeoutError::Disconnected) => return Ok((self.child.wait()?, text)),
-                Err(RecvTimeoutError::Timeout) => bail!("still running after {patience:?}; the output was:\n{text}"),
+                Err(RecvTimeoutError::Timeout) => {
+                    bail!("still running after {patience:?}; the output was:\n{text}")
+                }
             }
         }
     }

@@ -41,10 +41,7 @@ impl<T> Outcome<T> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
     /// Stores a message. Success gives its `seq`.
-    Send {
-        entry: Entry,
-        outcome: Outcome<u64>,
-    },
+    Send { entry: Entry, outcome: Outcome<u64> },
     /// Reads a part of the log.
     Read {
         /// The reader; `None` for one that needs no membership.
@@ -54,15 +51,9 @@ pub enum Operation {
         outcome: Outcome<(u64, BTreeMap<u64, Entry>)>,
     },
     /// Joins the channel's group.
-    Join {
-        user: User,
-        outcome: Outcome<()>,
-    },
+    Join { user: User, outcome: Outcome<()> },
     /// Leaves the channel's group.
-    Leave {
-        user: User,
-        outcome: Outcome<()>,
-    },
+    Leave { user: User, outcome: Outcome<()> },
     /// Removes a member. Success gives whether this channel's shard had the fence by the time of the response.
     Kick {
         /// The removed member.

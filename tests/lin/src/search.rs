@@ -9,7 +9,7 @@ use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action, History};
 
 use crate::history::{ChannelHistory, Entry, Operation, Outcome, Timed, User};
-use crate::model::{Change, Channel, Member, Model, Membership, Step};
+use crate::model::{Change, Channel, Member, Membership, Model, Step};
 
 /// The budget of a search. A linearizable history usually needs a few steps per operation; some millions of steps take seconds.
 pub const STEPS_MAX: u64 = 3_000_000;
@@ -100,7 +100,13 @@ type Actions = Vec<(usize, Action<(Arc<Channel>, Step)>)>;
 
 /// The calls and responses in time order. At equal times calls come first, so intervals that touch count as overlapping.
 fn actions(history: &ChannelHistory, timed: Vec<Interval>) -> Actions {
-    let membership = |member: bool| if member { Membership::Member } else { Membership::Out };
+    let membership = |member: bool| {
+        if member {
+            Membership::Member
+        } else {
+            Membership::Out
+        }
+    };
     let members = history
         .members
         .iter()

@@ -71,7 +71,9 @@ pub async fn run(dir: &Path, rounds: u64, seed: u64) -> Result<()> {
         }
         let mut running = JoinSet::new();
         for mut driver in drivers.drain(..) {
-            let replica = node.shard(driver.shard, driver.plane, Arc::new(NoObserver)).await?;
+            let replica = node
+                .shard(driver.shard, driver.plane, Arc::new(NoObserver))
+                .await?;
             running.spawn(async move {
                 driver.drive(replica, rounds / (RESTARTS + 1)).await?;
                 anyhow::Ok(driver)
@@ -141,7 +143,10 @@ impl Driver {
                 _ => self.install(&mut replica).await?,
             }
             if in_flight.len() >= IN_FLIGHT {
-                in_flight.join_next().await.context("an append is in flight")???;
+                in_flight
+                    .join_next()
+                    .await
+                    .context("an append is in flight")???;
             }
         }
         while let Some(finished) = in_flight.join_next().await {

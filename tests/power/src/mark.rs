@@ -27,10 +27,7 @@ pub enum Mark {
         last: u64,
     },
     /// The log is about to be truncated, so the entries starting at `from` need no longer be durable.
-    Cut {
-        shard: u32,
-        from: u64,
-    },
+    Cut { shard: u32, from: u64 },
     /// A vote is about to be saved.
     Voting {
         shard: u32,
@@ -39,23 +36,13 @@ pub enum Mark {
         committed: bool,
     },
     /// The most recent vote was reported durable.
-    Voted {
-        shard: u32,
-    },
+    Voted { shard: u32 },
     /// Entries up to `upto` are about to be applied.
-    Applying {
-        shard: u32,
-        upto: u64,
-    },
+    Applying { shard: u32, upto: u64 },
     /// A snapshot that ends at `index` is about to be installed.
-    Installing {
-        shard: u32,
-        index: u64,
-    },
+    Installing { shard: u32, index: u64 },
     /// The most recent snapshot was reported installed.
-    Installed {
-        shard: u32,
-    },
+    Installed { shard: u32 },
 }
 
 /// Appends marks to the record.

@@ -20,15 +20,9 @@ const TEMPORARY: &str = "spool";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// A file was created. All paths are relative to the root.
-    Create {
-        inode: u64,
-        path: String,
-    },
+    Create { inode: u64, path: String },
     /// A directory was created.
-    MakeFolder {
-        inode: u64,
-        path: String,
-    },
+    MakeFolder { inode: u64, path: String },
     /// Bytes were written.
     Write {
         inode: u64,
@@ -38,23 +32,13 @@ pub enum Step {
         synchronous: bool,
     },
     /// A file's length was set.
-    Truncate {
-        inode: u64,
-        length: u64,
-    },
+    Truncate { inode: u64, length: u64 },
     /// A file or a directory was fsynced.
-    Sync {
-        inode: u64,
-    },
+    Sync { inode: u64 },
     /// A directory entry was renamed.
-    Rename {
-        from: String,
-        to: String,
-    },
+    Rename { from: String, to: String },
     /// A directory entry was removed.
-    Unlink {
-        path: String,
-    },
+    Unlink { path: String },
     /// A mark of the workload.
     Mark(Mark),
 }

@@ -129,7 +129,10 @@ pub fn named(name: &str) -> Result<Mistake, String> {
     let found = MISTAKES.iter().copied().find(|mistake| mistake.name == name);
     found.ok_or_else(|| {
         let names: Vec<&str> = MISTAKES.iter().map(|mistake| mistake.name).collect();
-        format!("unknown injected bug `{name}`; expected one of {}", names.join(", "))
+        format!(
+            "unknown injected bug `{name}`; expected one of {}",
+            names.join(", ")
+        )
     })
 }
 

@@ -106,9 +106,7 @@ pub enum End {
     /// The application dropped the subscription.
     Dropped,
     /// The cluster ended the subscription.
-    Ended {
-        code: u16,
-    },
+    Ended { code: u16 },
     /// The subscription resumed after another position.
     Reset {
         /// The position that it had reached.

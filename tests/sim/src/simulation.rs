@@ -362,7 +362,8 @@ impl Simulation {
         let mut edges =
             edges.filter_map(|edge| edge.unready().map(|reason| format!("edge {}: {reason}", edge.id)));
         let exchanged = self.exchange.as_ref().map(|exchange| exchange.place);
-        let exchanged = exchanged.map(|place| format!("core {} is still being replaced", self.cores[place].id));
+        let exchanged =
+            exchanged.map(|place| format!("core {} is still being replaced", self.cores[place].id));
         unready
             .next()
             .or(exchanged)

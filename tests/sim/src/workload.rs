@@ -38,9 +38,7 @@ pub enum Step {
     /// Drop the connection, so that the client reconnects.
     DropConnection,
     /// Stop reading from the connection for a time.
-    Freeze {
-        ms: u64,
-    },
+    Freeze { ms: u64 },
     /// Kill the client and restart it from its local store. Pending operations get an unknown outcome, and subscriptions are dropped. Sends
     /// that the store still holds are resumed with new ids from [`Workload::op`].
     Restart,

@@ -3,10 +3,10 @@
 //! A lint is a pure function from the files of the tree to findings. `tests/tree.rs` runs every lint on the checkout, and each
 //! module's unit tests show that a violation is caught. Nothing here formats, fixes or builds anything, except
 //! `tests/generated.rs`, which runs the FlatBuffers compiler.
-pub mod dependencies;
 pub mod clauses;
+pub mod dependencies;
+pub mod domain_types;
 pub mod frozen;
-pub mod third_party;
 pub mod layers;
 pub mod length;
 pub mod licences;
@@ -17,16 +17,16 @@ pub mod manifests;
 pub mod map;
 pub mod metrics;
 pub mod parity;
-pub mod portability;
 pub mod planted;
+pub mod portability;
 pub mod purity;
 pub mod rust;
 pub mod source;
 pub mod spec;
+pub mod third_party;
 pub mod tiers;
 pub mod tree;
 pub mod waits;
-pub mod domain_types;
 
 pub use tree::{File, Tree};
 

@@ -170,7 +170,9 @@ pub fn findings(tree: &Tree) -> anyhow::Result<Vec<Finding>> {
         }
     }
     for frame in covered.difference(&frames) {
-        found.push(format!("{FEATURES}: `{frame}` is not a request or event of {SPEC}"));
+        found.push(format!(
+            "{FEATURES}: `{frame}` is not a request or event of {SPEC}"
+        ));
     }
     for sdk in &SDKS {
         let declared = sdk.declared(tree);

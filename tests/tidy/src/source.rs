@@ -108,7 +108,9 @@ mod tests {
 
     #[test]
     fn mod_rs_is_found() {
-        assert!(findings(&Tree::of(&[("core/src/a/mod.rs", "//! Doc.\n")]))[0].contains("beside the directory"));
+        assert!(
+            findings(&Tree::of(&[("core/src/a/mod.rs", "//! Doc.\n")]))[0].contains("beside the directory")
+        );
     }
 
     #[test]

@@ -173,7 +173,12 @@ fn codes(spec: &str) -> Vec<Finding> {
     };
     let rows = rows(spec, CODES).into_iter();
     rows.filter(|row| !row.last().is_some_and(|cell| given(cell)))
-        .map(|row| format!("{SPEC}: no clause is named that returns the code {}", row.join(" ")))
+        .map(|row| {
+            format!(
+                "{SPEC}: no clause is named that returns the code {}",
+                row.join(" ")
+            )
+        })
         .collect()
 }
 

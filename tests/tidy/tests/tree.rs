@@ -2,8 +2,9 @@
 use std::process::Command;
 
 use throng_tidy::{
-    Finding, Tree, dependencies, clauses, frozen, third_party, layers, length, licences, links, lock, manifest,
-    manifests, map, metrics, parity, portability, planted, purity, source, spec, tiers, tree, waits, domain_types,
+    Finding, Tree, clauses, dependencies, domain_types, frozen, layers, length, licences, links, lock,
+    manifest, manifests, map, metrics, parity, planted, portability, purity, source, spec, third_party,
+    tiers, tree, waits,
 };
 
 #[test]

@@ -260,7 +260,11 @@ mod tests {
             (0, 1, 0),
             "the observer resumed after this entry"
         );
-        assert_eq!(restarted(3, &[]), (1, 0, 0), "the observer never received this entry");
+        assert_eq!(
+            restarted(3, &[]),
+            (1, 0, 0),
+            "the observer never received this entry"
+        );
     }
 
     #[test]

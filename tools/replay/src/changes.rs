@@ -759,7 +759,10 @@ mod tests {
             ..ChangeReport::default()
         };
         assert!(good.holds());
-        assert!(!ChangeReport { made: 1, ..good }.holds(), "one change is unaccounted for");
+        assert!(
+            !ChangeReport { made: 1, ..good }.holds(),
+            "one change is unaccounted for"
+        );
         assert!(
             !ChangeReport {
                 versions_wrong: 1,

@@ -600,7 +600,8 @@ async fn watch_members(context: &Arc<Context>, record: Option<&Arc<Record>>) -> 
             tasks.push((member.user.clone(), tokio::spawn(watching)));
         }
     }
-    let subscribed = futures_util::future::join_all(context.members.values().map(|member| member.await_subscribed()));
+    let subscribed =
+        futures_util::future::join_all(context.members.values().map(|member| member.await_subscribed()));
     if tokio::time::timeout(context.patience, subscribed).await.is_err() {
         // Prefer the error of a failed device to the timeout.
         for (_, task) in tasks.into_iter().filter(|(_, task)| task.is_finished()) {

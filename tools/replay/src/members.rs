@@ -118,8 +118,7 @@ impl Member {
 
     /// Marks the start of a kick. From now on, refused sends wait for [`Self::resume_sends`].
     pub fn kicked(&self) {
-        self.sending
-            .send_modify(|sending| sending.phase = Admission::Out);
+        self.sending.send_modify(|sending| sending.phase = Admission::Out);
     }
 
     /// Holds further sends back, and waits until none is in flight.
@@ -141,8 +140,7 @@ impl Member {
 
     /// Releases the sends, once the devices have subscribed again.
     pub fn resume_sends(&self) {
-        self.sending
-            .send_modify(|sending| sending.phase = Admission::In);
+        self.sending.send_modify(|sending| sending.phase = Admission::In);
     }
 
     /// Waits until the user may send.

@@ -47,7 +47,10 @@ pub async fn run(
             let mut outcome = send(&context, index, record.as_deref()).await;
             if context.changes.any()
                 && outcome.is_ok()
-                && let Err(error) = context.changes.after_message(&context, &context.owner, index).await
+                && let Err(error) = context
+                    .changes
+                    .after_message(&context, &context.owner, index)
+                    .await
             {
                 outcome = Err(error);
             }

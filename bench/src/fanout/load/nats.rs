@@ -21,7 +21,9 @@ pub struct Publisher(Connection);
 impl Publisher {
     pub async fn publish(&mut self, body: &[u8]) -> Result<()> {
         let head = format!("PUB {TOPIC} {}\r\n", body.len());
-        self.0.write_bytes(&[head.as_bytes(), body, b"\r\n"].concat()).await
+        self.0
+            .write_bytes(&[head.as_bytes(), body, b"\r\n"].concat())
+            .await
     }
 }
 
@@ -37,7 +39,9 @@ pub async fn connect(
         let (tls, meter) = (tls.clone(), meter.clone());
         async move {
             let mut client = Connection::open(&tls, addr).await?;
-            client.write_bytes(format!("SUB {TOPIC} 1\r\n").as_bytes()).await?;
+            client
+                .write_bytes(format!("SUB {TOPIC} 1\r\n").as_bytes())
+                .await?;
             client.confirm().await?;
             tokio::spawn(client.receive(meter));
             Ok(())

@@ -179,7 +179,8 @@ impl Screen {
                 hidden.as_mut().await;
                 // Apply them again: the timeline and the store may have held another epoch when the responses arrived.
                 for (epoch, seqs) in hidden.as_mut().take_output().unwrap_or_default() {
-                    self.client.remove_hidden(&self.group, &self.channel, epoch, &seqs);
+                    self.client
+                        .remove_hidden(&self.group, &self.channel, epoch, &seqs);
                 }
             }
             .fuse()

@@ -314,7 +314,10 @@ impl Driver {
     }
 
     /// Returns `places(&self.shared)`; the injected bug substitutes the positions that were merely received.
-    pub(super) fn positions_to_save(&self, places: fn(&Shared) -> Vec<message::Place>) -> Vec<message::Place> {
+    pub(super) fn positions_to_save(
+        &self,
+        places: fn(&Shared) -> Vec<message::Place>,
+    ) -> Vec<message::Place> {
         match planted!("position_saved_ahead") {
             true => self.machine.positions(),
             false => places(&self.shared),

@@ -294,10 +294,7 @@ mod tests {
             for candidates in [edges.others(false, &mut random), edges.any(0, &mut random)] {
                 let times = || candidates.iter().map(|candidate| candidate.after);
                 assert_eq!(times().filter(|after| *after < STAGGER).count(), UNSTAGGERED);
-                assert!(
-                    times().all(|after| after < STAGGER * 6),
-                    "the first may be gone"
-                );
+                assert!(times().all(|after| after < STAGGER * 6), "the first may be gone");
             }
         }
     }

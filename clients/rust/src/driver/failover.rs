@@ -157,7 +157,13 @@ impl Driver {
             true => self.race(candidates, self.failover.failed, None),
             false => {
                 let (endpoint, name) = (self.endpoint.clone(), self.config.server_name.clone());
-                Box::pin(compare(endpoint, name, self.edges.current(), candidates, DIAL_MIN))
+                Box::pin(compare(
+                    endpoint,
+                    name,
+                    self.edges.current(),
+                    candidates,
+                    DIAL_MIN,
+                ))
             }
         });
     }

@@ -39,7 +39,8 @@ pub(super) struct Mobility {
 impl Mobility {
     /// Whether the current attempt is too young to be restarted.
     fn is_attempt_recent(&self) -> bool {
-        self.attempt_started.is_some_and(|since| since.elapsed() < RESTART_DEBOUNCE)
+        self.attempt_started
+            .is_some_and(|since| since.elapsed() < RESTART_DEBOUNCE)
     }
 }
 

@@ -11,7 +11,8 @@ use super::*;
 /// Waits until the client reports a trouble.
 async fn trouble_of(trouble: &mut watch::Receiver<Option<Trouble>>) -> Trouble {
     let reported = tokio::time::timeout(Duration::from_secs(20), trouble.wait_for(Option::is_some)).await;
-    reported.expect("a trouble in time")
+    reported
+        .expect("a trouble in time")
         .expect("the client lives")
         .clone()
         .expect("waited for")

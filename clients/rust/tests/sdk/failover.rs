@@ -162,7 +162,10 @@ async fn an_offline_client_backs_off_its_handshakes() {
         sleep(Duration::from_secs(60)).await;
         handshakes.push(place.handshakes() - before);
     }
-    assert!(handshakes.iter().all(|handshakes| *handshakes <= 200), "{handshakes:?}");
+    assert!(
+        handshakes.iter().all(|handshakes| *handshakes <= 200),
+        "{handshakes:?}"
+    );
     assert!(handshakes[9] <= 20, "{handshakes:?}");
     client.close().await;
 }

@@ -113,7 +113,9 @@ impl NetPath {
 
     async fn dead(&self) {
         let mut incarnation = self.place.incarnation.subscribe();
-        let _ = incarnation.wait_for(|incarnation| *incarnation != self.incarnation).await;
+        let _ = incarnation
+            .wait_for(|incarnation| *incarnation != self.incarnation)
+            .await;
     }
 }
 

@@ -47,5 +47,9 @@ async fn the_first_readme_program_equals_its_example_and_runs() {
     let output = output.await.unwrap().expect("it runs");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr}");
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "1 me: hello\n", "{stderr}");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        "1 me: hello\n",
+        "{stderr}"
+    );
 }

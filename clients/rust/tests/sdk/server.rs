@@ -561,7 +561,8 @@ impl Connection {
     async fn mark_read(&mut self, mark: MarkRead) {
         let read = {
             let mut stored = self.world.read.lock().unwrap();
-            if mark.read.generation >= stored.generation && (mark.back || mark.read.position > stored.position)
+            if mark.read.generation >= stored.generation
+                && (mark.back || mark.read.position > stored.position)
             {
                 stored.position = mark.read.position;
                 stored.generation += u32::from(mark.back);

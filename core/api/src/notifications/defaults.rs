@@ -8,8 +8,8 @@ use throng_protocol::ids::{ChannelId, GroupId};
 
 use super::{NotificationLevel, Resolved, Scope};
 use crate::Api;
-use crate::caller::Caller;
 use crate::access_requests::Actor;
+use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Input, Names, Parameters};
 #[cfg(test)]

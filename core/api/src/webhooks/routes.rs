@@ -362,7 +362,10 @@ async fn skip_webhook_event(webhook: Addressed, Input(skip): Input<WebhookSkip>)
         NoWebhook,
     ),
 ))]
-async fn rotate_webhook_secret(webhook: Addressed, OptionalJson(rotation): OptionalJson<WebhookRotation>) -> Status {
+async fn rotate_webhook_secret(
+    webhook: Addressed,
+    OptionalJson(rotation): OptionalJson<WebhookRotation>,
+) -> Status {
     let secret = given_or_random(rotation.secret.as_deref())?;
     let overlap_s = rotation.overlap_seconds.unwrap_or(ROTATION_OVERLAP_S);
     if overlap_s > ROTATION_OVERLAP_S_MAX {

@@ -755,7 +755,10 @@ async fn an_unexpected_body_or_a_duplicate_key_is_refused() {
         (status, &answer["error"]["code"]),
         (StatusCode::BAD_REQUEST, &json!(105))
     );
-    assert_eq!(post_raw(format!("{place}/recall"), "null").await.0, StatusCode::OK);
+    assert_eq!(
+        post_raw(format!("{place}/recall"), "null").await.0,
+        StatusCode::OK
+    );
     world.node.stop().await;
 }
 

@@ -356,7 +356,10 @@ async fn keep_alive_and_expect_continue_are_supported() {
                 .is_some_and(|value| value.eq_ignore_ascii_case("keep-alive"))
         );
     }
-    assert_eq!(exchange(&mut link, &get("1.0\nKEY"), b"", false).await.status, 200);
+    assert_eq!(
+        exchange(&mut link, &get("1.0\nKEY"), b"", false).await.status,
+        200
+    );
     let ended = timeout(TIMEOUT, link.read(&mut [0])).await.unwrap();
     assert_eq!(ended.unwrap(), 0);
     served.end().await;

@@ -168,7 +168,9 @@ impl Shared {
         let start = self.outcomes[id].lock().suspects.start();
         let mut verdicts = self.count(entry, pushes, entry.provider.send(pushes).await);
         let mut outcomes = self.outcomes[id].lock();
-        outcomes.suspects.resolve(&entry.app, pushes, &mut verdicts, start);
+        outcomes
+            .suspects
+            .resolve(&entry.app, pushes, &mut verdicts, start);
         outcomes.record(entry, &verdicts);
         verdicts
     }

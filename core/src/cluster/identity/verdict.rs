@@ -142,7 +142,10 @@ mod tests {
         assert_eq!(verdict_of(3, &[halted, Open]), Verdict::Agreed);
         assert_eq!(verdict_of(3, &[Member(of(1, 1)); 2]), Verdict::Agreed);
         assert_eq!(verdict_of(1, &[other, other]), Verdict::Agreed, "not configured");
-        assert!(matches!(verdict_of(3, &[other, Member(own)]), Verdict::Prevails(_)));
+        assert!(matches!(
+            verdict_of(3, &[other, Member(own)]),
+            Verdict::Prevails(_)
+        ));
         assert!(matches!(verdict_of(3, &[other]), Verdict::Disputed(_)));
         assert!(matches!(verdict_of(2, &[other]), Verdict::Disputed(_)));
         assert!(matches!(verdict_of(5, &[other, other]), Verdict::Disputed(_)));

@@ -153,7 +153,11 @@ mod tests {
     fn a_shard_backs_off_after_startup_and_after_each_failure() {
         assert_eq!(Fixture::led_by(2).pause(), 1);
         assert_eq!(Fixture::led_by(2).then(9, 2).pause(), 0);
-        assert_eq!(Fixture::led_by(2).then(1, 1).pause(), 0, "it went where it belongs");
+        assert_eq!(
+            Fixture::led_by(2).then(1, 1).pause(),
+            0,
+            "it went where it belongs"
+        );
         assert_eq!(Fixture::led_by(1).then(9, 2).pause(), 1);
         assert_eq!(
             Fixture::led_by(2).then(9, 3).pause(),

@@ -9,7 +9,7 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::ClusterMap;
 
 use super::raise;
-use super::survey::{SurveyAnswer, raise_formats, query_all};
+use super::survey::{SurveyAnswer, query_all, raise_formats};
 use crate::cluster::Cluster;
 use crate::shard::replica::Replica;
 

@@ -195,7 +195,13 @@ pub(crate) async fn finish(
 
 /// Raises the data directory format of core nodes.
 pub(super) async fn raise_formats(cluster: &Cluster, nodes: &[NodeId], level: Level) -> Result<(), String> {
-    let raised = join_all(nodes.iter().copied().map(|node| raise_format(cluster, node, level))).await;
+    let raised = join_all(
+        nodes
+            .iter()
+            .copied()
+            .map(|node| raise_format(cluster, node, level)),
+    )
+    .await;
     raised.into_iter().collect()
 }
 

@@ -9,8 +9,8 @@ use tokio::time::sleep;
 
 use super::leader_call::newest_version;
 use crate::cluster::Cluster;
-use crate::cluster::map::ClusterState;
 use crate::cluster::leader_placement::{evacuate, transfer_leadership};
+use crate::cluster::map::ClusterState;
 use crate::limits::{CALL_ATTEMPT_TIMEOUT, RECONCILE_PAUSE, REMOVAL_CHECK_INTERVAL};
 use crate::raft::Transport as _;
 use crate::shard::replica::Replica;

@@ -17,10 +17,7 @@ use crate::Reply;
 pub enum ManagementCommand {
     /// Assigns a number to a user, or returns the existing one. Reply: [`Reply::User`], or [`Reply::NumbersExhausted`] if a range must be
     /// leased first.
-    RegisterUser {
-        app: AppId,
-        user: UserId,
-    },
+    RegisterUser { app: AppId, user: UserId },
     /// Adds a range leased from the meta shard to this shard's free user numbers. A range that was added before is ignored, so that no
     /// number is issued twice. Reply: `Done`.
     AddNumberRange {
@@ -165,11 +162,7 @@ pub enum ManagementCommand {
     /// Changes the progress of push, or a group's push policy. Reply: [`Reply::Push`].
     Push(PushCommand),
     /// Sets the interval between a group's list updates. Reply: [`Reply::Fenced`].
-    SetListInterval {
-        app: AppId,
-        group: GroupId,
-        seconds: u8,
-    },
+    SetListInterval { app: AppId, group: GroupId, seconds: u8 },
     /// Replaces the delivery settings of a group or a channel. Reply: `Done`.
     SetDelivery(SetDelivery),
     /// Sets whether a group's members may query each other's presence. Reply: `Done`.

@@ -91,10 +91,7 @@ pub enum MetaCommand {
         change: throng_protocol::cluster::AppChange,
     },
     /// Updates an app's settings. Reply: [`Reply::Profile`].
-    SetAppSettings {
-        app: AppId,
-        update: AppSettingsUpdate,
-    },
+    SetAppSettings { app: AppId, update: AppSettingsUpdate },
     /// Changes an app's rate limits, all or none. Reply: `Done`.
     ChangeRateLimits {
         app: AppId,
@@ -102,10 +99,7 @@ pub enum MetaCommand {
         changes: Vec<RuleChange>,
     },
     /// Changes an app's push policy or pauses. Reply: [`Reply::Push`].
-    ChangePush {
-        app: AppId,
-        change: AppPushChange,
-    },
+    ChangePush { app: AppId, change: AppPushChange },
     /// Like `PutMap`, and replaces the placement record too. Reply: `Done`.
     PutPlacement {
         /// The new map.

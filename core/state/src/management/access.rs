@@ -18,7 +18,7 @@ use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, MemberBad
 
 use super::access_history::{Badges, MemberHistory, uninterrupted_since};
 use super::fence::{self, Target, unchanged};
-use super::{direct, group_deletion, group, profile, role, user_group};
+use super::{direct, group, group_deletion, profile, role, user_group};
 use crate::effect::Effects;
 use crate::outbox::{self, Delivery, Quota, Slot};
 use crate::outcome::{Outcome, Stop};
@@ -147,7 +147,9 @@ impl<'a> MemberAccess<'a> {
 
     /// Accompanies the removal of that entry. If it interrupts the access, no later query needs the interval.
     fn end_name(&self, channel: &ChannelRecord, at_ms: u64, effects: &mut Effects) -> Result<(), ApplyError> {
-        let span = self.by_name(channel)?.filter(|_| self.has_general_access(channel));
+        let span = self
+            .by_name(channel)?
+            .filter(|_| self.has_general_access(channel));
         let ended = span.map(|span| AccessSpan {
             until_ms: at_ms,
             ..span
@@ -427,7 +429,12 @@ impl Access<'_> {
     }
 
     /// Adds members to a channel's access list, and skips those that are already on it.
-    fn add_to_list(&self, name: &ChannelId, members: &[(UserId, UserNumber)], effects: &mut Effects) -> Outcome {
+    fn add_to_list(
+        &self,
+        name: &ChannelId,
+        members: &[(UserId, UserNumber)],
+        effects: &mut Effects,
+    ) -> Outcome {
         let Existing { group, channel } = self.existing(name)?;
         let members = self.members(members)?;
         let mut fresh = Vec::new();
@@ -485,7 +492,13 @@ impl Access<'_> {
     }
 
     /// Removes a user from a channel's access list, even after the membership has ended.
-    fn remove_from_list(&self, name: &ChannelId, user: &UserId, number: UserNumber, effects: &mut Effects) -> Outcome {
+    fn remove_from_list(
+        &self,
+        name: &ChannelId,
+        user: &UserId,
+        number: UserNumber,
+        effects: &mut Effects,
+    ) -> Outcome {
         let existing = self.existing(name)?;
         let key = keys::listed(self.app, self.group, existing.channel.info.number, number);
         if read::<ListedRecord>(self.view, &key)?.is_none() {

@@ -4,7 +4,7 @@ use throng_protocol::cluster::{Affected, CAPPED_CHANNELS_MAX, CAPPED_MEMBERS_MAX
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, GroupRef};
 
-use super::{direct, group_deletion, group, membership, roster};
+use super::{direct, group, group_deletion, membership, roster};
 use crate::command::{CappedChange, CappedCommand};
 use crate::effect::Effects;
 use crate::erasure::Batch;

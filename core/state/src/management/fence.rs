@@ -180,7 +180,11 @@ impl<'a> Change<'a> {
 
     /// Mutes the user until `until_ms`, with a fence. Returns `None`, without effects, if an outbox is full. 0 unmutes, which needs no
     /// fence because it invalidates no grant.
-    pub(super) fn mute(mut self, until_ms: u64, effects: &mut Effects) -> Result<Option<QueuedChange>, ApplyError> {
+    pub(super) fn mute(
+        mut self,
+        until_ms: u64,
+        effects: &mut Effects,
+    ) -> Result<Option<QueuedChange>, ApplyError> {
         let slots = if until_ms == 0 {
             Some(Vec::new())
         } else {

@@ -104,7 +104,8 @@ impl Access<'_> {
             true => Loss::Badge { at_ms: self.at_ms },
             false => Loss::Nothing,
         };
-        let Some((version, sent)) = broadcast_loss(self.view, self.app, self.group, &mut group, loss, effects)?
+        let Some((version, sent)) =
+            broadcast_loss(self.view, self.app, self.group, &mut group, loss, effects)?
         else {
             return Err(fence::busy(self.group));
         };
@@ -185,7 +186,12 @@ impl Access<'_> {
     }
 
     /// Removes a member from a user group, with a fence if the group has private channels.
-    pub(super) fn remove_member(&self, name: &UserGroupId, target: &Target<'_>, effects: &mut Effects) -> Outcome {
+    pub(super) fn remove_member(
+        &self,
+        name: &UserGroupId,
+        target: &Target<'_>,
+        effects: &mut Effects,
+    ) -> Outcome {
         let group = self.group_record()?;
         let key = keys::user_group(self.app, self.group, name);
         let Some(mut record) = read::<UserGroupRecord>(self.view, &key)? else {

@@ -19,7 +19,11 @@ use crate::record::{
 use crate::{ApplyError, Effect, View, keys, purge};
 
 /// Checks a grant against a channel's access list. The caller has already validated it against the group's fences.
-pub(crate) fn check_access(view: &dyn View, log: &LogRecord, claims: &GrantClaims) -> Result<Right, ApplyError> {
+pub(crate) fn check_access(
+    view: &dyn View,
+    log: &LogRecord,
+    claims: &GrantClaims,
+) -> Result<Right, ApplyError> {
     // User number 0 is the app, which has access to all channels.
     if log.private == 0 || claims.number == UserNumber(0) {
         return Ok(Right::Held);

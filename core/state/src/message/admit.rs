@@ -11,8 +11,8 @@ use throng_protocol::model::{EntryKind, GrantClaims, KeptQualities, Level, Permi
 use super::At;
 use super::access;
 use super::dedupe::{self, Hashes, Known};
-use super::shard_clock::KeyTime;
 use super::rights::{self, Right};
+use super::shard_clock::KeyTime;
 use super::unread;
 use crate::effect::Effects;
 use crate::keys::Key;

@@ -14,10 +14,10 @@ use throng_protocol::model::{
     Mentions, Permissions, Qualities,
 };
 
-use super::admit::{Admitted, NextEntry, EntryRequest};
+use super::admit::{Admitted, EntryRequest, NextEntry};
 use super::sums::Sums;
 use super::unread::Removed;
-use super::{At, mention_history, dedupe, mention, unread_mentions, quote, versions};
+use super::{At, dedupe, mention, mention_history, quote, unread_mentions, versions};
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
 use crate::limits::MENTIONED_BEFORE_MAX;

@@ -28,14 +28,9 @@ pub(super) enum Known {
     /// The key is unused or has expired.
     No,
     /// The key was used for this entry, by the same request.
-    Repeat {
-        seq: Seq,
-        ts: Ts,
-    },
+    Repeat { seq: Seq, ts: Ts },
     /// The key was used for this entry, by a request with other content.
-    Conflict {
-        seq: Seq,
-    },
+    Conflict { seq: Seq },
 }
 
 /// The hashes by which a retry is recognised: 128 bits of SHA-256 over the fields that it must repeat.

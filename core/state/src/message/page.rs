@@ -10,7 +10,7 @@ use throng_protocol::limits::PAGE_ENTRIES_MAX;
 
 use super::changes::{changed_within, seq_of, shown, withheld};
 use super::search::last_where;
-use super::{fence, versions, fence_order};
+use super::{fence, fence_order, versions};
 use crate::limits::PAGE_SCAN_ENTRIES;
 use crate::record::{
     ChangedRecord, EntryRecord, EntryStamp, LogRecord, Record, TailRecord, read, read_present,

@@ -249,7 +249,12 @@ pub(super) struct QuoteNotice<'a> {
 
 impl QuoteNotice<'_> {
     /// Appends a `Quoted` entry to each of these channels that exists.
-    pub(super) fn append(&self, at: &At<'_>, channels: &[ChannelNumber], effects: &mut Effects) -> Outcome<()> {
+    pub(super) fn append(
+        &self,
+        at: &At<'_>,
+        channels: &[ChannelNumber],
+        effects: &mut Effects,
+    ) -> Outcome<()> {
         let (app, group) = self.group;
         let sender = match UserId::new(app.as_str()) {
             Ok(sender) => sender,

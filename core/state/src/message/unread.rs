@@ -17,8 +17,8 @@ use throng_planted::planted;
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{EntryKind, Hole};
 
-use super::unread_mentions;
 use super::sums::{self, EVERYBODY, Of, Sums};
+use super::unread_mentions;
 use crate::effect::Effects;
 use crate::record::{ChangedRecord, EntryRecord, ExceptionRecord, Record, TailRecord, read, read_present};
 use crate::{ApplyError, View, keys};

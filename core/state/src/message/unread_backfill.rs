@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{EntryKind, Hole};
 
-use super::unread_mentions;
 use super::unread::{Removed, counts_for_all, exceptions, next_exception};
+use super::unread_mentions;
 use crate::effect::Effects;
 use crate::limits::{RECOUNTED_LOGS_MAX, RECOUNTED_MAX};
 use crate::record::{

@@ -9,9 +9,9 @@ use throng_protocol::model::Fence;
 
 use crate::limits::FENCES_PER_GROUP_MAX;
 use crate::message::fence::ends;
+use crate::message::fence_order::{before_index, kept as fences};
 use crate::message::page::{PageWanted, before, page};
 use crate::message::search::{last_where, places};
-use crate::message::fence_order::{before_index, kept as fences};
 use crate::record::{EntryStamp, LogRecord, TailRecord, read, read_present};
 use crate::{ApplyError, View, keys};
 

@@ -8,7 +8,7 @@ use throng_protocol::model::{EntryKind, FenceKind, Hole};
 use super::unread::last_entry;
 use crate::limits::{CHANGES_LOOKED_MAX, FENCES_PER_SCAN};
 use crate::message::fence::ends;
-use crate::message::{unread_mentions, unread, fence_order};
+use crate::message::{fence_order, unread, unread_mentions};
 use crate::record::{
     ANYBODY, ChangedRecord, EntryRecord, LogRecord, TailRecord, UpgradedRecord, read, read_present,
 };

@@ -30,7 +30,9 @@ pub fn mentions(
     let GrantClaims { app, group, .. } = claims;
     let readable = |record: &MentionRecord| {
         let log = read::<LogRecord>(view, &keys::log(record.number))?;
-        log.map_or(Ok(Right::NoAccess), |log| access::check_access(view, &log, claims))
+        log.map_or(Ok(Right::NoAccess), |log| {
+            access::check_access(view, &log, claims)
+        })
     };
     page(
         view,

@@ -8,9 +8,9 @@ use throng_protocol::model::{GrantClaims, Hole};
 
 use crate::limits::LEADERS_APART_MS;
 use crate::message::last::last_message;
-use crate::message::unread_mentions::MentionCounts;
 use crate::message::search::last_where;
-use crate::message::{unread_mentions, unread};
+use crate::message::unread_mentions::MentionCounts;
+use crate::message::{unread, unread_mentions};
 use crate::record::{
     ChangedRecord, EntryRecord, EntryStamp, LogRecord, TailRecord, UpgradedRecord, read, read_present,
 };
@@ -60,7 +60,8 @@ pub fn unread(
             count = count.saturating_sub(1);
         }
     }
-    let MentionCounts { mentions, named } = unread_mentions::count(view, channel, claims, &tail, after, hidden)?;
+    let MentionCounts { mentions, named } =
+        unread_mentions::count(view, channel, claims, &tail, after, hidden)?;
     Ok(Some(ChannelUnread {
         epoch: log.epoch,
         head: tail.head,

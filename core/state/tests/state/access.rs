@@ -435,7 +435,10 @@ fn a_member_sees_exactly_the_accessible_channels() {
     assert_eq!(listed(&management, 9, None, 9), None, "no member");
     assert_eq!(listed(&management, 1, None, 1), expected_page("a", Some("a")));
     assert_eq!(listed(&management, 1, Some("a"), 1), expected_page("d", None));
-    assert_eq!(listed(&management, 4, Some("a"), 2), expected_page("bc", Some("c")));
+    assert_eq!(
+        listed(&management, 4, Some("a"), 2),
+        expected_page("bc", Some("c"))
+    );
     let accessible = |number| {
         let names = ["b", "c", "x", "d"].map(channel);
         let found = query::accessible(

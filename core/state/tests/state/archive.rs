@@ -46,7 +46,10 @@ fn archiving_sends_one_ordered_record_to_the_channels_shard() {
     let number = ChannelNumber(3 << 40 | 1);
     assert_eq!(
         records,
-        [archive_delivery(number, true, 3), archive_delivery(number, false, 4)]
+        [
+            archive_delivery(number, true, 3),
+            archive_delivery(number, false, 4)
+        ]
     );
     // Creating it again returns the existing channel.
     assert!(!creates(&mut shard, &create_channel("g", "c", 1)));

@@ -251,7 +251,11 @@ fn a_mute_outlives_the_membership_and_ends_without_a_fence() {
     shard.reply(&join("g", 2));
     assert_eq!(standing(&shard, 2), member(8, 8, 7, NOW + 5));
     assert_eq!(shard.reply(&mute("g", 2, 0, None)), fenced(9, true, &[]));
-    assert_eq!(deliveries(&shard, MESSAGE).len(), 3, "an unmute sent an outbox record");
+    assert_eq!(
+        deliveries(&shard, MESSAGE).len(),
+        3,
+        "an unmute sent an outbox record"
+    );
     assert_eq!(standing(&shard, 2), member(9, 8, 7, 0));
     unchanged(&mut shard, &mute("g", 2, 0, None), &fenced(9, false, &[]));
     // Unmuting a user who was never muted changes nothing.

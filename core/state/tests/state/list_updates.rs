@@ -14,7 +14,7 @@ use throng_state::query::UpdateRange;
 
 use crate::changes::{change, command};
 use crate::support::*;
-use crate::unread::{ShardWithModel, C, Step, USERS, any_step, ask};
+use crate::unread::{C, ShardWithModel, Step, USERS, any_step, ask};
 
 const NOW_S: u64 = NOW / 1_000;
 

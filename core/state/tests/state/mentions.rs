@@ -153,7 +153,11 @@ fn mentions_stay_on_the_message_shard_if_a_session_shard_is_missing_or_backlogge
         qualities.found.inboxes.clear();
     }
     shard.reply(&append(&alone));
-    assert_eq!(stored_mentions(&shard, 2), [1], "a cluster without session shards");
+    assert_eq!(
+        stored_mentions(&shard, 2),
+        [1],
+        "a cluster without session shards"
+    );
     fill_outbox(&mut shard, session_of(3), 0);
     let reply = shard.reply(&append(&naming(1, 2, &[2, 3])));
     assert!(matches!(reply, Reply::Appended { seq: Seq(2), .. }), "{reply:?}");
@@ -186,7 +190,10 @@ fn a_recall_or_deletion_removes_the_mentions_of_a_message() {
         shard.reply(&recall(target, change));
     }
     deliver_pending(&shard, session_of(2), &mut session);
-    assert_eq!((stored_mentions(&shard, 2), inbox_seqs(&session, 2)), (vec![], vec![3]));
+    assert_eq!(
+        (stored_mentions(&shard, 2), inbox_seqs(&session, 2)),
+        (vec![], vec![3])
+    );
     // Deleting the recalled message succeeds, although its mention is already gone.
     applies_change(&mut shard, &recall(2, Change::Delete));
     deliver_pending(&shard, session_of(2), &mut session);
@@ -339,7 +346,10 @@ fn a_targeted_message_mentions_only_its_recipients() {
     shard.reply(&append(&targeted));
     let mut session = MapView::new(Plane::Session);
     deliver_pending(&shard, session_of(2), &mut session);
-    assert_eq!((inbox_seqs(&session, 2), inbox_seqs(&session, 4)), (vec![], vec![1]));
+    assert_eq!(
+        (inbox_seqs(&session, 2), inbox_seqs(&session, 4)),
+        (vec![], vec![1])
+    );
 }
 
 #[test]

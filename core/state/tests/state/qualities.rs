@@ -241,7 +241,10 @@ fn a_change_to_a_message_with_the_most_recipients_stays_within_the_limit() {
     let like = crate::changes::expand(&[("like", "1")], &[]);
     shard.reply(&command(&change(2, 2, 1, like)));
     let entries = shown(&shard);
-    let of_change = entries[1].qualities.as_deref().expect("the change is targeted too");
+    let of_change = entries[1]
+        .qualities
+        .as_deref()
+        .expect("the change is targeted too");
     assert_eq!(of_change.check(), Ok(()), "a frame with it is refused otherwise");
     assert!(entries[1].is_for(UserNumber(1)) && !entries[1].is_for(UserNumber(999)));
 }

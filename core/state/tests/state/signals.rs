@@ -32,7 +32,10 @@ fn a_member_who_may_send_may_signal_in_a_channel_and_to_the_group() {
     assert_eq!(authorized(&shard, CHANNEL, &claims(1)), Ok(0));
     assert_eq!(authorized(&shard, None, &claims(1)), Ok(0));
     let nowhere = Some(ChannelNumber(99));
-    assert_eq!(code(authorized(&shard, nowhere, &claims(1))), Code::ChannelUnknown);
+    assert_eq!(
+        code(authorized(&shard, nowhere, &claims(1))),
+        Code::ChannelUnknown
+    );
     let mut stranger = claims(1);
     stranger.group = group("other");
     assert_eq!(code(authorized(&shard, CHANNEL, &stranger)), Code::Forbidden);
@@ -77,7 +80,10 @@ fn a_fence_stops_its_users_signals_and_others_signals_carry_its_version() {
 fn an_archived_channel_accepts_signals_only_from_the_app() {
     let mut shard = message_shard(1);
     take(&mut shard, archive_delivery(ChannelNumber(1), true, 9));
-    assert_eq!(code(authorized(&shard, CHANNEL, &claims(1))), Code::ChannelArchived);
+    assert_eq!(
+        code(authorized(&shard, CHANNEL, &claims(1))),
+        Code::ChannelArchived
+    );
     assert!(
         authorized(&shard, None, &claims(1)).is_ok(),
         "the group is not archived"

@@ -156,7 +156,10 @@ fn page_sizes_do_not_reveal_the_size_of_targeted_messages() {
     shard.reply(&command(&change(ANN, 12, 11, modify("for all of you"))));
     assert_eq!(answers(&shard, BOB).log.entries.len(), 1);
     let answers = answers(&shard, EVE);
-    assert_eq!((answers.log.entries.len(), answers.places.entries.len()), (12, 11));
+    assert_eq!(
+        (answers.log.entries.len(), answers.places.entries.len()),
+        (12, 11)
+    );
     assert_eq!(
         seqs(&answers.changes.entries),
         [11],

@@ -48,7 +48,10 @@ impl ChannelFanout {
 
     /// The mode of subscribers that keep up: of those that allow skipping, if there are any.
     pub fn mode(&self) -> Mode {
-        let allow_skip = self.partitions.iter().any(|subscriber| subscriber.options.allow_skip);
+        let allow_skip = self
+            .partitions
+            .iter()
+            .any(|subscriber| subscriber.options.allow_skip);
         self.pacer.usual_mode(allow_skip)
     }
 

@@ -5,9 +5,9 @@ use throng_protocol::ids::{Epoch, Seq};
 use throng_protocol::model::Hole;
 
 use super::{ChannelFanout, Open};
-use crate::partition::Seat;
 use crate::effect::Effect;
 use crate::frames::emptied;
+use crate::partition::Seat;
 use crate::ring::{Ring, RingLimits};
 
 impl ChannelFanout {

@@ -419,11 +419,7 @@ fn a_round_repeats_if_entries_arrive_while_it_runs() {
     };
     batch(&mut fanout, 1..=1);
     assert_eq!(step(&mut fanout), (Some(1), true));
-    assert_eq!(
-        batch(&mut fanout, 2..=2),
-        vec![],
-        "the running round will repeat"
-    );
+    assert_eq!(batch(&mut fanout, 2..=2), vec![], "the running round will repeat");
     assert_eq!(step(&mut fanout), (Some(3), true));
     assert_eq!(step(&mut fanout), (Some(5), true));
     assert_eq!(step(&mut fanout), (None, true), "again from the first");
@@ -447,7 +443,11 @@ fn a_session_gets_no_wake_up_or_delivery_before_it_is_attached() {
     assert_eq!(effects, vec![Effect::Wake { seat: S1 }]);
     assert_eq!(batch(&mut fanout, 2..=2), vec![news(S1)]);
     begin(&mut fanout);
-    assert_eq!(round(&mut fanout, S1.worker), [], "a new subscription must be attached first");
+    assert_eq!(
+        round(&mut fanout, S1.worker),
+        [],
+        "a new subscription must be attached first"
+    );
     assert_eq!(batch(&mut fanout, 3..=3), vec![]);
     assert_eq!(fanout.get(S1, usize::MAX), Take::Nothing);
     fanout.attach(S1, &mut effects);

@@ -116,7 +116,10 @@ mod tests {
         assert_eq!(ann.generation, again.generation);
         generations.changed(&"ann");
         generations.changed(&"eve");
-        assert_eq!((ann.is_current(), again.is_current(), bob.is_current()), (false, false, true));
+        assert_eq!(
+            (ann.is_current(), again.is_current(), bob.is_current()),
+            (false, false, true)
+        );
         let later = generations.ask("ann");
         assert!(later.is_current() && later.generation != ann.generation);
     }

@@ -12,7 +12,7 @@ use throng_protocol::placement::PlacementKey;
 use tokio::time::{Duration, Instant};
 
 use super::{Answered, Directory, GrantKey, Granted, Identity, within};
-use crate::limits::{GRANT_RETRY, FALLBACK_WAIT};
+use crate::limits::{FALLBACK_WAIT, GRANT_RETRY};
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream};
 

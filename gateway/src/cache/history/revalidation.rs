@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::flow_of;
 use crate::limits::{
-    ELECTION_WAIT, REVALIDATION_INTERVAL, REVALIDATIONS_IN_FLIGHT_MAX, PAGE_READERS_QUEUE, PAGE_READERS_WAITING_MAX,
+    ELECTION_WAIT, PAGE_READERS_QUEUE, PAGE_READERS_WAITING_MAX, REVALIDATION_INTERVAL,
+    REVALIDATIONS_IN_FLIGHT_MAX,
 };
 use crate::metrics::Metrics;
 use crate::refused::Refused;
@@ -165,7 +166,13 @@ impl Revalidator {
         }
     }
 
-    async fn ask(self: &Arc<Self>, shard: ShardId, asked: Query, grant: Option<Grant>, by: Deadline) -> Revalidated {
+    async fn ask(
+        self: &Arc<Self>,
+        shard: ShardId,
+        asked: Query,
+        grant: Option<Grant>,
+        by: Deadline,
+    ) -> Revalidated {
         let (answer, answered) = oneshot::channel();
         {
             let mut shards = self.shards.lock();

@@ -344,7 +344,9 @@ impl Lists {
             } else if news.all_ask || is_asked(&follower.shared_marks) {
                 watch.note(Cause::Audience);
             } else if !follower.suspended {
-                frames.iter().for_each(|frame| watch.queue_update(news.mark, frame));
+                frames
+                    .iter()
+                    .for_each(|frame| watch.queue_update(news.mark, frame));
             }
             // This form does not report losses of private channels.
             follower.uncheck(shard);

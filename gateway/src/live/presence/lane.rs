@@ -211,7 +211,9 @@ impl Lane {
                 PresenceEvent::Listed(users) => self.online.listed(&users),
                 PresenceEvent::Rows(rows) => rows.iter().for_each(|row| self.online.row_changed(row)),
                 PresenceEvent::SignedOut(users) => self.online.signed_out(&users),
-                PresenceEvent::Read(reads) => reads.iter().for_each(|device_read| self.online.notify_read(device_read, None)),
+                PresenceEvent::Read(reads) => reads
+                    .iter()
+                    .for_each(|device_read| self.online.notify_read(device_read, None)),
                 PresenceEvent::Inbox(update) => self.online.inboxes_changed(&update),
                 PresenceEvent::Leading => {}
                 PresenceEvent::Opened => {

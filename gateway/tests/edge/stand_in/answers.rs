@@ -57,7 +57,9 @@ impl State {
             Request::Shard { shard, request } => self.of_shard(shard, request),
             Request::User(request) => self.of_user(request),
             Request::Node(NodeRequest::Upgrade(_)) => Ok(Reply::Upgrade(UpgradeReply::Level(2))),
-            Request::Erasure(_) if self.no_erasures.load(Ordering::SeqCst) => Err(refusal_of(Code::Unavailable)),
+            Request::Erasure(_) if self.no_erasures.load(Ordering::SeqCst) => {
+                Err(refusal_of(Code::Unavailable))
+            }
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
             Request::Node(NodeRequest::GrantLifetime) => Ok(Reply::GrantLifetime {
@@ -120,7 +122,10 @@ impl State {
             GroupRequest::Delivery { channel } => {
                 let read = (channel, tokio::time::Instant::now());
                 self.policy_reads.send_modify(|reads| reads.push(read));
-                let effective = self.delivery.lock().ok_or_else(|| refusal_of(Code::StoreFailed))?;
+                let effective = self
+                    .delivery
+                    .lock()
+                    .ok_or_else(|| refusal_of(Code::StoreFailed))?;
                 let own = DeliverySettings::default();
                 Ok(Reply::Delivery { own, effective })
             }
@@ -331,7 +336,12 @@ impl State {
             private: self.is_private(info.number),
             channel: info.channel,
             number: info.number,
-            shard: *self.lists.lock().channel_shards.get(&info.number).unwrap_or(&info.shard),
+            shard: *self
+                .lists
+                .lock()
+                .channel_shards
+                .get(&info.number)
+                .unwrap_or(&info.shard),
             since_ms: 0,
             title: String::new(),
         };

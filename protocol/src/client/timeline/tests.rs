@@ -288,7 +288,10 @@ impl World {
     fn check(&mut self) {
         let head = self.log.head();
         let oldest = self.timeline.oldest.0;
-        assert!(oldest <= self.log.gone + 1, "the timeline has dropped retained entries");
+        assert!(
+            oldest <= self.log.gone + 1,
+            "the timeline has dropped retained entries"
+        );
         for seq in 1..=head {
             let held = self.held.contains(&seq);
             match self.timeline.get(Seq(seq)) {
@@ -578,11 +581,7 @@ fn entries_removed_by_retention_are_dropped_and_are_not_a_gap() {
         (vec![(Seq(7), Seq(8))], 0)
     );
     timeline.page(EPOCH, Seq(0), Seq(9), &entries);
-    assert_eq!(
-        timeline.messages().count(),
-        0,
-        "an older page restores nothing"
-    );
+    assert_eq!(timeline.messages().count(), 0, "an older page restores nothing");
 }
 
 #[test]

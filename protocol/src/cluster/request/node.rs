@@ -48,9 +48,7 @@ pub enum NodeRequest {
     /// Lists or changes the core nodes and the placement of shards.
     Nodes(NodesRequest),
     /// Makes all replicas of a shard compute a digest of their state at one log index. For the leader of `shard`. Admin only.
-    StartDigest {
-        shard: ShardId,
-    },
+    StartDigest { shard: ShardId },
     /// The digest of this node's replica. Admin only.
     Digest {
         shard: ShardId,

@@ -182,7 +182,10 @@ fn mentions(fields: &Fields<'_>, table: Option<v1::Qualities<'_>>) -> Result<Opt
     if table.is_none() {
         return Ok(None);
     }
-    let options = fields.qualities(table)?.map(|options| *options).unwrap_or_default();
+    let options = fields
+        .qualities(table)?
+        .map(|options| *options)
+        .unwrap_or_default();
     let mentions_only = Qualities {
         mentions: options.mentions.clone(),
         ..Qualities::default()

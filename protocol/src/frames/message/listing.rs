@@ -248,7 +248,11 @@ impl Table for List {
                 rows,
                 title: fields.profile_field(Field::Title, list_group.title())?,
                 channel_titles,
-                level: fields.effective_level(list_group.level(), list_group.rule(), list_group.until_ms())?,
+                level: fields.effective_level(
+                    list_group.level(),
+                    list_group.rule(),
+                    list_group.until_ms(),
+                )?,
                 channel_levels,
                 capped: list_group.capped(),
                 peer: fields.optional_name("peer", list_group.peer())?,
@@ -271,14 +275,23 @@ impl Table for List {
 
     fn build(&self, b: &mut Builder<'_>) {
         let group = |list_group: &ListGroup| {
-            let rows = pack(&list_group.rows, &list_group.channel_titles, &list_group.channel_levels, self.now_s);
+            let rows = pack(
+                &list_group.rows,
+                &list_group.channel_titles,
+                &list_group.channel_levels,
+                self.now_s,
+            );
             let is_default = list_group.level == EffectiveLevel::default();
             let args = v1::ListGroupArgs {
                 group: Some(b.create_string(list_group.group.as_str())),
                 whole: list_group.whole,
                 rows: Some(b.create_vector(&rows)),
                 title: optional_string(b, &list_group.title),
-                level: if is_default { 0 } else { list_group.level.level.number() },
+                level: if is_default {
+                    0
+                } else {
+                    list_group.level.level.number()
+                },
                 rule: list_group.level.rule.number(),
                 until_ms: list_group.level.until_ms,
                 capped: list_group.capped,

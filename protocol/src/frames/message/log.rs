@@ -505,5 +505,7 @@ fn needs_change_fields(entry: &Entry) -> bool {
 
 fn check_sync(fields: &Fields<'_>, t: &v1::Sync<'_>) -> Decoded<()> {
     fields.limit(t.limit())?;
-    fields.ts_without_position(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
+    fields
+        .ts_without_position(t.epoch() != 0 || t.seq() != 0, t.ts())
+        .map(drop)
 }

@@ -151,7 +151,9 @@ impl Codec<Start> for Plain {
 }
 
 fn check_subscribe(fields: &Fields<'_>, t: &v1::Subscribe<'_>) -> Decoded<()> {
-    fields.ts_without_position(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
+    fields
+        .ts_without_position(t.epoch() != 0 || t.seq() != 0, t.ts())
+        .map(drop)
 }
 
 fn check_places(fields: &Fields<'_>, t: &v1::Resume<'_>) -> Decoded<()> {
@@ -163,5 +165,7 @@ fn check_places(fields: &Fields<'_>, t: &v1::Resume<'_>) -> Decoded<()> {
 }
 
 fn check_place(fields: &Fields<'_>, t: &v1::Place<'_>) -> Decoded<()> {
-    fields.ts_without_position(t.epoch() != 0 || t.seq() != 0, t.ts()).map(drop)
+    fields
+        .ts_without_position(t.epoch() != 0 || t.seq() != 0, t.ts())
+        .map(drop)
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::Acks;
-use crate::simulation::{ONE_WAY, STEP, World};
 use crate::settings::CLIENT_ACK_DELAY;
+use crate::simulation::{ONE_WAY, STEP, World};
 
 impl World {
     /// Sends `messages` messages at intervals of `each`; returns the number of datagrams that the client sent meanwhile.

@@ -65,7 +65,15 @@ fn names(bytes: usize) -> Vec<String> {
 /// A client whose first datagram has `size` bytes, and a server whose certificate is enlarged by `longer` bytes.
 fn connecting(size: u16, longer: usize, validated: bool) -> World {
     let names = names(longer);
-    World::before_handshake(Acks::OfThrong, ONE_WAY, &HandshakeParams { names, size, validated })
+    World::before_handshake(
+        Acks::OfThrong,
+        ONE_WAY,
+        &HandshakeParams {
+            names,
+            size,
+            validated,
+        },
+    )
 }
 
 /// Completes the client's handshake; returns its duration and the bytes that the server sent.
@@ -99,8 +107,15 @@ fn a_silent_client_is_sent_only_the_datagrams_that_fit_its_budget() {
         world.unresponsive = true;
         world.advance(Duration::from_secs(5));
         let (bytes_received, sent) = (world.bytes_up, world.bytes_down);
-        assert_eq!(bytes_received, usize::from(size), "the client has sent its first datagram");
+        assert_eq!(
+            bytes_received,
+            usize::from(size),
+            "the client has sent its first datagram"
+        );
         // As many whole datagrams as fit.
-        assert!((3 * 1_190..=3 * 1_200).contains(&sent), "{sent} bytes for {bytes_received}");
+        assert!(
+            (3 * 1_190..=3 * 1_200).contains(&sent),
+            "{sent} bytes for {bytes_received}"
+        );
     }
 }

@@ -12,11 +12,16 @@ pub(crate) struct Validated;
 
 /// Whether the address of a session's client is validated.
 pub(crate) fn is_validated(session: &dyn Session) -> bool {
-    session.peer_identity().is_some_and(|identity| identity.is::<Validated>())
+    session
+        .peer_identity()
+        .is_some_and(|identity| identity.is::<Validated>())
 }
 
 /// Wraps `key` so that a successful decryption sets the flag, if one is given.
-pub(crate) fn flag_on_decrypt(key: Box<dyn PacketKey>, validated: Option<Arc<AtomicBool>>) -> Box<dyn PacketKey> {
+pub(crate) fn flag_on_decrypt(
+    key: Box<dyn PacketKey>,
+    validated: Option<Arc<AtomicBool>>,
+) -> Box<dyn PacketKey> {
     match validated {
         Some(validated) => Box::new(FlaggingKey { key, validated }),
         None => key,

@@ -239,7 +239,12 @@ impl ClusterEndpoint {
         addr: SocketAddr,
         expected: PeerId,
     ) -> Result<ClusterConnection, ClusterConnectError> {
-        match tokio::time::timeout(CLUSTER_CONNECT_TIMEOUT, self.connect_without_timeout(addr, expected)).await {
+        match tokio::time::timeout(
+            CLUSTER_CONNECT_TIMEOUT,
+            self.connect_without_timeout(addr, expected),
+        )
+        .await
+        {
             Ok(result) => result,
             Err(_) => Err(ClusterConnectError::Timeout { addr }),
         }

@@ -23,15 +23,10 @@ const ALERT_BAD_CERTIFICATE: u8 = 42;
 pub enum ClusterConnectError {
     /// The address cannot be used, or the endpoint is closed.
     #[error("cannot connect to {addr}: {reason}")]
-    Start {
-        addr: SocketAddr,
-        reason: String,
-    },
+    Start { addr: SocketAddr, reason: String },
     /// No response in time: the node is down, or UDP is blocked.
     #[error("no answer from {addr} within {CLUSTER_CONNECT_TIMEOUT:?}")]
-    Timeout {
-        addr: SocketAddr,
-    },
+    Timeout { addr: SocketAddr },
     /// Another node, or a node of another cluster, is at that address.
     #[error("{addr} is not {expected}: {reason}")]
     OtherPeer {
@@ -42,28 +37,16 @@ pub enum ClusterConnectError {
     },
     /// One side's certificate is missing, expired, or not signed by the other's CA.
     #[error("{addr}: {reason}; both nodes need valid certificates from the same CA")]
-    Untrusted {
-        addr: SocketAddr,
-        reason: String,
-    },
+    Untrusted { addr: SocketAddr, reason: String },
     /// The two sides have different cluster names.
     #[error("{addr} belongs to another cluster: {reason}")]
-    OtherCluster {
-        addr: SocketAddr,
-        reason: String,
-    },
+    OtherCluster { addr: SocketAddr, reason: String },
     /// No common wire version: upgrade one release at a time.
     #[error("{addr} has no version in common: {reason}")]
-    Version {
-        addr: SocketAddr,
-        reason: String,
-    },
+    Version { addr: SocketAddr, reason: String },
     /// The connection ended for another reason.
     #[error("cannot connect to {addr}: {reason}")]
-    Closed {
-        addr: SocketAddr,
-        reason: LinkClosed,
-    },
+    Closed { addr: SocketAddr, reason: LinkClosed },
     /// The peer has the cluster's name and CA, but another cluster id or incarnation.
     #[error("{addr} has another cluster identity: {theirs}")]
     Identity {

@@ -146,7 +146,11 @@ impl Hello {
     }
 
     /// The acceptor's side of the exchange.
-    pub(super) async fn respond(&self, shared: &Arc<dyn Link>, peer: PeerId) -> Result<Negotiated, AcceptError> {
+    pub(super) async fn respond(
+        &self,
+        shared: &Arc<dyn Link>,
+        peer: PeerId,
+    ) -> Result<Negotiated, AcceptError> {
         let link = &**shared;
         let (send, recv) = link.accept_bi().await?;
         let mut reader = LaneReader::new(recv);

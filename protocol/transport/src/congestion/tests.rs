@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::ack_frequency::Acks;
-use crate::simulation::{Bottleneck, World};
 use crate::settings::SERVER_FIRST_WINDOW;
+use crate::simulation::{Bottleneck, World};
 
 /// 2 Mbit/s, with a queue of 100 ms.
 const BOTTLENECK: Bottleneck = Bottleneck {

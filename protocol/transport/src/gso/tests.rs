@@ -130,7 +130,10 @@ fn a_failed_gso_batch_is_resent_as_single_datagrams_and_disables_gso() {
     // The second batch stands for those that were built before the first one failed.
     for _ in 0..2 {
         let max_segments = || state.max_gso_segments();
-        send(&batch, max_segments, |transmit| state.send((&from).into(), transmit)).unwrap();
+        send(&batch, max_segments, |transmit| {
+            state.send((&from).into(), transmit)
+        })
+        .unwrap();
         assert_eq!(state.max_gso_segments(), 1);
         to.set_read_timeout(Some(PATIENCE)).unwrap();
         for datagram in contents.chunks(100) {

@@ -39,7 +39,10 @@ pub(super) struct Dial<T> {
 impl<T> Dial<T> {
     pub fn new(results: watch::Receiver<DialState<T>>) -> Self {
         let last_requested = Instant::now();
-        Self { last_requested, results }
+        Self {
+            last_requested,
+            results,
+        }
     }
 
     /// Registers a request and subscribes to the results.

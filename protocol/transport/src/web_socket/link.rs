@@ -18,7 +18,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::Stream;
 use super::frames::Frames;
-use super::queue::{Queue, Priority};
+use super::queue::{Priority, Queue};
 use crate::link::{
     BiStream, DatagramError, Link, LinkClosed, LinkStats, ReadError, RecvHalf, SendHalf, WriteError,
 };
@@ -139,7 +139,10 @@ async fn read_frames(
         match incoming.next().await {
             Some(Ok(Message::Binary(bytes))) => {
                 if !matches!(frame::whole(&bytes), Ok(Some(length)) if length == bytes.len()) {
-                    return Ending::Violation(Code::MalformedFrame, "a binary message is not one whole frame");
+                    return Ending::Violation(
+                        Code::MalformedFrame,
+                        "a binary message is not one whole frame",
+                    );
                 }
                 if frames.send(bytes).await.is_err() {
                     // The receiving half is stopped or dropped: stop reading, and leave the close to this side.
@@ -155,7 +158,9 @@ async fn read_frames(
             Some(Ok(Message::Close(frame))) => {
                 let code = frame.as_ref().map_or(0, |frame| u16::from(frame.code));
                 return Ending::Peer(LinkClosed::Peer {
-                    code: code.checked_sub(CLOSE_CODE_OFFSET).map_or(CLOSE_NORMAL, u32::from),
+                    code: code
+                        .checked_sub(CLOSE_CODE_OFFSET)
+                        .map_or(CLOSE_NORMAL, u32::from),
                     reason: frame.map_or_else(String::new, |frame| frame.reason.to_string()),
                 });
             }
@@ -200,7 +205,10 @@ async fn write_frames(shared: &Shared, out: &mut (impl SinkExt<Message, Error = 
 async fn close_timeout(shared: &Shared) -> Ending {
     let mut closes = shared.closes.subscribe();
     let request = closes.wait_for(Option::is_some).await;
-    let (code, reason) = request.ok().and_then(|request| request.clone()).unwrap_or_default();
+    let (code, reason) = request
+        .ok()
+        .and_then(|request| request.clone())
+        .unwrap_or_default();
     sleep(CLOSE_WAIT).await;
     Ending::Local(code, reason)
 }
@@ -343,9 +351,11 @@ impl Sending {
             Some(priority) => priority,
             None => {
                 let kind = bytes.split_to(1);
-                *self
-                    .priority
-                    .insert(if kind[0] == BULK { Priority::Low } else { Priority::High })
+                *self.priority.insert(if kind[0] == BULK {
+                    Priority::Low
+                } else {
+                    Priority::High
+                })
             }
         };
         // An edge writes only valid frames, so this fails only on a bug.

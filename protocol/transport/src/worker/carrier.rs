@@ -227,7 +227,8 @@ impl Shared {
         }
         match core.endpoint.accept(incoming, now, &mut content, None) {
             Ok((key, quic)) => {
-                let connection = Connection::new(key, quic, bytes_received, Arc::clone(&self.ready), &core.states);
+                let connection =
+                    Connection::new(key, quic, bytes_received, Arc::clone(&self.ready), &core.states);
                 core.insert(key, Arc::clone(&connection));
                 if let Some((code, reason)) = core.closed.clone() {
                     connection.close(now, code, reason);

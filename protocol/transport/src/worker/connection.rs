@@ -21,8 +21,8 @@ use super::browser;
 use super::ready::Ready;
 use super::slab::{Slab, Slot};
 use super::waits::{Wait, Waits};
-use crate::link::{LinkClosed, ReadError, WriteError};
 use crate::amplification::{AmplificationLimit, validation};
+use crate::link::{LinkClosed, ReadError, WriteError};
 
 /// Most transmits of one connection before the next is driven.
 const TRANSMITS_PER_TURN: usize = 4;
@@ -93,7 +93,8 @@ impl Connection {
                 datagram_room: None,
                 ended: None,
                 drained: false,
-                amplification: bytes_received.map(|bytes_received| Box::new(AmplificationLimit::new(bytes_received))),
+                amplification: bytes_received
+                    .map(|bytes_received| Box::new(AmplificationLimit::new(bytes_received))),
             }),
             queued: AtomicBool::new(false),
             ready,
@@ -115,7 +116,9 @@ impl Connection {
     /// Handles the endpoint's event for a received datagram of `bytes` bytes.
     pub fn handle(self: &Arc<Self>, event: quinn_proto::ConnectionEvent, from: SocketAddr, bytes: usize) {
         let mut state = self.state.lock();
-        let State { quic, amplification, .. } = &mut *state;
+        let State {
+            quic, amplification, ..
+        } = &mut *state;
         if let Some(amplification) = amplification
             && from == quic.remote_address()
         {

@@ -226,7 +226,10 @@ mod tests {
             assert_eq!(routers[1].forward_target(scrap), None);
         }
         let alone = Router::all(1).next().unwrap();
-        assert_eq!(alone.forward_target(&short(&routers[0].ids().generate_cid())), None);
+        assert_eq!(
+            alone.forward_target(&short(&routers[0].ids().generate_cid())),
+            None
+        );
     }
 
     #[test]

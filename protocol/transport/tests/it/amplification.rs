@@ -129,10 +129,7 @@ async fn a_reset_is_smaller_than_the_packet_it_answers() {
             .await
             .unwrap_err();
     }
-    assert!(
-        answered > 20,
-        "too few stateless resets: {answered}"
-    );
+    assert!(answered > 20, "too few stateless resets: {answered}");
     server.serves_an_honest_client().await;
 }
 

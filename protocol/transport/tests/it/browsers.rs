@@ -40,7 +40,12 @@ impl Browser {
 
         let mut settings = connection.accept_uni().await.unwrap();
         let first_chunk = settings.read_chunk(1_000, true).await.unwrap().unwrap().bytes;
-        assert!(Settings::decode(&mut &first_chunk[..]).unwrap().supports_webtransport() > 0);
+        assert!(
+            Settings::decode(&mut &first_chunk[..])
+                .unwrap()
+                .supports_webtransport()
+                > 0
+        );
         let mut own = connection.open_uni().await.unwrap();
         own.write_all(&[0, 4, 0]).await.unwrap();
 

@@ -105,7 +105,11 @@ pub fn an_invalid_key_fails_the_store_until_it_is_reopened(stage: &mut impl Stag
         );
         for batch in [batch_of(Table::State, &[("behind", "1")]), Batch::new()] {
             let refused = stage.run(submit_and_wait(&*store, batch));
-            assert_eq!(refused, Err(failure.clone()), "permanently, with the first reason");
+            assert_eq!(
+                refused,
+                Err(failure.clone()),
+                "permanently, with the first reason"
+            );
         }
         stage.run(store.room());
         assert_eq!(

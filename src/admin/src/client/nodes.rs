@@ -6,7 +6,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::ids::{NodeId, ShardId};
 
-use super::{ANSWER_TIMEOUT, Admin, REQUEST_TIMEOUT, NodeAddresses, Silence, unexpected_reply};
+use super::{ANSWER_TIMEOUT, Admin, NodeAddresses, REQUEST_TIMEOUT, Silence, unexpected_reply};
 
 impl Admin {
     /// Lists the core nodes, with the progress of any membership change.

@@ -46,7 +46,12 @@ impl BackupLane {
             Ok(Ok(Some(frame))) => frame,
             Ok(Ok(None)) => return Err(lost("the node closed the stream".to_owned())),
             Ok(Err(error)) => return Err(lost(error.to_string())),
-            Err(_) => return Err(lost(format!("no data received for {} s", REQUEST_TIMEOUT.as_secs()))),
+            Err(_) => {
+                return Err(lost(format!(
+                    "no data received for {} s",
+                    REQUEST_TIMEOUT.as_secs()
+                )));
+            }
         };
         cluster::decode_at(&frame, self.version).map_err(|error| lost(error.to_string()))
     }

@@ -21,16 +21,16 @@ use tokio::io::{AsyncBufRead, BufReader};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::open_channel::Entered;
-use super::history::{Prefetched, History, MESSAGES};
+use super::execute::{self, Done, NotDone, Read, Request, execute_request};
+use super::history::{History, MESSAGES, Prefetched};
 use super::input::{Input, InputLine};
 use super::lines::{Line, read};
 use super::names::piece;
+use super::open_channel::Entered;
 use super::presence::Printed;
 use super::render::{Renderer, plain};
 use super::skips::{self, Outdated};
 use super::waiting::{Waiting, probe_periodically};
-use super::execute::{self, Request, Done, NotDone, Read, execute_request};
 use super::{Room, TYPING, commands, is_interactive, note, say};
 use crate::sdk;
 
@@ -89,7 +89,11 @@ pub(super) struct EventLoop {
 impl EventLoop {
     /// Prints the recent history of a newly opened channel, and a usage hint.
     pub(super) async fn begin(client: &Client, entered: Entered) -> Result<Self, Failure> {
-        let Entered { place, live, prefetched } = entered;
+        let Entered {
+            place,
+            live,
+            prefetched,
+        } = entered;
         let (user, number) = client.user().expect("invariant: a subscription has a session");
         let mut shown = Renderer::default();
         // Register the user's own name first, so that a lookalike is marked from its first message on.
@@ -191,7 +195,11 @@ impl EventLoop {
     }
 
     /// Runs until the input has ended and all lines are executed, or until a signal arrives.
-    pub(super) async fn run_until_end(mut self, waiting: &mut Waiting, signals: &mut Signals) -> Result<(), Failure> {
+    pub(super) async fn run_until_end(
+        mut self,
+        waiting: &mut Waiting,
+        signals: &mut Signals,
+    ) -> Result<(), Failure> {
         let stdin = std::io::stdin();
         let is_terminal = stdin.is_terminal();
         let input = Input::new(BufReader::new(tokio::io::stdin()), is_terminal);
@@ -297,7 +305,11 @@ impl EventLoop {
             epoch: self.epoch,
             seq,
         };
-        Box::pin(execute::poll_hidden(self.client.clone(), self.place.clone(), from))
+        Box::pin(execute::poll_hidden(
+            self.client.clone(),
+            self.place.clone(),
+            from,
+        ))
     }
 
     /// A terminal cannot take a line back, but edits of a hidden message and reactions to it are no longer printed.
@@ -488,7 +500,9 @@ impl EventLoop {
             Line::Low(text) => send(Draft::from(text).of_low_priority()),
             Line::Uncounted(text) => send(Draft::from(text).uncounted()),
             Line::Silent(text) => Request::Message(OutgoingMessage::new(text).silent()),
-            Line::Push { push_text, text } => Request::Message(OutgoingMessage::new(text).push_text(push_text)),
+            Line::Push { push_text, text } => {
+                Request::Message(OutgoingMessage::new(text).push_text(push_text))
+            }
             Line::To(users, text) => send(Draft::from(text).only_for(users)),
             Line::Quote(seq, text) => send(Draft::from(text).quoting(place(seq)?)),
             Line::QuoteIn(channel, seq, text) => Request::QuoteIn(channel, seq, text),

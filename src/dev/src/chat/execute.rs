@@ -12,7 +12,7 @@ use throng_client::{
 };
 use throng_output::collect::CollectTree as _;
 
-use super::history::{Prefetched, History};
+use super::history::{History, Prefetched};
 use super::names::piece;
 use super::{Room, channel_list, history, notifications, presence};
 

@@ -60,7 +60,11 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
             let read = self.reader.fill_buf().await?;
             if read.is_empty() {
                 // The last line may lack a line feed.
-                return Ok(if self.bytes == 0 { InputLine::End } else { self.taken() });
+                return Ok(if self.bytes == 0 {
+                    InputLine::End
+                } else {
+                    self.taken()
+                });
             }
             let end = read.iter().position(|byte| *byte == b'\n');
             let part = &read[..end.unwrap_or(read.len())];

@@ -12,7 +12,7 @@ use throng_output::failure::Failure;
 use throng_protocol::cluster::{direct_channel, direct_users};
 use tokio::time::timeout;
 
-use super::history::{Prefetched, PAGE, HIDDEN_TIMEOUT, timeout_text};
+use super::history::{HIDDEN_TIMEOUT, PAGE, Prefetched, timeout_text};
 use super::{Room, is_interactive};
 use crate::sdk;
 
@@ -94,7 +94,11 @@ fn unreadable(channel: &ChannelId, error: &RequestError) -> Failure {
 }
 
 /// Creates or joins the group, and creates the channel if one is named. Returns the channel to open.
-async fn create_and_join(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Result<ChannelId, Failure> {
+async fn create_and_join(
+    client: &Client,
+    group: &GroupId,
+    named: Option<ChannelId>,
+) -> Result<ChannelId, Failure> {
     sdk::found(client, group).await.map_err(|failure| {
         if direct_users(group).is_none() {
             return failure;

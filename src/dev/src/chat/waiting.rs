@@ -112,7 +112,9 @@ impl Waiting {
                 self.edges
             )),
         }
-        let (last, reasons) = self.reported.get_or_insert_with(|| (Instant::now(), BTreeSet::new()));
+        let (last, reasons) = self
+            .reported
+            .get_or_insert_with(|| (Instant::now(), BTreeSet::new()));
         *last = Instant::now();
         reasons.insert(why.to_owned());
     }

@@ -179,7 +179,8 @@ impl Site {
     }
 
     async fn route(&self, request: Request<Incoming>) -> Result<Answer, Refusal> {
-        self.check_host_and_origin(request.headers()).map_err(Refusal::forbidden)?;
+        self.check_host_and_origin(request.headers())
+            .map_err(Refusal::forbidden)?;
         let (method, uri) = (request.method().clone(), request.uri().clone());
         if let Some((_, kind, body)) = FILES.iter().find(|(file, ..)| *file == uri.path()) {
             return match method == Method::GET {

@@ -44,14 +44,9 @@ pub struct Plan {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The process was spawned.
-    Started {
-        name: String,
-        pid: u32,
-    },
+    Started { name: String, pid: u32 },
     /// The child printed `ready`.
-    Ready {
-        name: String,
-    },
+    Ready { name: String },
     /// The child exited. It is restarted, unless `up` is stopping or its first start has failed.
     Ended {
         name: String,

@@ -11,8 +11,8 @@ use throng_output::text;
 use throng_protocol::settings::{Kind, Setting};
 use toml_edit::{Document, DocumentMut, Item, TableLike, Value};
 
-use super::file::{CoreFile, GatewayFile};
 use super::error::{Sources, VARIABLE, expected, line_of, syntax_error, type_advice, without_jargon};
+use super::file::{CoreFile, GatewayFile};
 use super::push::{ProvidersFile, PushSettings};
 use super::schema::{NodeFile, Schema, is_table};
 

@@ -4,9 +4,9 @@
 //! The settings and each certificate are reloaded independently. A part that is invalid keeps its old value, and the log gives the
 //! reason and the fix.
 
-mod expiry;
 mod core_node;
 mod edge;
+mod expiry;
 
 use std::convert::Infallible;
 use std::time::{Duration, UNIX_EPOCH};
@@ -18,9 +18,9 @@ use throng_protocol::settings::Reload;
 use throng_transport::CertificatesInUse;
 use tokio::time::{Instant, interval_at};
 
-use self::expiry::ExpiryWarnings;
 pub use self::core_node::RunningCore;
 pub use self::edge::RunningEdge;
+use self::expiry::ExpiryWarnings;
 use crate::config::{Difference, NodeFile, TlsFiles, differences};
 
 /// Interval of the check for development certificates that expire within two days.

@@ -41,8 +41,9 @@ pub fn is_match(shown: &Value, answer: &Value) -> bool {
                     .all(|(shown, answer)| is_match(shown, answer))
         }
         (Value::Object(shown), Value::Object(answer)) => {
-            let same =
-                |(name, shown): (&String, &Value)| answer.get(name).is_some_and(|value| is_match(shown, value));
+            let same = |(name, shown): (&String, &Value)| {
+                answer.get(name).is_some_and(|value| is_match(shown, value))
+            };
             shown.len() == answer.len() && shown.iter().all(same)
         }
         _ => shown == answer,

@@ -262,7 +262,11 @@ fn timed(call: &Call, channel: usize, name: &String) -> Option<Timed> {
             key,
             body,
         } if to == channel => Operation::Send {
-            entry: Entry { user: caller, key, body },
+            entry: Entry {
+                user: caller,
+                key,
+                body,
+            },
             outcome: outcome(call, |answer| match answer {
                 Answer::Sent { seq } => Some(*seq),
                 _ => None,

@@ -98,9 +98,7 @@ impl Ask {
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
     /// The ack of a send.
-    Sent {
-        seq: u64,
-    },
+    Sent { seq: u64 },
     Page {
         /// The seq of the log's last entry.
         head: u64,

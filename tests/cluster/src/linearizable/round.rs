@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use super::clients::{Clients, user_of};
 use super::recording::{Fault, Head, Kill, Led, Recording, Stored};
 use crate::audit::{self, Line};
-use crate::crash::inject::{Injector, Injected};
+use crate::crash::inject::{Injected, Injector};
 use crate::leader_kill;
 use crate::process::Binary;
 use crate::system::{Shape, System};

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use throng_protocol::placement::{META_SHARD, SHARDS_PER_PLANE_MAX};
 
-use super::{CHANNELS, Change, WAIT_ACKS, PATIENCE, Round, System};
+use super::{CHANNELS, Change, PATIENCE, Round, System, WAIT_ACKS};
 use crate::load::Load;
 use crate::nodes::Nodes;
 use crate::process::Binary;

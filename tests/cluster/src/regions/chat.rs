@@ -9,8 +9,8 @@ use anyhow::{Context, Result};
 use throng_client::{ChannelId, GroupId};
 
 use super::PATIENCE;
-use super::topology::{FAR, round_trip, link};
 use super::report::Shown;
+use super::topology::{FAR, link, round_trip};
 use crate::figures::Gaps;
 use crate::load::GROUP;
 use crate::process::{Running, log_file};

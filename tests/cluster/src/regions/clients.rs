@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval_at};
 
-use super::client_log::{ClientLogs, ClientLog, Edge};
+use super::client_log::{ClientLog, ClientLogs, Edge};
 use super::topology::REGIONS;
 use crate::ledger::{Acked, Ledger};
 use crate::load::GROUP;

@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow};
 
 use super::client_log::{ClientLog, Edge};
-use super::topology::{FAR, Topology, REGIONS, round_trip};
 use super::clients::{CHANNEL, Clients, region_of};
 use super::report::Report;
+use super::topology::{FAR, REGIONS, Topology, round_trip};
 use super::{PATIENCE, Phase};
 use crate::audit;
 use crate::crash::inject::sleep_for;
 use crate::figures::Gaps;
-use crate::system::System;
 use crate::progress;
+use crate::system::System;
 
 /// The lengths of the partitions. The short one ends before the far edge and its clients detect it, and the long one outlasts
 /// every timeout.
@@ -176,8 +176,7 @@ impl PhaseRunner<'_> {
             times.map(|at| at.map(|at| at - since)).collect()
         };
         let logs = &self.clients.logs;
-        logs
-            .until(PATIENCE, |all| times(all).iter().all(Option::is_some))
+        logs.until(PATIENCE, |all| times(all).iter().all(Option::is_some))
             .await;
         logs.read(times)
     }

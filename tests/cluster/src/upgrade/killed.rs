@@ -30,7 +30,10 @@ pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()>
     let killed = report.killed.insert(Killed::default());
 
     let behind = random.random_range(1..=CORES);
-    traffic.load.served(random.random_range(1..=WAIT_ACKS_MAX)).await?;
+    traffic
+        .load
+        .served(random.random_range(1..=WAIT_ACKS_MAX))
+        .await?;
     system.kill_core(behind)?;
     traffic.load.served(MISSED).await.context("with a node away")?;
     let left = system.kill_and_read()?;
@@ -42,20 +45,29 @@ pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()>
         system.spawn_core(id)?;
     }
     for id in others() {
-        system.await_core(id).context("on the store of the released build")?;
+        system
+            .await_core(id)
+            .context("on the store of the released build")?;
     }
     // A leader of the first release purges nothing while a follower is away, and could now catch it up without a snapshot.
     traffic.load.served(MISSED).await.context("with the new build")?;
     system
         .start_core(behind)
         .context("on the store of the released build")?;
-    traffic.load.served(random.random_range(1..=WAIT_ACKS_MAX)).await?;
+    traffic
+        .load
+        .served(random.random_range(1..=WAIT_ACKS_MAX))
+        .await?;
     status::await_whole(new, &cluster, PATIENCE).context("a node that was far behind")?;
 
     // The new build sends snapshots to a node that is rolled back.
     let back = behind % CORES + 1;
     system.kill_core(back)?;
-    traffic.load.served(MISSED).await.context("with another node away")?;
+    traffic
+        .load
+        .served(MISSED)
+        .await
+        .context("with another node away")?;
     system.use_binary(old);
     system.start_core(back)?;
     status::await_whole(old, &cluster, PATIENCE).context("a node that went back")?;
@@ -73,7 +85,11 @@ pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()>
     let compared = logs::compare(&nodes);
     killed.divergent = compared.divergent;
     let failures = std::mem::take(&mut killed.traffic.failures);
-    let wrong = held.violations.into_iter().chain(failures).chain(compared.violations);
+    let wrong = held
+        .violations
+        .into_iter()
+        .chain(failures)
+        .chain(compared.violations);
     report.failures.extend(wrong);
     Ok(())
 }

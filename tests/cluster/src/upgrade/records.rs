@@ -50,9 +50,7 @@ const KINDS: [&str; 24] = [
 pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
     // The logs keep every command, so that the applied ones can be listed.
-    let mut system = orders
-        .start_released(dir, orders.seed, Shape::LONG_LOGS)
-        .await?;
+    let mut system = orders.start_released(dir, orders.seed, Shape::LONG_LOGS).await?;
     let cluster = system.cluster();
     let records = report.records.insert(Records::default());
     let workload = |group| Workload {
@@ -64,10 +62,7 @@ pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()>
     restart(&mut system, 1, new)?;
     records.led_by_old = led_by(&Status::ask(new, &cluster)?, &[2, 3]);
     let first = workload("town");
-    first
-        .run()
-        .await
-        .context("under leaders of the released build")?;
+    first.run().await.context("under leaders of the released build")?;
     restart(&mut system, 2, new)?;
     restart(&mut system, 3, old)?;
     records.led_by_new = led_by(&Status::ask(new, &cluster)?, &[1, 2]);
@@ -124,13 +119,7 @@ fn led_by(status: &Status, nodes: &[u64]) -> u64 {
 }
 
 /// Backs up the first `nodes` core nodes at the same applied indexes. A periodic purge may be committed between two backups.
-fn flush_at_rest(
-    binary: &Binary,
-    cluster: &Path,
-    dir: &Path,
-    nodes: usize,
-    skips_meta: bool,
-) -> Result<()> {
+fn flush_at_rest(binary: &Binary, cluster: &Path, dir: &Path, nodes: usize, skips_meta: bool) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     let indexes = || {
         let mut indexes = await_equal_indexes(binary, cluster)?;

@@ -14,9 +14,9 @@ use super::traffic::Traffic;
 use super::{Orders, SHAPE};
 use crate::figures::Gaps;
 use crate::logs;
+use crate::progress;
 use crate::proxy::Party;
 use crate::system::{CORES, System};
-use crate::progress;
 
 /// Acks per channel that are awaited between two restarts.
 const BETWEEN: usize = 3;
@@ -34,7 +34,9 @@ pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()>
     for turn in 0..orders.turns {
         system.use_binary(if turn % 2 == 0 { new } else { old });
         for node in order(&mut random) {
-            changed = change(&mut system, node, &traffic).await.map(|gap| gaps.push(gap));
+            changed = change(&mut system, node, &traffic)
+                .await
+                .map(|gap| gaps.push(gap));
             changed = changed.with_context(|| format!("turn {turn}, {node:?}"));
             if changed.is_err() {
                 break;

@@ -55,7 +55,8 @@ impl Traffic {
                 let name = ChannelId::new(name).context("naming a channel")?;
                 let subscription = client.subscribe(&group, &name, From::Start).await;
                 let subscription = subscription.context("subscribing")?;
-                traffic.readers
+                traffic
+                    .readers
                     .spawn(read(subscription, channel, traffic.ends.subscribe()));
             }
             traffic.clients.push(client);

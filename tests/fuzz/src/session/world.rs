@@ -195,7 +195,10 @@ impl World {
     fn unsubscribe(&mut self, channel: usize) {
         let op = self.client.unsubscribe(self.now_ms, group(), name(channel));
         if op.is_ok() {
-            assert!(self.held[channel].is_some(), "unsubscribed without a subscription");
+            assert!(
+                self.held[channel].is_some(),
+                "unsubscribed without a subscription"
+            );
             self.held[channel] = None;
         }
         self.command(op.ok(), Purpose::Other);

@@ -95,7 +95,7 @@ fn versions(run: &Run, channel: Channel) -> Result<BTreeMap<Seq, Versions>, Viol
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{D1, Story, seen, real_message};
+    use super::super::story::{D1, Story, real_message, seen};
     use super::*;
     use crate::changes::Deed;
     use crate::history::{BodyHash, Seen, User};

@@ -23,7 +23,10 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
                 let seen = first_seen(run, channel);
                 let there = |seq: Seq| seen.get(&seq).is_some_and(|(at_us, _)| *at_us < asked.at_us);
                 if there(Seq(from.0 + u64::from(more))) {
-                    let text = format!("{} was refused hiding an existing entry: {:?}", asked.client, asked.ask);
+                    let text = format!(
+                        "{} was refused hiding an existing entry: {:?}",
+                        asked.client, asked.ask
+                    );
                     return Err(Violation::at(event, text));
                 }
             }

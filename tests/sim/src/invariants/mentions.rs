@@ -257,7 +257,11 @@ impl Model {
     }
 }
 
-fn check_answer(messages: &[Message], model: &Model, reported: &BTreeMap<(Channel, Seq), u8>) -> Result<(), String> {
+fn check_answer(
+    messages: &[Message],
+    model: &Model,
+    reported: &BTreeMap<(Channel, Seq), u8>,
+) -> Result<(), String> {
     let mut known = 0;
     for message in messages
         .iter()

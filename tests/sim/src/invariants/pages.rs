@@ -38,7 +38,11 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-fn check_page(log: &ChannelLog, page: &Page, (anchor, direction): (Seq, Direction)) -> Result<(), &'static str> {
+fn check_page(
+    log: &ChannelLog,
+    page: &Page,
+    (anchor, direction): (Seq, Direction),
+) -> Result<(), &'static str> {
     // The entries `first..=last` lie in the requested direction.
     let (first, last) = match direction {
         Direction::After => (anchor.next(), page.head),

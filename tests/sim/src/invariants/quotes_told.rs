@@ -58,7 +58,7 @@ fn is_for_all(run: &Run, channel: Channel, seq: Seq) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{D1, Story, seen, real_message};
+    use super::super::story::{D1, Story, real_message, seen};
     use super::*;
     use crate::changes::{Deed, Shown};
     use crate::history::{Seen, User};

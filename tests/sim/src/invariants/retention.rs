@@ -374,7 +374,11 @@ mod tests {
                 shown: (first..=6).map(|_| shown).collect(),
             };
             story.answer(D0, op, Answer::Page(page));
-            assert_eq!(story.check_with(check).is_ok(), fine, "{oldest} {first} {shown:?}");
+            assert_eq!(
+                story.check_with(check).is_ok(),
+                fine,
+                "{oldest} {first} {shown:?}"
+            );
         }
     }
 

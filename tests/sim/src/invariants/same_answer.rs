@@ -65,10 +65,7 @@ fn check_acks(acks: &[Ack]) -> Result<(), (usize, String)> {
     }
     let firsts: Vec<&Ack> = acks.iter().filter(|ack| !ack.repeat).collect();
     match firsts[..] {
-        [_, second, ..] => Err((
-            second.event,
-            "two acks were not marked as repeats".to_owned(),
-        )),
+        [_, second, ..] => Err((second.event, "two acks were not marked as repeats".to_owned())),
         _ => Ok(()),
     }
 }

@@ -87,7 +87,12 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     check_not_stored(run)
 }
 
-fn check_receipt(run: &Run, asked: &Asked, received: &Received, from: Option<u32>) -> Result<(), &'static str> {
+fn check_receipt(
+    run: &Run,
+    asked: &Asked,
+    received: &Received,
+    from: Option<u32>,
+) -> Result<(), &'static str> {
     let Ask::Signal {
         group, channel, to, ..
     } = asked.ask
@@ -95,13 +100,17 @@ fn check_receipt(run: &Run, asked: &Asked, received: &Received, from: Option<u32
         return Err("that operation is not a signal");
     };
     let recipient = received.client.user();
-    if (received.group, received.channel, received.sender) != (Some(group), channel, Some(asked.client.user())) {
+    if (received.group, received.channel, received.sender)
+        != (Some(group), channel, Some(asked.client.user()))
+    {
         return Err("its group, channel or sender differs");
     }
     if to.is_some_and(|user| user != recipient) {
         return Err("it is for another user");
     }
-    if received.client == asked.client && from == Some(received.connection) && asked.at_us > started_us(run, received)
+    if received.client == asked.client
+        && from == Some(received.connection)
+        && asked.at_us > started_us(run, received)
     {
         return Err("it sent this itself");
     }
@@ -126,7 +135,11 @@ fn check_receipt(run: &Run, asked: &Asked, received: &Received, from: Option<u32
 }
 
 /// Whether the recipient may have been subscribed to the signal's channel, or to any of its group, while it was in transit.
-fn follows(run: &Run, (group, channel): (Group, Option<Channel>), (asked, received): (&Asked, &Received)) -> bool {
+fn follows(
+    run: &Run,
+    (group, channel): (Group, Option<Channel>),
+    (asked, received): (&Asked, &Received),
+) -> bool {
     let of = |followed: Channel| match channel {
         Some(channel) => followed == channel,
         None => followed.group() == group,
@@ -294,7 +307,12 @@ mod tests {
             Some(op),
             1
         )));
-        assert!(!is_fine(Some(User(3)), |story, op| receives(story, D1, Some(op), 1)));
+        assert!(!is_fine(Some(User(3)), |story, op| receives(
+            story,
+            D1,
+            Some(op),
+            1
+        )));
         for (again, fine) in [(1, false), (2, true)] {
             let received = is_fine(None, |story, op| {
                 receives(story, D1, Some(op), 1);

@@ -37,7 +37,10 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         if let (Ask::Change { channel, change, .. }, Some(Answer::Acked { .. })) = (asked.ask, asked.answer())
             && !qualities::is_for(channel, change.owner, change.key, asked.client.user())
         {
-            let text = format!("{} was allowed to change a message targeted at others: {change:?}", asked.client);
+            let text = format!(
+                "{} was allowed to change a message targeted at others: {change:?}",
+                asked.client
+            );
             return Err(Violation::at(asked.event, text));
         }
         if let (Ask::Read { channel, way, from }, Some(answer)) = (asked.ask, asked.answer()) {
@@ -93,7 +96,9 @@ impl Reading<'_> {
 
     fn changes(&self, page: &Page) -> Result<(), String> {
         let reported = page.entries.iter().zip(&page.shown);
-        let reported: BTreeMap<Seq, Seq> = reported.map(|(entry, shown)| (entry.seq, shown.version)).collect();
+        let reported: BTreeMap<Seq, Seq> = reported
+            .map(|(entry, shown)| (entry.seq, shown.version))
+            .collect();
         let foreign = |seq: &&Seq| self.log.at(**seq).is_some_and(|stored| !self.may_read(stored));
         if let Some(seq) = reported.keys().find(foreign) {
             return Err(format!("it reveals that {seq} has changed, which is for others"));
@@ -101,7 +106,9 @@ impl Reading<'_> {
         // A page covers nothing after its last entry.
         let last = reported.keys().next_back().copied().unwrap_or(self.from);
         for (target, version) in self.changed_before() {
-            if (self.from..=last).contains(&target) && reported.get(&target).is_none_or(|reported| *reported < version) {
+            if (self.from..=last).contains(&target)
+                && reported.get(&target).is_none_or(|reported| *reported < version)
+            {
                 return Err(format!("change {version} of {target} is missing"));
             }
         }

@@ -212,7 +212,7 @@ impl UnreadAnswer<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::story::{C0, D0, D1, D2, Story, seen, real_message};
+    use super::super::story::{C0, D0, D1, D2, Story, real_message, seen};
     use super::*;
     use crate::history::Client;
 

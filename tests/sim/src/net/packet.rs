@@ -67,18 +67,29 @@ impl Kind {
     pub fn is_reliable(&self) -> bool {
         !matches!(
             self,
-            Self::Refused | Self::Datagram(_) | Self::Ping | Self::Ack | Self::Close(..) | Self::StatelessReset
+            Self::Refused
+                | Self::Datagram(_)
+                | Self::Ping
+                | Self::Ack
+                | Self::Close(..)
+                | Self::StatelessReset
         )
     }
 
     /// Whether it belongs to the handshake, whose packets are retransmitted slowly.
     pub fn is_handshake(&self) -> bool {
-        matches!(self, Self::ClientHello(..) | Self::ServerHello(..) | Self::HandshakeDone)
+        matches!(
+            self,
+            Self::ClientHello(..) | Self::ServerHello(..) | Self::HandshakeDone
+        )
     }
 
     /// Whether the receiver acknowledges it.
     pub fn is_acknowledged(&self) -> bool {
-        !matches!(self, Self::Ack | Self::Close(..) | Self::StatelessReset | Self::Refused)
+        !matches!(
+            self,
+            Self::Ack | Self::Close(..) | Self::StatelessReset | Self::Refused
+        )
     }
 }
 

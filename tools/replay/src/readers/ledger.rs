@@ -50,7 +50,10 @@ impl Ledger {
     /// The seqs of a channel's recalled or deleted messages, each with a time at which the removal was known to be done.
     pub fn acked_removals(&self, channel: &ChannelId) -> Vec<(u64, u64)> {
         let records = self.0.lock();
-        let removed = records.get(channel).into_iter().flat_map(|record| &record.removed);
+        let removed = records
+            .get(channel)
+            .into_iter()
+            .flat_map(|record| &record.removed);
         let acked = removed.filter(|(_, span)| span.answered_us != u64::MAX);
         acked.map(|(seq, span)| (*seq, span.answered_us)).collect()
     }

@@ -132,10 +132,7 @@ pub async fn poll_counts(
         first: by_channel(context, client, state).await?,
         total: of_group(context, client).await?,
         second: by_channel(context, client, state).await?,
-        lists: [
-            before,
-            by_list(context, client, state, list, &mut views).await?,
-        ],
+        lists: [before, by_list(context, client, state, list, &mut views).await?],
         views,
     })
 }

@@ -458,7 +458,11 @@ mod tests {
         some[5].sender = "ann".to_owned();
         assert_eq!(sample(&log(some.clone()), &query()), (9, 9, own));
         some[5].audience = Audience::Only(vec!["ann".to_owned()]);
-        assert_eq!(sample(&log(some.clone()), &query()), (9, 9, own), "an own message does not count");
+        assert_eq!(
+            sample(&log(some.clone()), &query()),
+            (9, 9, own),
+            "an own message does not count"
+        );
         some[5].sender = "bob".to_owned();
         let targeted = Cases::of(Case::Targeted);
         assert_eq!(sample(&log(some.clone()), &query()), (10, 10, targeted));

@@ -145,7 +145,9 @@ pub async fn send_traffic(context: Arc<Context>) -> Result<(), Error> {
         context.scenario.seed.unwrap_or_default(),
     );
     let mut random = random_at(seed ^ 0x7a1c, messages);
-    let mut indices: Vec<usize> = (0..OWNER_MESSAGES).map(|_| random.random_range(0..messages)).collect();
+    let mut indices: Vec<usize> = (0..OWNER_MESSAGES)
+        .map(|_| random.random_range(0..messages))
+        .collect();
     indices.sort_unstable();
     let (open, private, short) = (open(), private(), channel(SHORT));
     let user = owner(&context);

@@ -444,7 +444,10 @@ impl World {
         }
         let now = self.applied.len();
         for (session, held) in &self.sessions {
-            assert!(self.has_access(user_of(*session), now), "{session} is subscribed without access");
+            assert!(
+                self.has_access(user_of(*session), now),
+                "{session} is subscribed without access"
+            );
             assert_eq!(held.seq, self.head(now));
         }
     }

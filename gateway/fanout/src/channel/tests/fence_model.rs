@@ -462,7 +462,10 @@ impl World {
                 Some(cap) => {
                     let ended = *self.ended.get(session).expect("it has received Ended");
                     let had = held.seq.max(self.gone);
-                    assert!(ended <= had, "Ended names an undelivered entry: {held:?} and {ended}");
+                    assert!(
+                        ended <= had,
+                        "Ended names an undelivered entry: {held:?} and {ended}"
+                    );
                     // A subscription that started past the fence, before the fence arrived, has received nothing at all.
                     assert!(had >= cap, "everything before the fence: {held:?} of {cap}");
                 }

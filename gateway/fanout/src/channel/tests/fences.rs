@@ -76,7 +76,10 @@ fn a_fence_ends_only_the_older_subscriptions_of_its_user_at_its_position() {
         (ended.position, ended.code, ended.request, ended.channel),
         (at(3), Code::NotMember.number(), 101, CHANNEL)
     );
-    assert!(fanout.unsubscribe(0, S1), "the caller removes an ended subscription");
+    assert!(
+        fanout.unsubscribe(0, S1),
+        "the caller removes an ended subscription"
+    );
     assert_eq!(fanout.get(S1, usize::MAX), Take::Nothing);
     assert_eq!(seqs(fanout.get(S2, usize::MAX)), [1, 2, 3, 4, 5, 6]);
     assert_eq!(fanout.get(S2, usize::MAX), Take::Nothing);
@@ -307,7 +310,11 @@ fn a_floor_above_the_known_fences_makes_older_grants_resubscribe() {
     batch(&mut fanout, 1..=2);
     fanout.on_opened(EPOCH, Seq(2), Seq(2), &table(9, 12, &[]), &mut effects);
     batch(&mut fanout, 3..=4);
-    assert_eq!(seqs(fanout.get(S1, usize::MAX)), [1, 2], "the entries before the missed fences");
+    assert_eq!(
+        seqs(fanout.get(S1, usize::MAX)),
+        [1, 2],
+        "the entries before the missed fences"
+    );
     let ended = end(fanout.get(S1, 0));
     assert_eq!((ended.position, ended.code), (at(2), Code::Unavailable.number()));
     assert_eq!(seqs(fanout.get(S2, usize::MAX)), [1, 2, 3, 4]);

@@ -41,7 +41,11 @@ fn the_ring_evicts_entries_that_retention_removed() {
         epoch: EPOCH,
         from: Seq(2),
     };
-    assert_eq!(fanout.get(S1, usize::MAX), behind, "a page will report the removed range");
+    assert_eq!(
+        fanout.get(S1, usize::MAX),
+        behind,
+        "a page will report the removed range"
+    );
     kept(&mut fanout, 10);
     assert_eq!((fanout.ring_bytes(), fanout.position()), (0, Some(at(9))));
 }
@@ -55,7 +59,10 @@ fn a_gap_that_retention_removed_is_skipped_and_not_refetched() {
     // A page closes the gap, but only if its shard knew no further fences.
     let mut effects = Vec::new();
     assert!(fanout.note_kept(EPOCH, Seq(19)));
-    assert!(!fanout.note_kept(EPOCH, Seq(18)), "the page predates the removal of 18");
+    assert!(
+        !fanout.note_kept(EPOCH, Seq(18)),
+        "the page predates the removal of 18"
+    );
     fanout.on_page(EPOCH, Seq(18), &entries(19..=20), 4, &mut effects);
     assert_eq!(effects, refetch, "a fence has not arrived yet");
     effects.clear();

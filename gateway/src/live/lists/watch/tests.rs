@@ -69,7 +69,10 @@ async fn a_revocation_does_not_wait_for_a_list() {
     let mut next = std::pin::pin!(watch.next());
     assert_eq!(next.as_mut().now_or_never(), None);
     watch.revoke(Revocation::SignedOut);
-    assert_eq!(next.now_or_never(), Some(Notification::Revoked(Revocation::SignedOut)));
+    assert_eq!(
+        next.now_or_never(),
+        Some(Notification::Revoked(Revocation::SignedOut))
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -79,7 +82,10 @@ async fn updates_are_batched_and_an_overflow_becomes_list_changed() {
     assert_eq!(watch.next().await, Notification::News([frame(1)].into()));
     watch.queue_update(TOWN, &frame(2));
     watch.queue_update(TOWN, &frame(3));
-    assert_eq!(watch.next().await, Notification::News([frame(2), frame(3)].into()));
+    assert_eq!(
+        watch.next().await,
+        Notification::News([frame(2), frame(3)].into())
+    );
     let half = Bytes::from(vec![0; LIST_NEWS_WAITING_BYTES_MAX / 2]);
     watch.queue_update(TOWN, &half);
     watch.queue_update(TOWN, &half);
@@ -115,7 +121,10 @@ async fn updates_do_not_overtake_a_list() {
     watch.queue_update(TOWN, &frame(1));
     assert_eq!(watch.next().now_or_never(), None);
     drop(list);
-    assert_eq!(watch.next().now_or_never(), Some(Notification::News([frame(1)].into())));
+    assert_eq!(
+        watch.next().now_or_never(),
+        Some(Notification::News([frame(1)].into()))
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -126,7 +135,10 @@ async fn updates_of_a_thousand_groups_arrive_in_one_batch_within_half_a_second()
     let began = Instant::now();
     for batch in 0..3 {
         (0..1_000).for_each(|mark| watch.queue_update(mark, &update));
-        assert_eq!(watch.next().await, Notification::News(vec![update.clone(); 1_000].into()));
+        assert_eq!(
+            watch.next().await,
+            Notification::News(vec![update.clone(); 1_000].into())
+        );
         assert_eq!(began.elapsed().as_millis() / 100, batch * 5);
     }
 }
@@ -175,7 +187,10 @@ async fn notices_that_are_due_together_are_merged() {
     watch.begin(true);
     note_rows(&watch, Cause::Audience, [1]);
     note_rows(&watch, Cause::Message, [2]);
-    assert_eq!(watch.next().await, Notification::ListChanged(vec![name(1), name(2)]));
+    assert_eq!(
+        watch.next().await,
+        Notification::ListChanged(vec![name(1), name(2)])
+    );
     for (general, named) in [(Cause::Group, Cause::Message), (Cause::User, Cause::Audience)] {
         watch.note(general);
         note_rows(&watch, named, [1]);

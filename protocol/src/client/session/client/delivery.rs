@@ -9,7 +9,7 @@ use throng_planted::planted;
 use super::orphans::Live;
 use super::rate_limits::Refusal;
 use super::retention::{self, Part};
-use super::subscriptions::{GapSync, Subscription, EdgeState};
+use super::subscriptions::{EdgeState, GapSync, Subscription};
 use super::{
     AckPace, ClientEvent, ClientMachine, Entries, GAP_WAIT_MS, Key, LAST_ENTRIES_WAIT_MS, Phase, Timer,
 };

@@ -4,7 +4,7 @@
 //! stream, so the subscription ends only when all of them have been emitted. Later entries are dropped,
 //! however they arrive.
 
-use super::subscriptions::{GapSync, EdgeState};
+use super::subscriptions::{EdgeState, GapSync};
 use super::{ClientMachine, Key};
 use crate::frames::message::{self, Ended};
 use crate::model::code::{Class, Code};

@@ -114,7 +114,11 @@ impl KeepAlive {
 impl ClientMachine {
     /// Whether a pong or the handshake is late: the edge may be down, or the network slow.
     pub fn is_silent(&self) -> bool {
-        self.keepalive.is_handshake_late || self.keepalive.pending_ping.is_some_and(|pending_ping| pending_ping.late)
+        self.keepalive.is_handshake_late
+            || self
+                .keepalive
+                .pending_ping
+                .is_some_and(|pending_ping| pending_ping.late)
     }
 
     /// Reports that packets, though perhaps no complete frame, have arrived since the last ping. This restarts the timeout for a late pong
@@ -168,7 +172,8 @@ impl ClientMachine {
 
     /// When the handshake becomes late; `None` if it already is, or if it is not waiting for the edge, as while a token is needed.
     pub(super) fn opening_late_at_ms(&self) -> Option<u64> {
-        let waits = matches!(self.phase, Phase::Hello | Phase::Authenticating) && !self.keepalive.is_handshake_late;
+        let waits =
+            matches!(self.phase, Phase::Hello | Phase::Authenticating) && !self.keepalive.is_handshake_late;
         waits.then(|| self.phase_since_ms.max(self.keepalive.last_frame_ms) + OPENING_LATE_MS)
     }
 
@@ -194,7 +199,8 @@ impl ClientMachine {
                 if now_ms >= self.phase_since_ms + HANDSHAKE_TIMEOUT_MS {
                     self.request_disconnect(DisconnectReason::Handshake);
                 }
-                self.keepalive.is_handshake_late |= self.opening_late_at_ms().is_some_and(|at_ms| now_ms >= at_ms);
+                self.keepalive.is_handshake_late |=
+                    self.opening_late_at_ms().is_some_and(|at_ms| now_ms >= at_ms);
                 return;
             }
             Phase::Open | Phase::Leaving { .. } => {}

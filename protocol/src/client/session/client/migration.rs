@@ -22,7 +22,8 @@ impl ClientMachine {
     }
 
     pub(super) fn handle_hello(&mut self, now_ms: u64, hello: HelloOk) {
-        self.keepalive.on_hello_ok(now_ms.saturating_sub(self.phase_since_ms));
+        self.keepalive
+            .on_hello_ok(now_ms.saturating_sub(self.phase_since_ms));
         self.edge = Some(hello.edge.clone());
         if self.phase == Phase::Hello {
             self.phase = Phase::Token;

@@ -79,15 +79,22 @@ impl Operations {
             Request::ReadDraft(read) => OrderingKey::Draft((read.group.clone(), read.channel.clone())),
             Request::MarkRead(mark) => return self.ordering_keys_for_mark(mark),
             Request::MarkAllRead(_) => {
-                let unread = self.queues.keys().filter(|ordering_key| matches!(ordering_key, OrderingKey::Unread(_)));
+                let unread = self
+                    .queues
+                    .keys()
+                    .filter(|ordering_key| matches!(ordering_key, OrderingKey::Unread(_)));
                 return unread.cloned().chain([OrderingKey::AllRead]).collect();
             }
             Request::SetProfile(_) => OrderingKey::Profile,
-            Request::SetGroupProfile(set) => OrderingKey::GroupProfile(set.group.clone(), set.channel.clone()),
+            Request::SetGroupProfile(set) => {
+                OrderingKey::GroupProfile(set.group.clone(), set.channel.clone())
+            }
             Request::SetNotifications(set) => OrderingKey::Notifications(set.group.clone()),
             Request::ReadNotifications(read) => OrderingKey::Notifications(read.group.clone()),
             Request::SetQuietHours(_) => OrderingKey::Notifications(None),
-            Request::RegisterDevice(_) | Request::ReadDevices(_) | Request::RemoveDevice(_) => OrderingKey::Devices,
+            Request::RegisterDevice(_) | Request::ReadDevices(_) | Request::RemoveDevice(_) => {
+                OrderingKey::Devices
+            }
             Request::SetBlock(_) | Request::ReadBlocks(_) => OrderingKey::Blocks,
             Request::ReadInbox(_) => OrderingKey::Inbox,
             _ => return Vec::new(),
@@ -99,7 +106,10 @@ impl Operations {
     fn ordering_keys_for_mark(&self, mark: &MarkRead) -> Vec<OrderingKey> {
         let ordering_key = OrderingKey::Unread((mark.group.clone(), mark.channel.clone()));
         if mark.back || mark.read.is_always_current() {
-            let all_read = self.queues.contains_key(&OrderingKey::AllRead).then_some(OrderingKey::AllRead);
+            let all_read = self
+                .queues
+                .contains_key(&OrderingKey::AllRead)
+                .then_some(OrderingKey::AllRead);
             return all_read.into_iter().chain([ordering_key]).collect();
         }
         let goes_back =
@@ -156,7 +166,12 @@ impl Operations {
         }
         let key = (mark.group.clone(), mark.channel.clone());
         self.remember_mark(key.clone(), holds.position.epoch, before..holds.generation);
-        for queued in self.queues.get(&OrderingKey::Unread(key)).cloned().unwrap_or_default() {
+        for queued in self
+            .queues
+            .get(&OrderingKey::Unread(key))
+            .cloned()
+            .unwrap_or_default()
+        {
             if let Some(Task::Ask(Request::MarkRead(next))) = self.task_mut(queued)
                 && next.read.generation == before
             {

@@ -17,8 +17,11 @@ impl ClientMachine {
         let mut left = BTreeSet::new();
         for key in keys {
             if let Some(subscription) = self.subscriptions.all.get_mut(&key)
-                && let (true, EdgeState::Idle, Some(position)) =
-                    (subscription.wanted, subscription.edge_state, subscription.position)
+                && let (true, EdgeState::Idle, Some(position)) = (
+                    subscription.wanted,
+                    subscription.edge_state,
+                    subscription.position,
+                )
             {
                 subscription.edge_state = EdgeState::Subscribing;
                 let (group, channel) = key.clone();

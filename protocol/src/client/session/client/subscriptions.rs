@@ -379,7 +379,10 @@ impl ClientMachine {
                 continue;
             };
             match (subscription.wanted, subscription.edge_state) {
-                (true, edge_state) if edge_state == EdgeState::Idle || (edge_state == EdgeState::Active && subscription.wants_head()) => {
+                (true, edge_state)
+                    if edge_state == EdgeState::Idle
+                        || (edge_state == EdgeState::Active && subscription.wants_head()) =>
+                {
                     subscription.edge_state = EdgeState::Subscribing;
                     let (start_point, options) = (subscription.start_point(), subscription.options);
                     self.start_subscribe(now_ms, key, start_point, options);
@@ -580,7 +583,8 @@ impl ClientMachine {
             return self.end_subscription(key, error);
         }
         let wait_ms = self.jitter.wait_after(&error, &mut subscription.attempts);
-        self.timers.insert((now_ms + wait_ms, Timer::Resubscribe(key.clone())));
+        self.timers
+            .insert((now_ms + wait_ms, Timer::Resubscribe(key.clone())));
         let refusal = Refusal { error, at_ms: now_ms };
         self.subscriptions.refused.insert(key.clone(), refusal);
     }

@@ -6,7 +6,7 @@ use throng_protocol::ids::NodeId;
 use throng_transport::CertificatesInUse;
 use throng_transport::tcp::{TcpRenewal, TcpTls};
 
-use super::{Running, Which, run_blocking, line, report_rejected, report_renewed, report_settings};
+use super::{Running, Which, line, report_rejected, report_renewed, report_settings, run_blocking};
 use crate::config::{self, CoreFile};
 use crate::nodes::data_dir::Owner;
 use crate::nodes::{NodeArgs, nodes};
@@ -142,7 +142,10 @@ mod tests {
             let places = places(&began, new).into_iter();
             places.map(|place| place.address).collect()
         };
-        assert_eq!(addresses(&new), ["127.0.0.1:7101", "127.0.0.2:7102", "127.0.0.2:7103"]);
+        assert_eq!(
+            addresses(&new),
+            ["127.0.0.1:7101", "127.0.0.2:7102", "127.0.0.2:7103"]
+        );
         new.nodes[0].advertise = Some("core-1.example:7101".parse().expect("an address"));
         assert_eq!(addresses(&new)[0], "core-1.example:7101");
     }

@@ -5,7 +5,7 @@ use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::EdgeId;
 use throng_transport::CertificatesInUse;
 
-use super::{Running, Which, run_blocking, line, report_rejected, report_renewed, report_settings};
+use super::{Running, Which, line, report_rejected, report_renewed, report_settings, run_blocking};
 use crate::config::{GatewayFile, TlsFiles};
 use crate::nodes::{NodeArgs, cores, other_edges};
 use crate::tls;
@@ -54,9 +54,10 @@ impl Running for RunningEdge<'_> {
 impl RunningEdge<'_> {
     async fn renew_public(&self) -> Result<bool, String> {
         let tls = self.now.tls.clone();
-        let (cert, key) =
-            run_blocking(move || tls::require_ca(&tls::public_source(&tls)?).and_then(|()| tls::public(&tls)))
-                .await?;
+        let (cert, key) = run_blocking(move || {
+            tls::require_ca(&tls::public_source(&tls)?).and_then(|()| tls::public(&tls))
+        })
+        .await?;
         let renewed = self.edge.renew_certificate(&ClientTlsFiles { cert, key });
         renewed.map_err(|error| error.to_string())
     }

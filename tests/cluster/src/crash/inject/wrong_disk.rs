@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use rand::Rng;
 
-use super::{POLL_INTERVAL, MISSED, Injector, sleep_for};
+use super::{Injector, MISSED, POLL_INTERVAL, sleep_for};
 use crate::crash::{PATIENCE, SHAPE};
 use crate::status::Status;
 use crate::system::{CORES, Shape, System};

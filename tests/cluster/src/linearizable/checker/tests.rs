@@ -81,13 +81,7 @@ fn recording() -> Recording {
         more: 0,
     };
     all.push(read(ANN, 100_000, 100_050, messages));
-    all.push(call(
-        CREATOR,
-        100_010,
-        KICKED_US,
-        Ask::Kick { user: ANN },
-        kicked,
-    ));
+    all.push(call(CREATOR, 100_010, KICKED_US, Ask::Kick { user: ANN }, kicked));
     all.push(send(ANN, 101_000, 101_100, 1, Answer::NotMember));
     all.push(read(BOB, 102_000, 102_100, messages));
     Recording {
@@ -179,10 +173,7 @@ fn a_send_acked_after_a_kick_is_a_violation_unless_the_fence_was_pending() {
     };
     assert!(is_violated(acked));
     let pending = |recording: &mut Recording| {
-        let kick = recording
-            .calls
-            .iter_mut()
-            .find(|call| call.ask.name() == "kick");
+        let kick = recording.calls.iter_mut().find(|call| call.ask.name() == "kick");
         kick.expect("a kick").answer = Answer::Kicked {
             pending: vec!["c".to_owned()],
             more: 0,
@@ -211,7 +202,10 @@ fn a_not_member_response_to_the_kick_of_a_member_is_a_violation() {
         *last(recording) = call(CREATOR, 102_000, 102_100, Ask::Kick { user }, Answer::NotMember);
     };
     assert!(is_violated(|recording| kick(recording, BOB)));
-    assert_eq!(verdict(|recording| kick(recording, ANN)), RoundVerdict::Linearizable);
+    assert_eq!(
+        verdict(|recording| kick(recording, ANN)),
+        RoundVerdict::Linearizable
+    );
 }
 
 #[test]
@@ -240,7 +234,11 @@ fn a_page_must_begin_after_its_anchor_or_end_at_the_head() {
         (Some(end), 1, 0),
         (Some(0), 1, end),
     ] {
-        assert_eq!(of(behind, from, to), RoundVerdict::Linearizable, "{behind:?} {from}");
+        assert_eq!(
+            of(behind, from, to),
+            RoundVerdict::Linearizable,
+            "{behind:?} {from}"
+        );
     }
     for (behind, from, to) in [
         (None, 30, end - 1),

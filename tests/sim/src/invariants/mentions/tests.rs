@@ -45,7 +45,9 @@ fn is_fine(mut story: Story, reported: &[(u64, u8)]) -> bool {
 #[test]
 fn a_member_gets_exactly_the_mentions_of_everyone_and_of_their_name() {
     let named = |options: &SimQualities| options.users == [D1.user()];
-    let other = |options: &SimQualities| !options.all && !options.users.is_empty() && !options.users.contains(&D1.user());
+    let other = |options: &SimQualities| {
+        !options.all && !options.users.is_empty() && !options.users.contains(&D1.user())
+    };
     let story = |key| {
         let mut story = Story::new();
         story.join(D1);
@@ -100,7 +102,13 @@ fn a_role_or_user_group_must_be_held_from_the_send_until_the_query() {
     for (key, how, before, after, fine) in [
         (key_with(|options| options.role), ROLE, Some(give), None, true),
         (key_with(|options| options.role), ROLE, None, Some(give), false),
-        (key_with(|options| options.role), ROLE, Some(give), Some(take), false),
+        (
+            key_with(|options| options.role),
+            ROLE,
+            Some(give),
+            Some(take),
+            false,
+        ),
         (key_with(|options| options.crew), CREW, Some(enlist), None, true),
         (key_with(|options| options.crew), CREW, None, Some(enlist), false),
         (key_with(|options| options.crew), CREW, Some(give), None, false),

@@ -103,11 +103,7 @@ impl Moderator {
 impl Script<'_> {
     async fn run(&mut self) -> Result<(), Error> {
         let (moderator, channels) = (self.moderator, super::channels());
-        for reader in self
-            .readers
-            .iter_mut()
-            .filter(|reader| !reader.state.is_member)
-        {
+        for reader in self.readers.iter_mut().filter(|reader| !reader.state.is_member) {
             reader.join().await?;
         }
         self.settle().await?;
@@ -296,19 +292,18 @@ impl Settling<'_> {
         };
         let view = self.view(&list, asked_us);
         let mut sources = vec![("fetched_list", self.with_checker(|checker| checker.list(&view)))];
-        sources
-            .extend(badge.map(|badge| ("server_api", self.with_checker(|checker| vec![checker.total(&view, badge)]))));
+        sources.extend(badge.map(|badge| {
+            (
+                "server_api",
+                self.with_checker(|checker| vec![checker.total(&view, badge)]),
+            )
+        }));
         Ok(sources)
     }
 
     fn view(&self, list: &ChannelList, asked_us: u64) -> ListView {
         let context = &self.reader.context;
-        ListView::new(
-            list,
-            &context.group,
-            context.since(asked_us),
-            &self.reader.state,
-        )
+        ListView::new(list, &context.group, context.since(asked_us), &self.reader.state)
     }
 
     fn with_checker(&self, check: impl FnOnce(&Checker<'_>) -> Vec<Check>) -> Vec<Check> {

@@ -101,7 +101,10 @@ fn the_wait_for_missing_entries_before_the_end_times_out() {
     machine.handle_timeout(GAP_WAIT_MS + LAST_ENTRIES_WAIT_MS);
     assert_eq!(over(&events(&mut machine)), [302]);
     let outgoing = sent(&mut machine);
-    assert!(outgoing.iter().all(|m| matches!(m, Message::Ping(_))), "{outgoing:?}");
+    assert!(
+        outgoing.iter().all(|m| matches!(m, Message::Ping(_))),
+        "{outgoing:?}"
+    );
 }
 
 #[test]
@@ -196,7 +199,10 @@ fn a_kicked_client_that_reconnects_is_notified_once_and_stops_retrying() {
     assert_eq!(over(&events(&mut machine)), [302]);
     machine.handle_timeout(20_000);
     let outgoing = sent(&mut machine);
-    assert!(outgoing.iter().all(|m| matches!(m, Message::Ping(_))), "{outgoing:?}");
+    assert!(
+        outgoing.iter().all(|m| matches!(m, Message::Ping(_))),
+        "{outgoing:?}"
+    );
 }
 
 #[test]

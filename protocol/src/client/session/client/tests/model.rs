@@ -105,7 +105,9 @@ impl Server {
         let head = self.head(ch);
         let (seq, start) = match place.position.epoch {
             Epoch(0) => (head, Start::Head),
-            _ if place.position.seq.0 < self.gone_at_edge[ch] => (self.gone_at_edge[ch], Start::FullRetention),
+            _ if place.position.seq.0 < self.gone_at_edge[ch] => {
+                (self.gone_at_edge[ch], Start::FullRetention)
+            }
             _ => (place.position.seq.0, Start::Resumed),
         };
         assert!(seq <= head, "the position is beyond the head");
@@ -404,20 +406,33 @@ impl World {
                 } => {
                     let ch = index(&channel);
                     assert_eq!(self.reached[ch].replace(to.seq.0), Some(from.seq.0));
-                    assert!(from < to && to.seq.0 <= self.server.gone[ch], "invalid Gone range");
+                    assert!(
+                        from < to && to.seq.0 <= self.server.gone[ch],
+                        "invalid Gone range"
+                    );
                     self.gone[ch].extend(from.seq.0 + 1..=to.seq.0);
                 }
                 ClientEvent::Reset {
                     channel, from, to, ..
                 } => {
                     let ch = index(&channel);
-                    assert!(self.newest_first.contains(&ch), "only newest-first subscriptions may skip");
+                    assert!(
+                        self.newest_first.contains(&ch),
+                        "only newest-first subscriptions may skip"
+                    );
                     assert_eq!(self.reached[ch].replace(to.seq.0), Some(from.seq.0));
-                    assert!(from < to && to.seq.0 <= self.server.head(ch), "invalid Reset range");
+                    assert!(
+                        from < to && to.seq.0 <= self.server.head(ch),
+                        "invalid Reset range"
+                    );
                     self.gone[ch].extend(from.seq.0 + 1..=to.seq.0);
                 }
                 ClientEvent::Disconnect(reason) => {
-                    assert_eq!(reason, DisconnectReason::Silent, "the server follows the protocol");
+                    assert_eq!(
+                        reason,
+                        DisconnectReason::Silent,
+                        "the server follows the protocol"
+                    );
                     self.disconnect();
                 }
                 ClientEvent::Welcomed(_) | ClientEvent::Attempted { .. } => {}

@@ -30,7 +30,8 @@ fn a_mute_waits_for_the_previous_mute_of_the_same_member() {
     machine.mute(0, group(), user("bob"), 600).unwrap();
     machine.mute(0, group(), user("bob"), 0).unwrap();
     machine.mute(0, group(), user("eve"), 600).unwrap();
-    let outgoing = |sent: &[(RequestId, String)]| sent.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>();
+    let outgoing =
+        |sent: &[(RequestId, String)]| sent.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>();
     let first = mutes(&sent(&mut machine));
     assert_eq!(outgoing(&first), ["bob 600", "eve 600"]);
     // After a retryable error, the mute is retried before the next one is sent.

@@ -13,11 +13,12 @@ fn gone(events: &[ClientEvent]) -> Vec<(u64, u64)> {
 
 fn syncs(machine: &mut ClientMachine) -> Vec<message::Sync> {
     let outgoing = sent(machine).into_iter();
-    outgoing.filter_map(|message| match message {
-        Message::Sync(sync) => Some(sync),
-        _ => None,
-    })
-    .collect()
+    outgoing
+        .filter_map(|message| match message {
+            Message::Sync(sync) => Some(sync),
+            _ => None,
+        })
+        .collect()
 }
 
 #[test]
