@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Answer, ClusterDecodeError, FeedEvent, Refusal, Request, wire8};
-use crate::encoding;
+use crate::cluster::encoding;
 use crate::model::Level;
 use crate::model::code::Code;
 
