@@ -440,7 +440,7 @@ fn change_notices_do_not_count_towards_the_entry_limit_of_retention() {
     };
     let (message, news) = (EntryKind::Message, EntryKind::Quoted);
     assert_eq!(kept(&shards), [message, message, news, news, news, news, news]);
-    // The notices are removed together with the message before them.
+    // The notices outlive the messages before them, and are removed together with the message after them.
     for _ in 0..2 {
         shards.message(3, KeptQualities::default());
     }

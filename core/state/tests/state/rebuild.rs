@@ -245,7 +245,7 @@ fn outbox_delivery_works_after_a_recovery_whichever_shard_lost_commands() {
     let last = deliver_from(&management, &mut message, first + 1);
     management.run(&acked(last));
 
-    // Neither shard, or one of them, has lost the second channel.
+    // Three cases: both shards have the second channel, the message shard has lost it, or the management shard has.
     let (older_management, older_message) = before;
     for (mut management, mut message) in [
         (management.clone(), message.clone()),

@@ -303,7 +303,7 @@ fn a_large_backlog_is_removed_in_bounded_steps_and_its_tombstones_later() {
     let sweeps = run_sweeps(&mut shard, NOW);
     assert_eq!(sweeps.len(), 3);
     assert_eq!(seqs(&page(&shard, 0, Direction::After)).len(), 5);
-    // Even with retention off, a later sweep removes the expired tombstones and the mark that schedules the channel.
+    // Even with retention off, a later sweep removes the expired tombstones and the record that schedules the channel's sweeps.
     take(&mut shard, retention_delivery(C, Retention::FOREVER, 10));
     assert_eq!(run_sweeps(&mut shard, NOW).len(), 0);
     assert!(!run_sweeps(&mut shard, NOW + SENT_VALID_MS + HOUR_MS).is_empty());

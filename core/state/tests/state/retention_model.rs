@@ -166,7 +166,7 @@ impl World {
         sizes
     }
 
-    /// Appends a message or change. A change must succeed exactly if its target is a retained message.
+    /// Appends a message or change. A change must succeed if and only if its target is a retained message.
     fn write(&mut self, command: Command, target: u64) -> Result<(), TestCaseError> {
         let is_change = matches!(&command, Command::Message(MessageCommand::Change(_)));
         let there = target > self.gone && self.log.get(target as usize - 1).is_some_and(|w| w.target == 0);

@@ -32,7 +32,7 @@ fn send(shard: &mut MapView, message: &AppendMessage) -> Reply {
     shard.reply(&append(message))
 }
 
-/// Whether user 2 can send with such a grant.
+/// Whether user 2 can send with a grant of this `version` and `fenced`, as in [`granted`].
 fn sends(shard: &MapView, version: u64, fenced: u64) -> bool {
     let mut shard = shard.clone();
     match send(&mut shard, &granted(2, 99, version, fenced)) {

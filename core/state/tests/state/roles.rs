@@ -61,7 +61,8 @@ fn changed(shard: &mut MapView, command: &throng_state::Command) -> usize {
     }
 }
 
-/// Runs a retry, which must have no effects and return the version `waits_for`, so that it waits for the same outbox records.
+/// Runs a retry, which must have no effects. It must return the version `waits_for`, so that its caller waits for the same outbox
+/// records as after the first attempt.
 fn assert_retry(shard: &mut MapView, command: &throng_state::Command, waits_for: u64) {
     let (reply, effects) = shard.run(command);
     let expected = fenced(waits_for, false, &[]);

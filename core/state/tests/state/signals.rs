@@ -1,4 +1,4 @@
-//! Authorization of signals: a user may signal exactly if they may send.
+//! Authorization of signals: a user needs the same rights as for sending a message.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, UserNumber};

@@ -238,7 +238,7 @@ impl ShardWithModel {
             let mentions = &self.log[**place - 1].mentions;
             mentions.contains(&0) || mentions.contains(&reader)
         });
-        // Cluster version 2 does not record the names beside a mention of everyone.
+        // Cluster version 2 does not record the users named in a message that also mentions everyone.
         let is_exact = query::level(&self.shard).expect("readable") >= Level::THIRD;
         let named = expected.iter().filter(|place| {
             let mentions = &self.log[**place - 1].mentions;
@@ -377,7 +377,7 @@ fn the_last_message_is_found_before_any_number_of_entries_for_others() {
     for shown in 0..seen.len() {
         assert_eq!(last(&both, &seen[shown..]), seen[..shown].last().copied());
     }
-    // Only the last 100 hidden entries are known. Any earlier message might be hidden too, so none is returned.
+    // The query carries only the last 100 hidden entries. Any earlier message might be hidden too, so none is returned.
     assert_eq!(last(&both, &Vec::from_iter(621..=720)), None);
 }
 

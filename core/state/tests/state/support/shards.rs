@@ -83,7 +83,7 @@ pub fn take(shard: &mut MapView, delivery: Delivery) {
     assert_eq!(shard.reply(&delivered(next, delivery)), Reply::Done);
 }
 
-/// Delivers and acknowledges up to `most` outbox records from a management shard to a message shard. Returns their number.
+/// Delivers and acknowledges up to `most` outbox records from a management shard to a message shard. Returns how many there were.
 pub fn deliver_outbox(management: &mut MapView, message: &mut MapView, most: usize) -> usize {
     let pending = query::outbox_pending(management, MESSAGE, 0, most).expect("readable");
     for record in &pending {
