@@ -21,7 +21,8 @@ const DELAY: Duration = Duration::from_millis(100);
 /// Datagrams in flight per direction; further ones are dropped.
 const IN_FLIGHT_MAX: usize = 4_096;
 
-/// Relays datagrams in one direction with a delay. It records the source address in `sender`, and sends to `receiver` if given.
+/// Relays datagrams in one direction with a delay. Records the first source address in `sender`. Sends to the address in `receiver`,
+/// or without one to the address to which `to` is connected.
 async fn relay(
     from: Arc<UdpSocket>,
     to: Arc<UdpSocket>,

@@ -107,8 +107,8 @@ async fn all_state_survives_a_restart_of_all_nodes() {
     assert_eq!(edge.history(&hall).await, bodies(31));
 }
 
-/// The channel is committed while its message shard has no leader, and the management shard's leader dies before that changes. Only
-/// the replicated outbox can then open the channel's log.
+/// The channel's creation is committed while its message shard has no leader, and the management shard's leader dies before the
+/// message shard has one again. Only the replicated outbox can then open the channel's log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_new_leader_opens_a_channel_from_the_outbox_of_its_predecessor() {
     let mut cluster = TestCluster::start().await;

@@ -255,8 +255,8 @@ async fn a_committed_kick_is_not_answered_not_leader_after_a_leadership_transfer
     assert_eq!(answer.unwrap().map_err(code_of), Err(Code::Unavailable));
 }
 
-/// The kick is committed while its message shard has no leader, and the management shard's leader dies before that changes. The next
-/// leader delivers the fence, and a retry of the kick adds no second one.
+/// The kick is committed while its message shard has no leader, and the management shard's leader dies before the message shard has
+/// one again. The next management leader delivers the fence, and a retry of the kick adds no second one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_kick_whose_leader_dies_before_the_reply_is_delivered_exactly_once() {
     let Leaderless {

@@ -111,7 +111,7 @@ async fn an_operator_transfers_leadership_and_gets_the_reason_for_each_failure()
     );
 
     cluster.kill(0).await;
-    // Until the dead node counts as unresponsive, the transfer fails because it does not catch up.
+    // Until the dead node counts as unresponsive, the transfer fails for another reason: the node lacks part of the log.
     let refused = loop {
         let report = leaders(&admin, 2, Some((shards[..1].to_vec(), NodeId(1)))).await;
         let (_, reason) = report.kept.first().expect("the transfer fails").clone();

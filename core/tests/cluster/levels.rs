@@ -43,7 +43,7 @@ impl TestPeer {
         (seen.level, seen.holding_back().collect())
     }
 
-    /// Waits until the survey of every core node satisfies `is`, since any of them may handle the next request.
+    /// Waits until each core node's survey of the cluster's versions satisfies `is`, since any node may handle the next request.
     async fn until(&self, what: &str, is: impl Fn(&ClusterVersions) -> bool) {
         let survey = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Survey {
             without: Vec::new(),

@@ -49,8 +49,8 @@ async fn nodes_that_stop_together_do_not_wait_for_each_other() {
     let cluster = TestCluster::start().await;
     let shards = cluster.node(0).status().shards.len();
     let offers = join_all((0..3).map(|index| cluster.node(index).drain(Duration::from_secs(8)))).await;
-    // One offer per peer, plus some sent before its refusal arrived. A node that ignored the refusals would make eight offers per
-    // shard.
+    // Expect one leadership offer per shard and peer, plus some sent before the peer's refusal arrived. A node that ignored the
+    // refusals would make eight offers per shard.
     let offers: usize = offers.into_iter().sum();
     assert!(offers <= shards * 4, "{offers} offers of {shards} shards");
 }
