@@ -190,7 +190,7 @@ impl ChannelFanout {
         let Some(open) = self.open.as_mut().filter(|open| !open.out_of_sync) else {
             return;
         };
-        // Fenced subscribers are still owed the entries before the fence.
+        // Subscribers that the fence ends must still receive the entries before it, so refetch any that are missing.
         open.known = open.known.max(after);
         open.refetch_if_behind(effects);
         if let Some(fenced) = self.fences.record(after, fence) {
@@ -201,8 +201,8 @@ impl ChannelFanout {
         }
     }
 
-    /// Caps the subscriptions whose users may have lost access to the channel through this fence. Only the shard can
-    /// decide that, so the clients resubscribe, and those that still have access resume at their position.
+    /// Caps the subscriptions whose users may have lost access to the channel through this fence. Only the shard knows who
+    /// has, so the clients resubscribe, and those that still have access resume at their position.
     fn recheck_access(&mut self, after: Seq, fence: &Fence, effects: &mut Vec<Effect>) {
         let is_for_all = fence.number == UserNumber(0);
         let lapse = |seat: Seat, subscriber: &mut Subscriber, effects: &mut Vec<Effect>| {
@@ -255,8 +255,8 @@ impl ChannelFanout {
         }
     }
 
-    /// Caps subscriptions that a missed fence may have revoked, so their clients resubscribe. If fences were folded into the floor
-    /// unseen, that affects all grants below the floor. In a private channel, any missed fence affects everyone.
+    /// Caps subscriptions that a missed fence may have revoked, so their clients resubscribe. If the table's floor covers fences that
+    /// never arrived here, that affects all grants below the floor. In a private channel, any missed fence affects everyone.
     fn lapse_if_unknown(&mut self, table: &FenceTable, effects: &mut Vec<Effect>) {
         let Some(open) = &self.open else { return };
         let missed_access = self.fences.missed_access(table);

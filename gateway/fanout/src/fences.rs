@@ -11,8 +11,8 @@ use throng_protocol::cluster::{FenceTable, Fenced};
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{Fence, FenceKind, GrantClaims};
 
-/// The most users per channel whose last fence is stored, as many as a shard stores per group. Beyond that, the oldest
-/// fences are folded into the floor, and all grants below the floor must be renewed.
+/// The maximum number of users per channel whose last kick or leave is stored; a shard stores as many fences per group. Beyond that,
+/// the oldest fences are folded into the floor, and all grants below the floor must be renewed.
 pub const FENCES_MAX: usize = 10_000;
 
 /// The claims of a grant that are checked against fences.
@@ -40,7 +40,7 @@ impl From<&GrantClaims> for Rights {
 pub(crate) enum GrantCheck {
     /// The grant is valid. Deliveries start no earlier than this position, that of the user's last kick or leave.
     Valid(Seq),
-    /// The grant predates the user's last fence or the floor, and must be renewed.
+    /// The grant predates the user's last kick or leave, or the floor, and must be renewed.
     Stale,
     /// The grant names a fence that has not arrived here yet.
     FenceMissing,
@@ -126,7 +126,8 @@ impl Fences {
         fresh && self.private && !planted!("loss_of_access_unheard")
     }
 
-    /// Whether the channel is public, or the shard's access check covered the last known access fence. `judged` is its fence version.
+    /// Whether the channel is public, or the shard's access check covered the last known access fence. `judged` is the last fence
+    /// version that the shard knew at that check.
     pub fn is_access_checked(&self, judged: Option<u64>) -> bool {
         !self.private || judged.is_some_and(|judged| judged >= self.access)
     }

@@ -49,7 +49,8 @@ pub(crate) fn ends(kind: EntryKind) -> Option<Hole> {
     }
 }
 
-/// Re-encodes the delivery of a message, or of a change to it, as a hole without content. `version` is the removing change.
+/// Re-encodes the delivery of a message, or of a change to it, as a hole without content. `version` is the `seq` of the change that
+/// removed the message, or 0 if retention did.
 pub(crate) fn emptied(delivery: &Bytes, hole: Hole, version: Seq) -> Bytes {
     let Some(mut deliver) = decoded(delivery) else {
         return Bytes::new();

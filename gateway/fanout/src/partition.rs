@@ -34,7 +34,8 @@ impl Seat {
     };
 }
 
-/// The most sessions that one step scans. A step holds the channel's lock, and most sessions may have nothing to take.
+/// The maximum number of sessions that one step scans. It bounds how long the step holds the channel's lock, even if few of the
+/// sessions have anything to take.
 const SCAN_MAX: usize = 1_024;
 
 /// The state of a worker's delivery round.

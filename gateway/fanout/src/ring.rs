@@ -63,7 +63,7 @@ pub(crate) fn readers<'a>(slots: impl Iterator<Item = &'a Slot>) -> Vec<UserNumb
 /// The size limits of a ring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RingLimits {
-    /// The most bytes of frames. A single larger frame is still stored, alone.
+    /// The maximum total size of the frames. A single larger frame is still stored, alone.
     pub bytes_max: usize,
     pub frames_max: usize,
 }

@@ -25,18 +25,19 @@ pub const LOW_SIGNALS_HEARD_RATE: Rate = Rate {
     burst: SIGNALS_HEARD_RATE.burst / 2,
 };
 
-/// A signal that has waited longer at an edge is dropped. By then, a typist has probably sent the message.
+/// A signal that has waited longer than this at an edge is dropped. By then, a typist has probably sent the message.
 pub const SIGNAL_LATE_MS: u64 = 2_000;
 
 /// A session's deduplication window. A signal can arrive again from another shard or through a retry: an edge retries for
 /// 1.5 s, a back end for 2 s, and a signal waits up to 2 s at the core.
 pub const SIGNAL_KNOWN_MS: u64 = 8_000;
 
-/// The most ids that a session remembers: more than its rate limit admits in one window. While the set is full, it gets no signals.
+/// The maximum number of signal ids that a session remembers: more than its rate limits admit within [`SIGNAL_KNOWN_MS`]. While the
+/// set is full, the session gets no signals.
 pub const SIGNALS_KNOWN_MAX: usize = 1_024;
 
-/// The most sessions of one user, per worker, that receive a targeted signal. It exceeds any real number of devices, and keeps
-/// a user with many sessions from crowding out the other recipients.
+/// The maximum number of one user's sessions, per worker, that receive a targeted signal. It exceeds any real number of devices, and
+/// keeps a user with many sessions from crowding out the other recipients.
 pub const NAMED_SESSIONS_MAX: usize = 16;
 
 /// A signal on its way to sessions.

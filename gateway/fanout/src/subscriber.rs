@@ -92,9 +92,9 @@ const NO_CAP: Seq = Seq(u64::MAX);
 /// How far subscriptions of a channel are behind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Lag {
-    /// The most entries that any subscription has yet to receive.
+    /// The largest number of entries that any subscription has yet to receive.
     pub unsent_max: u64,
-    /// The most entries that any client has yet to acknowledge.
+    /// The largest number of entries that any client has yet to acknowledge.
     pub unacked_max: u64,
 }
 

@@ -138,7 +138,7 @@ enum Step {
     Open,
     Lose(u64),
     Gain(u64),
-    /// A role is deleted. Only those of these users who had access keep it.
+    /// A role is deleted. A user keeps access only if listed here; nobody gains it.
     LoseAll(Vec<u64>),
     Mute(u64),
     Feed(usize),
