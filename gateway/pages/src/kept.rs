@@ -18,7 +18,7 @@ pub struct Kept {
     oldest: Seq,
     /// The entry after the last one.
     end: Seq,
-    /// The oldest retained message that a change among the entries targets; 0 for none.
+    /// The oldest retained message that any change among these entries applies to; 0 for none.
     shown: Seq,
     /// The states of the entries' own block, and of the blocks of the messages that their changes target.
     blocks: Vec<BlockState>,
@@ -175,7 +175,8 @@ impl Kept {
         (Seq(self.end.0.saturating_sub(1)).max(unit.first), unit.end())
     }
 
-    /// Extends the snapshot by a read of [`Self::rest`], which may make it too large. `None` if it is stale or the read was truncated.
+    /// Extends the snapshot by a read of [`Self::rest`]; the result may be marked as too large. `None` if the snapshot is stale or the
+    /// read was truncated.
     pub fn with(&self, rest: Stretch, unit: Unit) -> Option<Self> {
         let Stretch { page, blocks } = rest;
         let (last, again) = (self.entries.last()?, page.entries.first()?);
