@@ -39,14 +39,15 @@ pub(crate) const LANE_UNIT_BYTES: usize = 2 * 1024;
 /// The longest wait in that queue: it leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
 pub(crate) const LANE_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// The deadline of a kick or mute. The core waits for all shards of the group, and after two seconds reports the missing ones.
+/// The deadline of a request for which the core waits for other shards, such as a kick or mute. For those, it waits for all shards of
+/// the group, and after two seconds reports the missing ones.
 pub(crate) const FENCE_BUDGET: Duration = Duration::from_secs(4);
 
-/// Added to [`ATTEMPT`] for a kick or mute: the core's two seconds.
+/// Added to [`ATTEMPT`] for a request with [`FENCE_BUDGET`]: the two seconds that the core waits for other shards.
 pub(crate) const FENCE_WORK: Duration = Duration::from_secs(2);
 
-/// The hedging delay of a signal for several shards: how long one may take to charge it before the next is tried. It exceeds an
-/// intercontinental round trip, and allows three shards within [`REQUEST_BUDGET`].
+/// The hedging delay of a signal for several shards. One of them charges the rate limits; if it has not answered by then, the next is
+/// tried. It exceeds an intercontinental round trip, and allows three shards within [`REQUEST_BUDGET`].
 pub(crate) const SIGNAL_HEDGE_DELAY: Duration = Duration::from_millis(400);
 
 /// The pause before a retry during an election.
@@ -64,11 +65,11 @@ pub(crate) const LATE: RttTimeout = RttTimeout {
 /// retransmissions, which back off.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Probes in flight to one node: as many as are sent within the timeout of one.
+/// The maximum number of probes in flight to one node: as many as are sent within the timeout of one.
 pub(crate) const PROBES_MAX: usize = 10;
 
-/// From this probe on, after about a second, a new connection is tried beside the silent one. With a large backlog, QUIC sends no
-/// new packet on the old one.
+/// From this probe on, after about a second, every second probe tries a new connection to the silent node. With a large backlog, QUIC
+/// sends no new packet on the old connection.
 pub(crate) const RENEW_FROM: u32 = 4;
 
 /// The refresh interval of the cluster map.
@@ -80,41 +81,41 @@ pub(crate) const MAP_INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// How long a request waits for a map with a shard that its client names: [`MAP_INTERVAL_MIN`] and an intercontinental round trip.
 pub(crate) const MAP_REFRESH_WAIT: Duration = Duration::from_millis(600);
 
-/// Milliseconds by which a first attempt's time may be ahead of the core's clock without being converted. The core allows 10 times more.
+/// How far a first attempt's time may be ahead of the core's clock before the edge converts it. The core accepts ten times as much.
 pub(crate) const ATTEMPT_AHEAD_MS: u64 = 60 * 1_000;
 
 /// The interval of clock queries to core nodes until a majority has answered.
 pub(crate) const CORE_CLOCK_FIRST: Duration = Duration::from_secs(1);
 
-/// Their interval afterwards: short enough that new messages soon follow a clock step.
+/// The interval of clock queries once a majority has answered: short enough that the edge soon corrects for a clock step.
 pub(crate) const CORE_CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The interval at which core nodes are polled for the shards that they lead.
 pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// That interval while the edge is not ready, so that it serves as soon as it can, and while all nodes are silent. Also the
-/// interval at which the edge checks for received packets.
+/// Replaces [`LEADER_POLL_INTERVAL`] while all nodes are silent, and while the edge is not ready, so that it serves as soon as it can.
+/// Also the interval at which the edge checks for received packets.
 pub(crate) const LEADER_POLL_INTERVAL_FAST: Duration = Duration::from_millis(100);
 
-/// The timeout of such a poll: enough for a new intercontinental connection and a lost packet.
+/// The timeout of a poll for leaders: enough for a new intercontinental connection and a lost packet.
 pub(crate) const LEADER_POLL_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// How long a poll's result is valid: an election with a split vote, plus two polls and an intercontinental reply.
 pub(crate) const LEADER_REPORT_TTL: Duration = Duration::from_secs(3);
 
-/// How much longer leaders may be missing before clients are notified, while core nodes answer. An election between nodes 300 ms
-/// apart takes up to 2.9 s, and other edges lack the same leaders.
+/// How long beyond [`LEADER_REPORT_TTL`] leaders may be missing, while core nodes answer, before a shard counts as down or clients are
+/// notified. An election between nodes 300 ms apart takes up to 2.9 s, and other edges lack the same leaders.
 pub(crate) const ELECTION_GRACE: Duration = Duration::from_millis(1_500);
 
-/// How long all core nodes may be silent, plus two round trips, before the edge reports that it cannot reach the core. It tolerates
-/// an interruption of 1.5 s, even between continents: up to 0.5 s may have passed before it, and 0.1 s passes until the next poll.
+/// How long all core nodes may be silent, plus two round trips, before the edge reports that it cannot reach the core. It tolerates a
+/// network outage of 1.5 s, even between continents: the last reply may precede it by 0.5 s, and the next poll follow it by 0.1 s.
 pub(crate) const CORE_SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time over which a full edge spreads its availability notices, so that clients do not reach other edges all at once. It is
 /// too short for a person to notice.
 pub(crate) const SERVICE_SPREAD: Duration = Duration::from_millis(300);
 
-/// The number of sessions at which that spread is reached. It is proportionally shorter for fewer.
+/// The number of sessions from which the whole [`SERVICE_SPREAD`] is used. The spread is proportionally shorter for fewer.
 pub(crate) const SERVICE_SPREAD_SESSIONS: u32 = 10_000;
 
 /// Clients per second that a draining edge redirects. Each costs other edges one or more handshakes, at 0.5 ms of CPU time each.
@@ -132,7 +133,7 @@ pub(crate) const GRANT_EXPIRY_MARGIN: Duration = Duration::from_secs(10);
 /// How often subscriptions are checked for expired grants while a management shard is down.
 pub(crate) const GRANT_TICK: Duration = Duration::from_secs(3);
 
-/// How often the cache is scanned for those checks, and how far back: longer than a subscribe in flight, and than the detection of an outage.
+/// How often the cache is scanned for those checks, and how far back: longer than a subscribe in flight or the detection of an outage.
 pub(crate) const GRANT_EXPIRY_SCAN: Duration = Duration::from_secs(30);
 
 /// Scans for idle grants per lifetime: one a minute by default. Each visits the whole cache under its lock.
@@ -194,7 +195,7 @@ pub(crate) const ERASURE_POLL: Duration = Duration::from_millis(400);
 /// How long an erased user is evicted again at each poll: longer than any login that was in flight.
 pub(crate) const ERASURE_REPEAT: Duration = Duration::from_secs(10);
 
-/// Most names, erased within the lifetime of a token, whose old tokens are refused; about 50 bytes each.
+/// The maximum number of erased user names whose old tokens are refused, within the lifetime of a token; about 50 bytes each.
 pub(crate) const ERASED_NAMES_MAX: usize = 200_000;
 
 /// How long a request waits for management if the edge has a cached grant or quoted channel to fall back on: a few round trips
@@ -255,7 +256,7 @@ pub(crate) const PAGE_READERS_QUEUE: Bounds = Bounds {
     backlog: PAGE_READERS_WAITING_MAX,
 };
 
-/// The capacity of the history cache's tables of blocks, such as the recently requested ones. A second reader makes a page worth caching.
+/// The capacity of each of the history cache's per-block tables, such as the one that detects the second request of a block.
 pub(crate) const PAGE_BLOCKS_TRACKED_MAX: usize = 100_000;
 
 /// Channels whose last known head is cached.
@@ -264,7 +265,7 @@ pub(crate) const PAGE_ENDS_MAX: usize = 50_000;
 /// The part of a deadline reserved for a direct read if cache fills are too slow: an intercontinental round trip, plus processing.
 pub(crate) const PAGE_CORE_READ: Duration = Duration::from_millis(500);
 
-/// Revalidations per page: the first, one for the blocks that its changes refer to, and one for a concurrent change.
+/// The maximum number of revalidations per page: the first, one for the blocks that its changes refer to, one for a concurrent change.
 pub(crate) const PAGE_ROUNDS_MAX: usize = 3;
 
 /// The longest wait of a cache fill in its queue. Beyond it, a direct read on a core node is faster.
@@ -273,7 +274,7 @@ pub(crate) const PAGE_FILL_WAIT_MAX: Duration = Duration::from_millis(500);
 /// How long a block that changes too fast bypasses the cache.
 pub(crate) const PAGE_VOLATILE_TTL: Duration = Duration::from_secs(1);
 
-/// Earlier changes that are evicted with an edited or removed message, since they also contain its content.
+/// The maximum number of earlier changes that are evicted with an edited or removed message, since they also contain its content.
 pub(crate) const CHAINED_CHANGES_MAX: usize = 64;
 
 /// The timeout of a disk cache read. It leaves time to read from a core node before the reader's deadline.
@@ -295,21 +296,22 @@ pub(crate) const SENDS_WAITING_BYTES_MAX: usize = 1024 * 1024;
 /// Frames that a session reads before it writes its responses and checks its timers: tens of microseconds of work.
 pub(crate) const TURN_STEPS_MAX: usize = 16;
 
-/// A session's frames: four times the acks of a thousand busy channels. Above it backpressure applies, so that no client uses more
-/// than a tenth of a CPU core.
+/// The rate limit of all frames from a session: four times the acks of a thousand busy channels. Above it backpressure applies, so that
+/// no client uses more than a tenth of a CPU core.
 pub(crate) const FRAMES_RATE: Rate = Rate {
     per_second: 20_000,
     burst: 20_000,
 };
 
-/// A session's pings, pongs, errors and unknown frames. A well-behaved client sends one in 25 s; the burst allows for manual tests.
+/// The rate limit of a session's pings, pongs, errors and unknown frames. A well-behaved client sends one in 25 s; the burst allows
+/// for manual tests.
 pub(crate) const CONTROL_FRAMES_RATE: Rate = Rate {
     per_second: 20,
     burst: 200,
 };
 
-/// A session's signals to channels and users: a cursor that moves ten times a second. The burst covers call setup between two
-/// devices, and occasional faster input.
+/// The rate limit of a session's signals to channels and users: a mouse cursor that moves ten times a second. The burst covers call
+/// setup between two devices, and occasional faster input.
 pub(crate) const SIGNALS_RATE: Rate = Rate {
     per_second: 10,
     burst: 50,
@@ -324,10 +326,12 @@ pub(crate) const TYPING_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Sessions that are woken for an `Audience` while the channel's lock is held once.
 pub(crate) const AUDIENCE_WAKES_MAX: usize = 128;
 
-/// The most recipients of a signal without a channel that counts under [`SIGNALS_RATE`]: the users of a call, who are on few shards.
+/// The maximum number of recipients for which a signal without a channel still counts under [`SIGNALS_RATE`]: the users of a call,
+/// who are on few shards.
 pub(crate) const FEW_USERS: usize = 8;
 
-/// A session's signals to whole groups, or to more than [`FEW_USERS`]. Each goes to many shards, and is meant for calls, not cursors.
+/// The rate limit of a session's signals to whole groups, or to more than [`FEW_USERS`]. Each goes to many shards, and is meant for
+/// calls, not mouse cursors.
 pub(crate) const GROUP_SIGNALS_RATE: Rate = Rate {
     per_second: 1,
     burst: 10,
@@ -348,8 +352,8 @@ pub(crate) const PRESENCE_SILENCE: RttTimeout = RttTimeout {
     most: PRESENCE_BEAT.saturating_mul(6),
 };
 
-/// The capacity of a worker's signal queue: at most 16 MB. A signal to named users counts once per session, so one to 300 users may
-/// take a third of it. On overflow the oldest signals are dropped, those of low priority first.
+/// The capacity of a worker's signal queue: at most 16 MB. A signal to named users counts once per session, so a single signal to 300
+/// users can take a third of it. On overflow the oldest signals are dropped, those of low priority first.
 pub(crate) const SIGNALS_PASSING_MAX: usize = 16 * 1_024;
 
 /// Signals queued for a slow client's volatile lane: about a second of cursor movements.
@@ -358,8 +362,8 @@ pub(crate) const VOLATILE_QUEUE_MAX: usize = 16;
 /// Priority of the volatile lane: signals are small, and soon stale.
 pub(crate) const VOLATILE_PRIORITY: i32 = 1;
 
-/// A session's subscribes, unsubscribes and reads of members and profiles: each may cost a read at the core. The burst is twice
-/// the cost of a client that resumes the maximum number of subscriptions and ends them again.
+/// The rate limit of a session's subscribes, unsubscribes and reads of members, profiles and the like: each may cost a read at the core.
+/// The burst is twice the cost of a client that resumes the maximum number of subscriptions and ends them again.
 pub(crate) const PLACES_RATE: Rate = Rate {
     per_second: 200,
     burst: 4_000,
@@ -423,8 +427,8 @@ pub(crate) const FOLLOW_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// the delay of its deliveries.
 pub(crate) const HEAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The maximum age of a leader's last reply before one of its channels polls its head: a leader that was deposed behind a
-/// partition gives no notice. One reply serves all channels of the shard.
+/// Replaces [`HEAD_INTERVAL`] while the feed comes from the leader, since a leader deposed during a partition gives no notice. The poll
+/// is skipped if the leader has answered any request for the shard within this time.
 pub(crate) const HEAD_INTERVAL_LED: Duration = Duration::from_secs(10);
 
 /// Concurrent head polls of all channels. After an election all of them poll, but the first reply already reveals the leader.
@@ -462,7 +466,7 @@ pub(crate) const READS_WAITING_MAX: usize = 10_000;
 /// Bytes of one list with its version and all names: below the largest frame, with room for the envelope.
 pub(crate) const LIST_BYTES_MAX: usize = 176 * 1024;
 
-/// Rows of a list that include the content of their last message: three screens of a phone.
+/// The maximum number of rows in a list that include the content of their last message: three screens of a phone.
 pub(crate) const LIST_CONTENTS_MAX: usize = 50;
 
 /// Channels after which a response computes no further capped group. More rows with previews would not fit in it.
@@ -497,7 +501,7 @@ pub(crate) const LIST_NEWS_SPACING: Duration = Duration::from_millis(500);
 /// Entries per second above which a channel's list updates are summaries: faster than a person can read.
 pub(crate) const LIST_BUSY_RATE: u64 = 50;
 
-/// The spacing between the list updates of different sessions. They need no request to the core, and 20,000 a second cost little CPU time.
+/// The spacing between the list updates of different sessions. They need no request to the core, and 20,000 a second are cheap.
 pub(crate) const LIST_NEWS_STEP: Duration = Duration::from_micros(50);
 
 /// Bytes of list updates queued for one session: a second's for a user in 1,000 busy groups. Above it the client requests its list.
@@ -561,7 +565,7 @@ pub(crate) const RETRIES_RATE: Rate = Rate {
     burst: 16,
 };
 
-/// The age of its first attempt from which a send or change counts as a retry: more than the latency from a distant client.
+/// A send or change counts as a retry once its first attempt is this old: more than the latency from a distant client.
 pub(crate) const RETRY_AGE_MIN_MS: u64 = 500;
 
 /// Requests per session that are remembered as refused by a leader; an SDK has one send in flight per channel.

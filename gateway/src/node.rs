@@ -185,7 +185,7 @@ impl Gateway {
         })
     }
 
-    /// [`Self::start`] on existing parts. The fields of `config` from which these would be built are not used.
+    /// [`Self::start`] with the caller's clock, sockets and storage, instead of creating them from `config`.
     pub fn start_on(config: GatewayConfig, parts: GatewayParts) -> Result<Self, GatewayError> {
         let settings = config.settings();
         Self::start_on_with_settings(config, settings, parts)

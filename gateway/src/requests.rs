@@ -118,8 +118,8 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Converts the time of a first attempt to the core's clock. A time that the core would accept stays unchanged, since it is
-    /// most likely based on another edge's clock.
+    /// Converts the time of a first attempt to the core's clock. A time that is already plausible on that clock stays unchanged, since
+    /// it is most likely based on another edge's clock.
     fn first_attempt(&self, unix_ms: u64) -> u64 {
         let now_ms = self.core_now_ms();
         let taken = now_ms.saturating_sub(IDEMPOTENCY_WINDOW_MS)..=now_ms.saturating_add(ATTEMPT_AHEAD_MS);
@@ -322,7 +322,7 @@ impl Requests {
         }
         let refused_version = granted.rights.version;
         self.renew(granted, group, by).await?;
-        // The same grant would be refused again. But a coalesced renewal, which is not fresh, may predate this request.
+        // A fresh grant of the same version would be refused again. A renewal that joined an earlier request may be outdated, so retry.
         let same =
             granted.fresh && granted.rights.version == refused_version && refused.code != Code::NotMember;
         if same { Err(refused) } else { Ok(()) }

@@ -69,7 +69,7 @@ impl Deadline {
         }
     }
 
-    /// The deadline of a request for which the core waits for other shards: a kick, a mute or a device's registration.
+    /// The deadline of a request for which the core waits for other shards, such as a kick, a mute or a device's registration.
     pub fn fence() -> Self {
         Self {
             at: Instant::now() + FENCE_BUDGET,
@@ -372,7 +372,8 @@ impl Upstream {
         Err(Refused::unavailable(last))
     }
 
-    /// Fails a call to a shard that is down, before it takes a slot on a lane.
+    /// Fails a call to a shard that has no nodes or is down, before it takes a slot on a lane. Just after the edge has reached the core
+    /// again, a shard that is down is still tried.
     async fn check_callable(
         &self,
         shard: Option<ShardId>,
@@ -492,8 +493,8 @@ impl Upstream {
         })
     }
 
-    /// Tries a node's address from the other source, if it is unreachable at `addr`. This may outlast an attempt, so it runs in the
-    /// background, and calls use the old address meanwhile.
+    /// If a node is unreachable at `addr`, tries its address from the other source (configuration or map). This may outlast an attempt,
+    /// so it runs in the background, and calls use the old address meanwhile.
     fn try_other_address(&self, node: NodeId, addr: Option<SocketAddr>, source: Source) {
         let trial = self
             .places

@@ -3,6 +3,7 @@
 //!
 //! This module fetches, caches and polls the signing keys; [`crate::token`] validates tokens. Keys come from the leader of the
 //! meta shard. A poll compares whole key sets, so an edge that was disconnected catches up with its first one.
+//! The meta shard adds and removes keys in `core/state/src/meta/app_change.rs`.
 
 mod keyring;
 

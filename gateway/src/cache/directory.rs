@@ -259,12 +259,12 @@ impl Directory {
         let key = (app.clone(), group.clone(), channel.clone());
         match self.channels.get(&key) {
             Some(known) => Ok(known),
-            // A request in flight may predate the channel's creation.
+            // A request already in flight may predate the channel's creation, so ask again if it reports the channel unknown.
             None => Box::pin(self.ask_channel(key, is_unknown, by)).await,
         }
     }
 
-    /// Fetches a channel from management and caches it. Repeats a joined request whose result is `outdated`.
+    /// Fetches a channel from management and caches it. If the call joins a request in flight and its result is `outdated`, asks again.
     async fn ask_channel(
         &self,
         key: ChannelKey,

@@ -142,7 +142,8 @@ impl HistoryCache {
         Ok(page)
     }
 
-    /// The admission policy: whether a page is cached already, or its block was requested recently.
+    /// The admission policy: whether a page is cached already, or its block was requested recently. Always `false` while the block
+    /// changes too fast, or the core is too old for revalidation.
     fn should_cache(&self, store: &PageStore, channel: ChannelNumber, ask: &PageQuery) -> bool {
         // Reads by timestamp are not cached: two readers rarely use the same one.
         let Some(place) = place_of(channel, ask) else {
@@ -282,7 +283,7 @@ impl HistoryCache {
             let shorter = shorter.clone();
             async move { pages.read(&info, unit, shorter, &place).await }
         };
-        // A fill in flight may have started before the revalidation.
+        // A fill already in flight may have started before the revalidation, so read again if its result is stale or too short.
         let is_outdated = |read: &Result<Arc<Kept>, Refused>| {
             let worth = read.as_ref().map(|kept| kept.worth(unit, place));
             matches!(worth, Ok(Worth::Changed | Worth::Short))
@@ -343,7 +344,8 @@ impl HistoryCache {
         Ok(read)
     }
 
-    /// All units of a page, including `unit`: its blocks, or its parts of one block. Empty if any other of them is cached.
+    /// The units to fetch together with `unit`, including it: the page's blocks, or the page's parts of one block. Empty if one of the
+    /// others is already cached.
     fn missing(&self, unit: Unit, place: &PagePlace) -> Vec<Unit> {
         let last = Seq(place.to.0.saturating_sub(1));
         let mut units = match unit.is_block() {
@@ -361,13 +363,13 @@ impl HistoryCache {
         }
     }
 
-    /// Caches an entry, on disk too if `on_disk` is set and it is a whole block. Smaller units stay in memory: a [`PagePlace`] need
-    /// not name any of their entries, so after a restart the edge could not verify that the log is the same.
+    /// Caches an entry, on disk too if `on_disk` is set and it is a whole block. Smaller units stay in memory: a [`PagePlace`] may
+    /// contain no timestamp of their entries, so after a restart the edge could not verify that the log is the same.
     fn keep(&self, unit: Unit, kept: Kept, on_disk: bool) -> Arc<Kept> {
         let kept = Arc::new(kept);
         if let Some(store) = &self.store {
             store.insert(unit, Arc::clone(&kept), on_disk && unit.is_block());
-            // A feed may have delivered a change during the fill. Checked after the insert, so that a later change finds the entry.
+            // Evict the entry if a feed delivered a change during the fill. Checked after the insert, so that a later change finds it.
             let key = |block| (unit.channel, unit.epoch, block);
             let mut blocks = kept.blocks().iter();
             if blocks.any(|was| {
@@ -401,7 +403,8 @@ impl HistoryCache {
         }
     }
 
-    /// Evicts a message and its earlier changes, which also contain its content. Each change links to the one before it.
+    /// Evicts a message and up to [`CHAINED_CHANGES_MAX`] of its earlier changes, which also contain its content. Each change links to
+    /// the one before it.
     async fn forget(&self, channel: ChannelNumber, epoch: Epoch, target: Seq, mut change: Seq) {
         let Some(store) = &self.store else { return };
         for _ in 0..CHAINED_CHANGES_MAX {

@@ -6,6 +6,8 @@
 //!
 //! The edge holds no rows: its state grows with a session's super groups and their private channels. Capped groups are
 //! updated from the user's inbox instead of by polls.
+//!
+//! The message shards answer the polls with the queries in `core/state/src/query/list_update.rs`.
 
 mod app_defaults;
 mod backlog;
@@ -58,7 +60,7 @@ pub(crate) struct Lists {
     pub app_defaults: Arc<AppDefaults>,
     pub recovery: Recovery,
     upstream: Arc<Upstream>,
-    /// By the marks of groups.
+    /// Keyed by each group's mark, a 64-bit hash of its app and name.
     groups: Mutex<HashMap<u64, Followed>>,
     turns: Arc<watch::AllTurns>,
     /// Counts the polls of shards that found a change.

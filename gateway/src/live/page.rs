@@ -10,7 +10,8 @@ use throng_protocol::model::KeptQualities;
 
 use crate::limits::{ENTRY_OVERHEAD, PAGE_FRAME_BYTES};
 
-/// An upper bound of an entry's encoded size for a reader. Withheld entries have a fixed size, so frame boundaries do not leak theirs.
+/// An upper bound of an entry's encoded size for a reader. Withheld entries count as a fixed size, so that frame boundaries do not
+/// leak their real size.
 pub(crate) fn weight(entry: &Entry, reader: UserNumber) -> usize {
     if !entry.is_for(reader) {
         return ENTRY_OVERHEAD;

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::state::State;
 use super::workers::Workers;
 
-/// Announces each change of the edge's availability or of the other edges, for one incarnation's state.
+/// Announces each change of the edge's availability or of the list of other edges. One such task runs per cluster incarnation.
 pub(super) async fn keep(
     state: Arc<State>,
     workers: Arc<Workers>,
@@ -29,7 +29,7 @@ pub(super) async fn keep(
         }
         let serves = !*cut_off.borrow_and_update();
         let edges = Arc::clone(&others.borrow_and_update());
-        // Pause before notifying clients: those that reconnect may try this edge too.
+        // Refuse new connections before notifying clients: those that reconnect may try this edge too.
         workers.pause_new(!serves && !edges.is_empty());
         tracing::debug!(serves, "notifying clients of this edge's availability");
         let reason = match serves {

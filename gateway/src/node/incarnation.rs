@@ -1,7 +1,7 @@
 //! Follows the cluster from one incarnation to the next.
 //!
 //! After a disaster recovery nothing that an edge has cached is valid: not user numbers, grants, app keys, hot rings, lists or even
-//! the map. Instead of invalidating each cache, the edge replaces its whole [`State`], so a new cache cannot be forgotten.
+//! the map. Instead of invalidating each cache, the edge replaces its whole [`State`], which also covers caches added in the future.
 //! The sessions of the old state end as in a drain, and clients reconnect.
 
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::upstream::Choice;
 /// Pause between two surveys of the core nodes. Only a node without an open connection costs a handshake.
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The same while the edge has no map, and so serves no clients.
+/// Replaces [`SURVEY_INTERVAL`] while the edge has no map, and so serves no clients.
 const SURVEY_INTERVAL_STARTING: Duration = Duration::from_millis(50);
 
 /// The task that watches the identity of the cluster.

@@ -157,7 +157,7 @@ impl Workers {
         })
     }
 
-    /// The shared counters of datagrams that arrived at another worker than their connection's.
+    /// The counters of datagrams that arrived at the wrong worker and were forwarded or lost. The workers of a port share them.
     pub fn handed(&self) -> HandedCounts {
         let first = self.endpoints.first();
         first.map_or_else(HandedCounts::default, |endpoint| endpoint.handed())

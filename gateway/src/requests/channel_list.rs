@@ -1,6 +1,8 @@
 //! A user's channel list (conversation list), in full or as an incremental sync from the client's version.
 //! For super groups, the number of upstream requests does not depend on how much was missed. For capped groups, it does not depend on
 //! how many the user is in.
+//!
+//! The version is defined in `protocol/src/cluster/list_version.rs`, and clients apply responses in `protocol/src/client/channel_list.rs`.
 
 mod admission;
 mod capped;
@@ -126,7 +128,7 @@ impl Requests {
         let same = groups.iter().zip(&held);
         let same = same.filter(|(_, held)| **held != HeldRows::Unknown);
         let same: BTreeSet<&GroupId> = same.map(|(found, _)| &found.group).collect();
-        // A client version that is ahead of the shard is from another cluster.
+        // A client version that is ahead of the shard is from another cluster, and so is not trusted.
         let knows = |read: &ChannelRead| read.changed <= known.session && known.session <= reads.index;
         let known_of = |found: &Membership, place: &ChannelPlace, read: &ChannelRead| {
             let known = known.shards.get(&place.shard).copied();

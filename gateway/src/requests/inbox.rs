@@ -109,7 +109,8 @@ impl Requests {
                 let used = room.bytes;
                 (item.prev, item.oldest) = (missed.prev, missed.oldest);
                 item.more = !room.fill(&mut item, &missed.entries) || missed.more;
-                // A further page is cheaper than a `Sync` per row. But busy channels recur, and would prolong the pass forever.
+                // Leave a row that does not fit to the next page, which is cheaper than a `Sync` per row. Not so a row that changed
+                // during the pass: busy channels would prolong the pass forever.
                 if item.more && !items.is_empty() && row.version <= pass {
                     return items;
                 }

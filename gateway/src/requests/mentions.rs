@@ -55,7 +55,7 @@ impl Requests {
         .into())
     }
 
-    /// Keeps the mentions in channels that still exist and are accessible. Inboxes know neither, so management is queried.
+    /// Keeps the mentions in channels that still exist and are accessible. Mention inboxes track neither, so management is queried.
     async fn accessible_mentions(
         &self,
         mut mentions: Vec<Mention>,

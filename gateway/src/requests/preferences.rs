@@ -83,7 +83,7 @@ impl Requests {
                 "the list is partial: request it again first",
             ));
         }
-        // A version from elsewhere may have indexes beyond the shards'. They are capped below, so later entries stay unread.
+        // The client's version may have log indexes beyond the shards' current ones. They are capped below, so later entries stay unread.
         let mut seen = version.shards;
         for (shard, index) in position.into_iter().flat_map(InboxPosition::counted) {
             let known = seen.entry(shard).or_default();

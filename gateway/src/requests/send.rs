@@ -1,4 +1,6 @@
 //! The send handler: resolves the names in a message and forwards it to the channel's shard.
+//!
+//! A core node receives it in `core/src/dispatch/message.rs`, and the shard stores it in `core/state/src/message/append.rs`.
 
 use std::sync::Arc;
 
@@ -75,9 +77,9 @@ impl Requests {
         }
     }
 
-    /// Resolves the names in a message's options to numbers; unknown users become 0. A quoted channel must exist, but only the shard
-    /// knows whether the send is a retry of a stored message. So the send proceeds even if that channel is unknown, and the refusal
-    /// for that case is returned too.
+    /// Resolves the names in a message's options to numbers; unknown users become 0. An unknown quoted channel does not fail the call,
+    /// because the send may be a retry of a stored message, which only the shard can tell. Its refusal is returned as the second value,
+    /// for the caller to report if the shard refuses the quote.
     async fn resolved(
         &self,
         send: &message::Send,
@@ -124,8 +126,8 @@ impl Requests {
         }
     }
 
-    /// Resolves a quoted channel, if the sender may access it. Management decides, and the channel's shard is only the fallback, so
-    /// that an outage of either does not block the quote.
+    /// Resolves a quoted channel, if the sender may access it. Management checks the access. If it does not answer soon, the quoted
+    /// channel's shard does, so that an outage of only one of them does not block the quote.
     async fn quotable(
         &self,
         send: &message::Send,

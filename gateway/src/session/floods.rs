@@ -44,7 +44,7 @@ struct Alarm {
     waker: AtomicWaker,
 }
 
-/// Connections sampled while the lock is held once: a fraction of a millisecond.
+/// The number of connections sampled per acquisition of the lock, which is then held for a fraction of a millisecond.
 const SAMPLE_BATCH: usize = 256;
 
 impl Floods {

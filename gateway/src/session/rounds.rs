@@ -89,8 +89,8 @@ impl Rounds {
         }
     }
 
-    /// The frame copies for a new round. Sessions that take frames outside a round use the shared ones: for a single session, a copy
-    /// costs more than the reference count.
+    /// The frame copies for a new round. Sessions that take frames outside a round use the ring's frames directly: for a single session,
+    /// a copy costs more than updating the shared reference count.
     fn copies(&self) -> Copies {
         match self.alone {
             true => Copies::shared(),

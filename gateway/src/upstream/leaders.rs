@@ -106,7 +106,7 @@ impl Upstream {
         Some((node, ATTEMPT.of(self.round_trip(node))))
     }
 
-    /// Waits until another node than `node` is known to lead a shard.
+    /// Waits until a node other than `node` is known to lead a shard.
     pub async fn led_elsewhere(&self, shard: ShardId, node: NodeId) {
         let mut changes = self.leaders.changes.subscribe();
         while self.leader(shard).is_none_or(|leader| leader == node) {
@@ -123,8 +123,8 @@ impl Upstream {
     }
 
     /// The next node to try if no leader is usable: round-robin, skipping silent nodes. If all are silent, the link is most likely
-    /// down and the last leader still leads. After such an outage that leader is also tried first, even if others recover before it,
-    /// since they would only redirect to it. That ends once it misses another reply.
+    /// down, so the last leader is chosen. Just after such an outage it is also tried first, until it misses another reply: nodes that
+    /// recover before it would only redirect to it.
     pub(super) fn next(&self, shard: Option<ShardId>, nodes: &[NodeId], tries: usize) -> NodeId {
         let led = || shard.and_then(|shard| self.leaders.last(shard));
         if tries == 0
@@ -152,9 +152,9 @@ impl Upstream {
 
     /// Records that a node did not answer a request sent at `asked`, optionally as the leader of `shard`.
     pub(super) fn missed(&self, shard: Option<ShardId>, node: NodeId, asked: Instant) {
-        // Probing began at this time. Earlier replies may have been in flight when the node died.
+        // Only replies after `late`, when probing began, show that the node is alive. Earlier ones may have been in flight when it died.
         let late = asked + LATE.of(self.round_trip(node));
-        // A closed connection fails all its requests at once, even if a new connection to the node has replaced it.
+        // An earlier failure comes from a closed connection, which a new one may have replaced. Then any reply since `asked` counts.
         let at_once = Instant::now() < late;
         let since = if at_once { asked } else { late };
         if self.leaders.silences.lock().missed(node, since) {

@@ -21,7 +21,7 @@ pub(super) struct Outages {
 }
 
 impl Outages {
-    /// Records the shards that have had no reachable leader for [`LEADER_REPORT_TTL`].
+    /// Records the shards that have had no reachable leader for [`LEADER_REPORT_TTL`]. After a further [`ELECTION_GRACE`] they are down.
     pub fn update(&self, leaderless: &[ShardId], now: Instant) {
         let mut since = self.since.lock();
         let began = |shard: &ShardId| (*shard, since.get(shard).copied().unwrap_or(now));

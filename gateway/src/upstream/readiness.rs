@@ -156,7 +156,7 @@ impl NodeReports {
             .filter(|back| now.duration_since(*back) <= LEADER_REPORT_TTL)
     }
 
-    /// Whether the core is lost, as opposed to lacking leaders that an election may still replace.
+    /// Whether the edge has lost the core: it cannot serve, and either all nodes are silent or it could not serve [`ELECTION_GRACE`] ago.
     fn is_lost(&self, map: Option<&ClusterMap>, seeds: &[NodeId], now: Instant) -> bool {
         let serves = |at| self.lack(map, seeds, at).is_none_or(|lack| lack.serves);
         let nodes: Vec<NodeId> = self.last_seen.keys().copied().collect();

@@ -1,4 +1,5 @@
-//! Heap allocations per delivery: an edge must make no more than bare quinn for the same packet, nor than its own carrier alone.
+//! Heap allocations per delivery: an edge must make no more than a server that only writes the same packet, over bare quinn or over the
+//! edge's own transport (its carrier).
 //!
 //! The edge, or a server that only writes, runs on its own thread, whose allocations are counted while messages are sent one by one.
 //! The difference between two audience sizes gives the cost per delivery; the cost per message cancels out.

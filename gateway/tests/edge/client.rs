@@ -25,7 +25,7 @@ use crate::virtual_time;
 /// The timeout of waits, far above any expected duration, so that a test fails instead of hanging.
 pub const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// [`WAIT_MAX`] in virtual time, and more in real time, where the machine's speed counts.
+/// The timeout of a wait: [`WAIT_MAX`] in virtual time, and six times that in real time, where the machine may be slow.
 pub fn wait_max() -> Duration {
     if virtual_time::is_on() {
         WAIT_MAX

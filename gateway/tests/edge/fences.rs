@@ -237,7 +237,7 @@ async fn a_rejoined_user_cannot_subscribe_until_the_feed_delivers_the_fence() {
     edge.core.kick("bob");
     edge.core.readmit(&user("bob"));
     let mut again = Client::open(&edge, "bob").await;
-    // The cached grant is from the first membership; the join evicts it.
+    // The cached grant is from the first membership; the join marks it for renewal.
     join(&mut again).await;
     assert_eq!(
         code(&ask(&mut again, 1, at(3)).await),

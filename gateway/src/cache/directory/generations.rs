@@ -16,7 +16,7 @@ pub(crate) struct Generations<K: Hash + Eq> {
 
 #[derive(Debug)]
 struct InFlight<K> {
-    /// The last generation issued. None is reused, because the request of an abandoned lookup may still complete.
+    /// The last generation issued. Generations are never reused, because the request of an abandoned lookup may still complete.
     last: u64,
     asked: HashMap<K, Pending>,
 }

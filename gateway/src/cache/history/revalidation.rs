@@ -161,7 +161,7 @@ impl Revalidator {
             if refused.code != Code::Unavailable || by.passed() {
                 return Err(refused);
             }
-            // The shard has not yet received the change that the reader's grant depends on.
+            // The shard has not yet received the fence that the reader's grant names, so wait and ask again.
             by.wait(jittered(ELECTION_WAIT)).await;
         }
     }

@@ -90,7 +90,7 @@ struct Inner {
     /// The source of the current feed. Events from other nodes are ignored.
     node: Option<NodeId>,
     gone: bool,
-    /// The encoded entries that the metrics have counted.
+    /// The number of encoded entries that the metrics have already counted.
     encoded: u64,
     unwritten: Unwritten,
     /// When the timer of the delivery policy fires.

@@ -215,7 +215,7 @@ impl Feed {
             .page(self.channel.info(), ask, Deadline::start());
         match read.await {
             Ok(page) => {
-                // The page is unusable until the feed has delivered all fences that the page was read under.
+                // The page is unusable until the feed has delivered all fences that its shard knew, so wait briefly for them.
                 let by = Instant::now() + jittered(PAGE_RETRY);
                 self.channel.wait_for_fences(page.fenced, by).await;
                 self.channel.on_page(Some(&page));

@@ -68,7 +68,8 @@ impl Lanes {
         sent.map_err(|_| format!("the lane to core node {node} has just closed"))
     }
 
-    /// Requests the end of a channel's feed, without waiting. If the request is dropped, the next event is ignored and repeats it.
+    /// Requests the end of a channel's feed, without waiting. If a full queue drops the request, the lane sends it again when the
+    /// channel's next event arrives.
     pub fn unfollow(&self, node: NodeId, channel: ChannelNumber) {
         let Some(lane) = self.open.lock().get(&node).cloned() else {
             return;

@@ -69,7 +69,7 @@ impl Backlog {
         }
     }
 
-    /// The pending updates, for the members that must not wait for them.
+    /// The pending updates, which stay queued. They are for members who get them before the interval ends, such as one mentioned by name.
     pub fn preview(&self) -> Vec<Due> {
         let due = |update: &ChannelUpdate| {
             let summarize = update.truncated || update.entries.len() > NEWS_ITEMS_MAX;

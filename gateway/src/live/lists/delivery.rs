@@ -124,7 +124,7 @@ impl Round {
             if follower.sees(channel).is_some() {
                 follower.watch.note_row(cause, group, &channel.channel);
             } else if cause == Cause::Message && follower.has_mark(Whom::Channel(channel.number).mark()) {
-                // A fence has stopped the channel's updates, and the crowd's turn may be far off.
+                // A fence has stopped the channel's updates, and a notice paced for the whole audience could come much later.
                 follower.watch.note(cause);
             }
         };

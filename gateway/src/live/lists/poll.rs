@@ -175,7 +175,8 @@ impl Lists {
         cursor.backlogs.retain(|_, backlog| !backlog.is_empty());
     }
 
-    /// Handles a shard that can no longer report the changes since the last poll. Its fences may have been missed too.
+    /// Handles a shard that can no longer report the changes since the last poll: all followers request their lists again. Fences may
+    /// have been missed too, so the followers' access on that shard is no longer trusted.
     fn resync(&self, shard: ShardId) {
         let mut all = self.groups.lock();
         let followers = all.values_mut().flat_map(|group| group.followers.values_mut());

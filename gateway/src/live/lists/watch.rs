@@ -67,7 +67,7 @@ struct State {
 }
 
 impl State {
-    /// Takes the notification that is due. Queued frames go before `ListChanged`: the `List` that it triggers must have the last word.
+    /// Takes the notification that is due. Queued frames go before `ListChanged`, so that none overwrites the `List` that it triggers.
     fn take_due(&mut self, now: Instant) -> Notification {
         if self.news.is_empty()
             && let Some(notice) = self.notices.take(now)
@@ -175,9 +175,9 @@ impl Watch {
 
     /// The salt for a followed group's hash in list versions.
     ///
-    /// A channel that is announced by `ListNews` and then disappears leaves the set of channels as it was, so the set alone cannot show that
-    /// the client holds a stale row. The group's version can, but it also changes with every join. The salt is therefore the version at which
-    /// the session began to follow the group, and changes only with [`Self::invalidate`].
+    /// A channel that is announced by `ListNews` and then disappears leaves the set of channels as it was, so the set alone cannot show
+    /// that the client holds a stale row. The group's version can, but it also changes with every join. The salt is therefore the version
+    /// at which the session began to follow the group, and changes only with [`Self::invalidate`].
     pub fn salt(&self, mark: u64) -> Option<u64> {
         self.state.lock().groups.get(&mark).copied()
     }

@@ -137,8 +137,8 @@ impl<T> Users<T> {
         }
     }
 
-    /// The sessions that receive a signal to `users`: each user's newest, since older ones may belong to connections that have died
-    /// unnoticed.
+    /// The sessions that receive a signal to `users`: up to [`NAMED_SESSIONS_MAX`] per user, newest first, since older ones may belong
+    /// to connections that have died unnoticed.
     pub fn named(&self, users: &[UserNumber]) -> impl Iterator<Item = &T> {
         users
             .iter()

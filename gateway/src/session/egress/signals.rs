@@ -131,7 +131,7 @@ impl Egress {
         None
     }
 
-    /// Disables the volatile lane after a write error. A client that does not support the lane stops it, so the session continues.
+    /// Disables the volatile lane after a write error. The session continues, since a client without support for the lane just stops it.
     fn end_signals(&self, error: &WriteError) {
         tracing::debug!(%error, "cannot send signals to a client");
         if let Some(signals) = self.signals.lock().as_mut() {

@@ -17,7 +17,7 @@ pub(crate) struct ListAttempt {
     pub is_retry: bool,
 }
 
-/// The events that precede a session's next list request.
+/// The earlier events that determine how a session's next list request is admitted, and under which cause it is counted.
 #[derive(Debug, Default)]
 pub(super) struct Prompt {
     /// The cause of the last `ListChanged`, until a request is admitted.
