@@ -30,7 +30,7 @@ use crate::s3;
 /// How long a backup waits for its node to apply the entries that other nodes have applied. A healthy follower needs milliseconds.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The pause between two status requests meanwhile.
+/// The pause between two status requests during that wait.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 
 /// The arguments of `throng ctl backup`.

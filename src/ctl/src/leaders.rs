@@ -23,7 +23,7 @@ use spread::SpreadArgs;
 /// How long a leadership transfer may take: two elections between nodes on different continents.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Polling interval during a transfer: a fraction of an election.
+/// Polling interval during a transfer. It is much shorter than an election.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The arguments of `throng ctl leaders`.
@@ -144,7 +144,7 @@ impl Leadership {
         info.is_none_or(|info| info.voters.contains(&node))
     }
 
-    /// A node's region and rank, according to the first node that responded.
+    /// A node's region and rank, according to the responding node with the lowest id.
     fn describe(&self, node: NodeId) -> Option<&LeaderNode> {
         let (_, status) = answers(&self.reports).next()?;
         status.nodes.iter().find(|known| known.node == node)
@@ -290,7 +290,7 @@ struct Report {
 struct NodeReport {
     id: String,
     region: Option<String>,
-    /// The node's rank in the leader preference, from 0; `None` if no preference is configured.
+    /// The node's rank in the leader preference, 0 being the most preferred; `None` if it is unknown or no preference is configured.
     place: Option<u32>,
     answers: bool,
     leads: Vec<u32>,

@@ -19,7 +19,7 @@ pub fn failure(error: Error) -> Failure {
     }
 }
 
-/// Refuses a directory whose name looks like a URL, with the advice `next`: a backup would silently end up on this machine.
+/// Refuses a directory whose name looks like a URL, because a backup would silently end up on this machine. `next` is the suggested fix.
 pub fn refuse_url(folder: &Path, next: &str) -> Result<(), Failure> {
     let text = folder.to_string_lossy();
     if !looks_like_url(&text) {

@@ -46,7 +46,7 @@ pub async fn run(args: UpgradeArgs) -> Result<Exit, Failure> {
     Ok(show(&seen, args.json))
 }
 
-/// Prints the state of the upgrade. The exit code is 1 if a node blocks it.
+/// Prints the state of the upgrade. The exit code is 1 if the upgrade is unfinished and a node blocks it.
 fn show(seen: &ClusterVersions, json: bool) -> Exit {
     match json {
         true => tell::say(serde_json::to_string(&Report::of(seen)).unwrap_or_default()),
@@ -58,7 +58,7 @@ fn show(seen: &ClusterVersions, json: bool) -> Exit {
     }
 }
 
-/// Whether the cluster version is the newest that this release supports.
+/// Whether the cluster version has reached the newest that the responding node's release supports.
 fn is_finished(seen: &ClusterVersions) -> bool {
     seen.level >= seen.newest
 }
@@ -184,7 +184,7 @@ fn remedy(peer: PeerId, why: HoldsBack) -> String {
 #[derive(Debug, Serialize)]
 struct Report {
     level: u16,
-    /// The newest cluster version that the release supports.
+    /// The newest cluster version that the responding node's release supports.
     newest: u16,
     finished: bool,
     nodes: Vec<NodeReport>,

@@ -19,7 +19,7 @@ use crate::leaders::core_node;
 /// How long all shards may take to apply the new cluster version. It allows for an election in each.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Polling interval meanwhile: a fraction of an election.
+/// Polling interval during that wait. It is much shorter than an election.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The arguments of `throng ctl upgrade finish`.
@@ -51,7 +51,7 @@ fn edge(text: &str) -> Result<u64, String> {
         .map_err(|_| "expected an edge id, such as 2 or edge-2".to_owned())
 }
 
-/// Raises the cluster version, unless a node blocks that.
+/// Takes a backup if one is wanted, and raises the cluster version. Does neither if the upgrade is already finished or a node blocks it.
 pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let without: Vec<EdgeId> = args.without_edge.iter().copied().map(EdgeId).collect();
@@ -135,7 +135,7 @@ fn no_backup(dir: &Path, seen: &ClusterVersions) -> String {
     )
 }
 
-/// Adjusts the advice for a refused backup directory: it may hold the backup of an earlier, interrupted attempt.
+/// Replaces the advice of a usage error from the backup: the directory may be refused because an interrupted attempt already filled it.
 fn with_retry_advice(failure: Failure) -> Failure {
     let next = match failure.exit {
         Exit::Usage => {
@@ -202,7 +202,7 @@ async fn until_applied(admin: &Admin, mut seen: ClusterVersions) -> ClusterVersi
     seen
 }
 
-/// The new survey, with a cluster version that never decreases: the responding node may not know of the raise yet.
+/// The survey `now`, but with at least the cluster version of `before`: the responding node may not know of the raise yet.
 fn since(before: &ClusterVersions, now: ClusterVersions) -> ClusterVersions {
     ClusterVersions {
         level: now.level.max(before.level),
