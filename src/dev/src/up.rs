@@ -44,7 +44,7 @@ use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
 use self::topology::{Planes, Topology};
 use crate::invocation;
 
-/// Maximum start attempts. A start is retried only if another program took a port between the check and the bind.
+/// The maximum number of start attempts. A failed start is retried only if a port turned out to be in use by another program.
 const STARTS_MAX: usize = 3;
 
 /// The arguments of `throng up`.
@@ -138,11 +138,11 @@ async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
         };
         moved.iter().for_each(tell::note);
         if !moved.is_empty() && held.dir.join(cluster_file::NAME).exists() {
-            // Update the file now, so that tools do not contact the program that has the old port.
+            // Update `cluster.json` now, so that tools do not contact the program that has taken the old port.
             file(&held, &tls).write(&held.dir)?;
         }
         match failed.take() {
-            // The last attempt did not fail over a port, so a retry would not help.
+            // The last attempt did not fail because of a port in use, so a retry would not help.
             Some(failure) if moved.is_empty() && !supervisor::found_port_in_use(&failure) => {
                 return Err(failure);
             }
@@ -341,7 +341,7 @@ impl System {
         Ok(())
     }
 
-    /// Handles the next supervisor event. Returns a line to print, if the event deserves one.
+    /// Handles the next supervisor event, and returns a line to print, if any. Fails if a child could not be started.
     async fn step(&mut self, held: &LockedDir) -> Result<Option<String>, Failure> {
         tokio::select! {
             // Outside a shutdown, a supervisor task ends only if its child failed to start.

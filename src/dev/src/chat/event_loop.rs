@@ -37,19 +37,19 @@ use crate::sdk;
 /// Capacity of the line queue. While it is full, stdin is not read, which applies backpressure to a file or pipe.
 const LINES_MAX: usize = 256;
 
-/// Limit of concurrent background reads. At the limit, input pauses and quoted messages are not fetched.
+/// The maximum number of concurrent background reads. At the limit, input pauses and quoted messages are not fetched.
 const READS_MAX: usize = 32;
 
 /// When a line fails in an outage, the lines that have been queued this long are dropped too. Newer ones are still tried.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
 
-/// Dropped lines that are printed individually. The rest are only counted.
+/// The maximum number of dropped lines that are printed individually. The rest are only counted.
 const GIVEN_UP_SHOWN: usize = 10;
 
-/// Printed entries that commands can still refer to: more than a terminal's scrollback.
+/// The maximum number of printed entries that commands can still refer to. It exceeds a terminal's scrollback.
 const ON_SCREEN_MAX: usize = 50_000;
 
-/// How long chat waits before it exits for the user's last message to be delivered.
+/// How long chat delays its exit to wait for the delivery of the user's last message.
 const LAST_DELIVERY: Duration = Duration::from_secs(1);
 
 /// How long chat waits for the close reason of its session.
@@ -82,7 +82,7 @@ pub(super) struct EventLoop {
     /// The line in flight, and the future that executes it.
     in_flight: Option<(String, BoxFuture<'static, Done>)>,
     not_done: usize,
-    /// The user's last acked entry until it is delivered, with the deadline for that.
+    /// The seq of the user's last acked entry while its delivery is outstanding, and the deadline for that delivery.
     awaited: Option<(Seq, Instant)>,
 }
 
@@ -166,7 +166,8 @@ impl EventLoop {
         }
     }
 
-    /// Prints an entry unless it is hidden, and fetches the message that it quotes if that is not on the screen.
+    /// Prints an entry, unless it or the message that it changes is hidden. If it quotes a message that is not on the screen, fetches that
+    /// message in the background, subject to [`READS_MAX`].
     fn show(&mut self, entry: &Entry) {
         if self.awaited.is_some_and(|(seq, _)| seq <= entry.seq) {
             self.awaited = None;
@@ -427,7 +428,7 @@ impl EventLoop {
         };
         match done {
             Done::Stored(seq) | Done::Changed(seq) => {
-                // The next line may refer to it before it is delivered.
+                // The next input line may refer to this entry before it is delivered.
                 let is_new = self.on_screen.insert(seq);
                 let is_shown = self.live.position().seq >= seq;
                 if is_new && is_shown && is_interactive() {

@@ -10,16 +10,16 @@ use super::note;
 use super::render::is_message;
 use crate::sdk;
 
-/// Messages shown at once: about one screen.
+/// The maximum number of messages shown at once: about one screen.
 pub(super) const MESSAGES: usize = 20;
 
-/// Entries scanned for those messages. It bounds the wait in a log that is mostly reactions or messages for other users.
+/// The search for those messages stops after this many entries, which bounds the wait in a log of mostly reactions or hidden messages.
 const ENTRIES_MAX: usize = 3_000;
 
 /// Entries per history request.
 pub(super) const PAGE: u32 = 100;
 
-/// Timeout for reading the user's hidden messages. After it, the history is shown unfiltered.
+/// Timeout for reading the user's hidden messages. If it expires, the history is shown anyway and may include them.
 pub(super) const HIDDEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// History that was prefetched before the subscription's start position was known. It may end before or after that position, or
@@ -53,7 +53,7 @@ impl Prefetched {
         Some(page)
     }
 
-    /// The prefetched hidden messages; `None` unless they are of `epoch` and complete before `to`.
+    /// The result of prefetching the hidden messages; `None` if there is none, or its list is of another epoch or incomplete before `to`.
     fn hidden_before(&self, epoch: Epoch, to: Seq) -> Option<Result<Vec<Seq>, String>> {
         let known = match self.hidden.as_ref()? {
             Ok(known) => known,
@@ -69,7 +69,7 @@ impl Prefetched {
 pub(super) struct History {
     /// Consecutive entries in ascending order, including the changes and reactions between the messages.
     pub(super) entries: VecDeque<Entry>,
-    /// The hidden messages among them. It may contain others too.
+    /// The seqs of the hidden messages among `entries`, and possibly of hidden messages outside that range.
     pub(super) hidden: BTreeSet<Seq>,
 }
 
@@ -202,7 +202,7 @@ mod tests {
         }
     }
 
-    /// The entries that are used of a prefetched page with `entries` and `head`, if the subscription starts after `start`.
+    /// The seqs that are taken from a prefetched page with `entries` and `head`, for a subscription that starts at the position `start`.
     fn shown(entries: std::ops::Range<u64>, head: u64, start: (Epoch, u64)) -> Option<Vec<u64>> {
         let page = Page {
             channel: ChannelNumber(1),

@@ -11,10 +11,10 @@ const TERMINAL_BYTES_MAX: usize = 4_095;
 /// Maximum line length: the largest message body, and room for a command before it.
 const LINE_BYTES_MAX: usize = BODY_BYTES_MAX + 4_096;
 
-/// Characters of a rejected line that the error quotes.
+/// The maximum number of characters of a rejected line that the error quotes.
 const QUOTED_CHARS: usize = 60;
 
-/// Some editors start a file with it. It is stripped from the first line.
+/// Some editors start a UTF-8 file with these bytes. They are stripped from the first line.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The result of reading one line.

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use throng_client::{UserId, UserNumber};
 use unicode_security::{GeneralSecurityProfile, skeleton};
 
-/// Names remembered to detect confusable ones: more than a reader sees in one session. At the limit, all are forgotten.
+/// The maximum number of names remembered to detect confusable ones: more than a reader sees in a session. At the limit, all are forgotten.
 const NAMES_MAX: usize = 10_000;
 
 /// Punctuation that is common in account names, and allowed in addition to Unicode's identifier characters.
@@ -26,7 +26,7 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// The name to print for a user. It marks the app, and adds the user number if the name is ambiguous.
+    /// The name to print for a user. Appends `(the app)` for the app itself, and the user number if another user's name looks alike.
     pub(super) fn of(&mut self, user: &UserId, number: UserNumber) -> String {
         let name = piece(user.as_str());
         if number == UserNumber(0) {

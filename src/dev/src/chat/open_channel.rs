@@ -168,7 +168,7 @@ async fn subscribe_and_prefetch(
     let live = client.subscribe_with(group, channel, From::Head, options);
     let newest = client.history(group, channel, Seq(0), Direction::Before, PAGE);
     let hidden = pin!(client.hidden(group, channel, Seq(0)));
-    // The timeout for the hidden messages starts only after the other two requests, because the session may open late.
+    // The timeout for the hidden messages starts only after the other two requests have completed, because the session may open late.
     let ((live, newest), hidden) = match select(pin!(join(live, newest)), hidden).await {
         Either::Left((shown, hidden)) => (shown, timeout(HIDDEN_TIMEOUT, hidden).await),
         Either::Right((hidden, shown)) => (shown.await, Ok(hidden)),

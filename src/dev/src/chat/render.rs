@@ -30,7 +30,7 @@ impl Renderer {
         }
     }
 
-    /// Records a message that was read again after a skip. Its version does not distinguish an edit from a reaction, so both mark it.
+    /// Marks a message that was read again as changed if its version is nonzero. A reaction also raises the version, and so counts too.
     pub(super) fn refetched(&mut self, entry: &Entry) {
         if is_message(entry) && entry.version != Seq(0) {
             self.modified.insert(entry.seq);
@@ -139,7 +139,7 @@ impl Renderer {
         }
         let mut done = Vec::new();
         for reaction in reactions::set_by(entry) {
-            // The user name in a reaction's key is trusted only if the app has set it.
+            // The user name in a reaction's key is shown only if the app has set the key, because a member could forge it.
             let for_whom = match reaction.user_number {
                 UserNumber(0) => format!(" for {}", piece(&reaction.member)),
                 _ => String::new(),

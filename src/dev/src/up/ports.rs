@@ -21,7 +21,7 @@ const PORT_RANGE: RangeInclusive<u16> = 20_000..=29_999;
 /// The file with Linux's ephemeral port range, which is configurable.
 const EPHEMERAL_RANGE_FILE: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 
-/// Ports to try before the search fails.
+/// The maximum number of ports to try before the search fails.
 const TRIES: usize = 1_000;
 
 /// How long the children of a killed `up` may take to exit.
@@ -69,15 +69,15 @@ fn free_at(port: u16) -> io::Result<SocketAddr> {
     TcpListener::bind(addr).map(|_| addr)
 }
 
-/// Reserves a cluster's ports until it is dropped, so that another `up` does not pick one while its process is restarting.
+/// Reserves the ports of a cluster's nodes until it is dropped, so that another `up` does not pick one while its node is restarting.
 #[derive(Debug)]
 pub struct Reservation {
     _udp: Vec<UdpSocket>,
     _tcp: Vec<TcpSocket>,
 }
 
-/// Binds each port for the protocol that its process does not use, because [`free`] needs both. A failed bind is ignored: another
-/// program then has the port, which has the same effect.
+/// Binds each port for the protocol (UDP or TCP) that its node does not use, since [`free`] picks only ports that are free for both.
+/// A failed bind is ignored: another program then holds the port, which keeps [`free`] from picking it just as well.
 pub fn keep(layout: &Layout) -> Reservation {
     let (mut udp, mut tcp) = (Vec::new(), Vec::new());
     for (port, addr) in layout.processes().flat_map(|(_, process)| ports(process)) {
@@ -170,7 +170,7 @@ impl Port {
             Self::Cluster => UdpSocket::bind(addr).map(drop),
             Self::Observe | Self::ServerApi | Self::WebSocket => TcpListener::bind(addr).map(drop),
         };
-        // The process that binds the port reports any other error.
+        // Any other error is left for the node to report when it binds the port.
         bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
     }
 }

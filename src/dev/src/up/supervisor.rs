@@ -66,7 +66,8 @@ pub enum Stop {
     Now,
 }
 
-/// Runs and restarts one child until it is stopped, and sends it SIGHUP on each change of `hangups`. The caller must drain `events`.
+/// Runs and restarts one child until it is stopped, and sends it SIGHUP on each change of `hangups`. Fails if the child cannot be
+/// spawned, or if its first run exits by itself before it is ready. The caller must drain `events`.
 pub async fn supervise(
     plan: Plan,
     mut stop: watch::Receiver<Stop>,
@@ -201,7 +202,7 @@ fn signal(child: &Child, signal: Signal) {
     }
 }
 
-/// Whether a child has failed over a port in use. The port may be free again, as when two `up`s chose it and both stopped.
+/// Whether a child has failed because a port was in use. The port may be free again, as when two `up`s chose it and both stopped.
 pub fn found_port_in_use(failure: &Failure) -> bool {
     failure.next.contains("the address is in use")
 }
