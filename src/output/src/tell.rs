@@ -63,7 +63,7 @@ fn write(line: impl fmt::Display) -> io::Result<()> {
     out.flush()
 }
 
-/// Fails if an earlier write to stdout has failed. For commands that run for long, or must then undo a change.
+/// Fails if a write error on stdout has been recorded. For commands that should then stop early, or undo a change.
 pub fn said() -> Result<(), Failure> {
     STDOUT_ERROR
         .get()

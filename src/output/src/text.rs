@@ -12,7 +12,7 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// Bytes of UTF-16 that are decoded at a time.
 const CHUNK_BYTES: u64 = 8 * 1024;
 
-/// Reads a whole text file as UTF-8. `doing` names the operation in an IO error.
+/// Reads a whole UTF-8 or UTF-16 file into a string. `doing` names the operation in an IO error.
 pub fn read(doing: &str, path: &Path) -> Result<String, Failure> {
     let failed = |error: io::Error| Failure::io(doing, path, &error);
     let mut bytes = Vec::new();
