@@ -51,7 +51,7 @@ impl Owner {
         Self {
             cluster: cluster.to_owned(),
             node,
-            // Not canonicalized: a development CA may not have been generated yet.
+            // Not canonicalized: symbolic links must stay unresolved, and a development CA may not have been generated yet.
             ca: std::path::absolute(ca).unwrap_or_else(|_| ca.to_owned()),
             // An unreadable file is reported later, when TLS loads it.
             ca_certificates: fs::read_to_string(ca)

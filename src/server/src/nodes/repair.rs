@@ -1,8 +1,8 @@
 //! Automatic repair: a core node with a corrupt store discards it and resyncs from its peers, as after the loss of its disk.
 //!
-//! It does so only while each shard has a working majority without this node, which then has every acknowledged write. The corrupt
-//! store is kept beside the new one until the resync is complete. A node without peers continues with the damage, unless it has lost
-//! its WAL.
+//! It does so only while each shard has a working majority without this node, because that majority has every acknowledged write. The
+//! corrupt store is kept beside the new one until the resync is complete. A node without peers continues with the damage, unless it has
+//! lost its WAL; then it refuses to start.
 //!
 //! A stale store, which has gone back in time, is replaced under the same rule, but is never served meanwhile.
 
@@ -152,8 +152,9 @@ fn is_alone(file: &CoreFile) -> bool {
     file.nodes.len() == 1
 }
 
-/// Waits until the store is known to be corrupt, from the start (`known`) or from a read, and the peers can do without this node.
-/// Returns the damage; the node must then be restarted. Until then, only the replicas with corrupt records stop.
+/// Waits until the store is known to be corrupt, from the startup check (`known`) or from a read, and the peers can do without this node.
+/// Returns the damage; the node must then be restarted. Until then, only the replicas with corrupt records stop. Never returns if
+/// `storage.check` is off or the node has no peers.
 pub async fn due(file: &CoreFile, node: &CoreNode, known: Option<String>) -> String {
     if !file.settings.storage.check || is_alone(file) {
         return std::future::pending().await;
@@ -184,7 +185,7 @@ pub async fn resync_due(file: &CoreFile, node: &CoreNode) {
     }
 }
 
-/// Moves the stale store of a node that has just stopped aside.
+/// Moves a stale store aside, as soon as the node that has just stopped releases it.
 pub async fn set_stale_aside(data: &Path) -> Result<(), Failure> {
     let (store, until) = (data.join(STORE_FOLDER), Instant::now() + CLOSING);
     loop {

@@ -83,7 +83,7 @@ impl RunningCore<'_> {
         let tls::Files { ca, cert, key } = files.await?;
         let renewed = self.node.renew_certificate(&TlsFiles { ca, cert, key });
         let is_new = renewed.map_err(|error| error.to_string())?;
-        // Record the CA even if it is unchanged, because the last attempt may have failed.
+        // Update the owner record even if the CA is unchanged, because the previous reload may have failed to write it.
         if let Err(why) = run_blocking(move || Owner::of(&owned).claim(&owned.folder())).await {
             tracing::warn!(
                 "the CA could not be recorded in the data directory: {why}; then send SIGHUP again"
