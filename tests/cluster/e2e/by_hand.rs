@@ -72,7 +72,7 @@ fn a_cluster_started_by_hand_keeps_serving_when_its_nodes_change_addresses() {
     chat(dir.path(), &nodes.cluster(), "after", &[]);
 }
 
-/// An earlier release's example configuration named the data directory of `up`, so existing configurations do too.
+/// In an earlier release's example configuration, `data` was inside the directory of `up`, so existing configurations have that too.
 #[test]
 fn nodes_started_by_hand_can_take_over_the_data_directory_of_up() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -120,7 +120,7 @@ fn a_node_beside_a_running_cluster_generates_no_ca_and_the_server_api_has_its_ow
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).display().to_string();
     let ports = throng_cluster::nodes::free_ports(5).expect("ports");
-    // Not one of the names in every generated certificate. Systems other than Linux have only one loopback address.
+    // An address that generated certificates do not cover by default. Systems other than Linux have only 127.0.0.1.
     let host = if cfg!(target_os = "linux") {
         "127.0.0.2"
     } else {

@@ -15,7 +15,7 @@ const PAGE: usize = 4_096;
 /// LMDB's flag for a leaf page.
 const LEAF: usize = 2;
 
-/// The size of a key in LMDB's free list.
+/// The size of a key in LMDB's free list. Records with keys up to this size are left intact.
 const LMDB_KEY: usize = 8;
 
 /// Flips the lowest bit of the bytes at some offsets in a store's LMDB file.
@@ -28,14 +28,14 @@ fn flip(store: &Path, places: impl Fn(&[u8]) -> Vec<usize>) {
     }
 }
 
-/// The offset of the last byte of each record in a leaf page; empty for other pages.
+/// The offset of the last byte of each inline record in a leaf page, except those with short keys ([`LMDB_KEY`]); empty for other pages.
 fn ends_of_records(page: &[u8]) -> Vec<usize> {
     let number = |at: usize| usize::from(u16::from_le_bytes([page[at], page[at + 1]]));
     if number(10) != LEAF {
         return Vec::new();
     }
     let nodes = (16..number(12)).step_by(2).map(number);
-    // A node is four 16-bit numbers, the key and the value. A node with flags points to other pages.
+    // An LMDB node is four 16-bit numbers, the key and the value. A node with flags points to other pages.
     let records = nodes.filter(|node| number(node + 4) == 0 && number(node + 6) > LMDB_KEY);
     let end = |node| node + 8 + number(node + 6) + number(node);
     records.map(|node| end(node) - 1).collect()

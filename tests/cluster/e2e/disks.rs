@@ -11,7 +11,7 @@ use throng_cluster::nodes::Nodes;
 use crate::support::{Cluster, Finished, PATIENCE, group};
 use crate::throng;
 
-/// How long no ack may arrive: many times the ack latency, and longer than an election.
+/// How long the tests check that no ack arrives: many times the ack latency, and longer than an election.
 const HELD: Duration = Duration::from_secs(5);
 
 /// Sends per round. Each has its own channel, so that all are in flight at once.
@@ -149,7 +149,7 @@ async fn a_full_disk_is_reported_and_the_other_nodes_keep_serving() {
     await_acks(sends).await;
 }
 
-/// Whether the status fails, and every replica of node 1 reports a full disk.
+/// Whether `ctl status` exited with 1, and every replica of node 1 reports a full disk.
 fn reports_full_disk(status: &Finished) -> bool {
     let json = status.json();
     let mut shards = json["shards"]

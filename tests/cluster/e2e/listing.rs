@@ -61,7 +61,7 @@ async fn changes_on_one_device_reach_the_other(cluster: &Cluster) {
     hall.send(&bob, "again").await;
     laptop.until_row(hall, |row| !row.hidden).await;
 
-    // A mark covers everything that its list shows, and nothing newer.
+    // `mark_all_read` covers everything that the given list shows, and nothing newer.
     let mut stored = fresh_list(&phone).await;
     hall.send(&bob, "later").await;
     phone.mark_all_read(&stored).await.expect("read");
@@ -178,7 +178,7 @@ async fn a_live_list_equals_a_fresh_one_after_random_messages() {
             live.until(|list| list.rows().eq(fresh.rows())).await;
         }
     }
-    // The mark also covers messages that arrived as list updates.
+    // `mark_all_read` also covers messages that arrived as list updates.
     hall.send(&clients[0], "last").await;
     let bobs = &mut lists[1];
     bobs.until_row(&hall, |row| has_preview(row, "last")).await;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::observed::Process;
 
-/// The metrics that can decrease. No other may be a gauge, because `rate()` of a gauge is wrong after each restart.
+/// The gauges that every cluster has. Only metrics that can decrease may be gauges: `rate()` of a gauge is wrong after each restart.
 const GAUGES: &[&str] = &[
     "throng_build_info",
     "throng_core_applied_index",

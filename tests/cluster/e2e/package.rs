@@ -162,7 +162,7 @@ fn the_systemd_units_pass_verification() {
                 "{command}"
             );
         }
-        // The binary is not installed on this machine.
+        // `systemd-analyze` checks that the program exists, and throng is not installed on this machine.
         let text = text.replace("/usr/bin/throng", "/bin/true");
         let unit = units.join(name.replace('@', "@1"));
         fs::write(&unit, text).expect("written");

@@ -13,7 +13,7 @@ use crate::observed::{Process, processes};
 use crate::support::{Cluster, until};
 use crate::{START, up_for_failover};
 
-/// The target is 3 s, but a busy machine may take much longer. Only a hang exceeds this.
+/// The timeout for an outage or a recovery to be reported. The goal is 3 s, but a busy machine is slower; only a hang exceeds this.
 const PROMPTLY: Duration = Duration::from_secs(30);
 
 /// The number of shards in a new cluster.

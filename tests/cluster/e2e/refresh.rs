@@ -4,7 +4,7 @@ use throng_client::{Block, Client, Direction, Position, Seq, Shown, Start, Timel
 
 use crate::support::{Room, TempCluster};
 
-/// More messages than one block, and so than one request for changes covers.
+/// The number of messages: more than one block, which is all that one request for changes covers.
 const HELD: usize = 310;
 
 /// Loads a channel from its first entry up to `upto`.

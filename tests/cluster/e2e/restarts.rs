@@ -90,7 +90,7 @@ fn a_signal_drains_within_ten_seconds() {
     let status = system.wait(START).expect("it ends");
     assert!(status.success(), "{status}");
     throng_tools::assert_timed("the drain", began.elapsed(), Duration::from_secs(10));
-    // `up` kills a node that exceeds its share of the ten seconds, and such a node does not log that it stopped.
+    // `up` kills a node that takes too long to drain, and a killed node does not log that it stopped.
     for node in ["edge-1", "core-1", "core-2", "core-3"] {
         let log = std::fs::read_to_string(dir.path().join(format!("logs/{node}.log"))).expect("a log");
         assert!(log.lines().any(|line| line.contains(" stopped")), "{node}: {log}");

@@ -131,7 +131,8 @@ async fn a_mark_with_an_old_version_and_newer_updates_reaches_other_lists(cluste
     let before = town.fresh().await;
     let shards = ListVersion::decode(before.version()).expect("a version").shards;
     assert!(shards.len() > 1, "{shards:?}");
-    // For all shards but one, the mark has list updates that are newer than the first mark. For that one it has only the older version.
+    // A second mark-all-read, with the version of `old`. For all shards but one, it also claims list updates that are newer than the first
+    // mark-all-read. For the remaining shard, it only has that older version.
     let mark = MarkAllRead {
         news: shards.into_iter().skip(1).collect(),
         ..old.mark_all_read()

@@ -8,7 +8,7 @@ use crate::observed::processes;
 use crate::support::until;
 use crate::{START, up};
 
-/// Parses a core node's last handover from its log: the shards handed over, the shards led, and the offers made.
+/// Parses a core node's last handover from its log: the numbers of shards handed over, of shards led, and of leadership offers made.
 fn handed_over(dir: &Path, node: &str) -> Option<(usize, usize, usize)> {
     let log = std::fs::read_to_string(dir.join(format!("logs/{node}.log"))).expect("a log");
     let line = log
@@ -34,8 +34,8 @@ fn a_whole_cluster_stops_without_retrying_handovers() {
         assert!(status.success(), "{status}");
         for node in ["core-1", "core-2", "core-3"] {
             let (_, led, offers) = handed_over(dir.path(), node).expect("a line");
-            // A shard may have come from a node that stopped just before, and is offered once to each other node. The offers determine
-            // the shutdown time: each unanswered round of them takes a second.
+            // A node offers each shard that it leads once to each other node, including shards from a node that stopped just before.
+            // The offers determine the shutdown time: each unanswered round of them takes a second.
             assert!(
                 offers <= 2 * 15,
                 "{node} led {led} shards and made {offers} offers"

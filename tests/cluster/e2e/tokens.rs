@@ -77,7 +77,7 @@ impl Example {
         let version = present(tool, Command::new(tool).arg(self.version).output())?;
         let version = String::from_utf8_lossy(&version.stdout);
         if tool == "node" && major(&version) < Some(NODE) {
-            // Some distributions package no newer one.
+            // Skipped rather than failed, because some distributions package no newer Node.
             let version = version.trim();
             throng_tools::tell(&format!(
                 "docs/backend/tokens.md asks for Node {NODE}, and this is {version}"

@@ -14,7 +14,7 @@ use crate::load::GROUP;
 use crate::logs::ReplicaWrites;
 use crate::process::Binary;
 
-/// The most violations that are described; further ones are only counted.
+/// The maximum number of violations that are described. Lost and duplicated writes beyond that are still counted.
 const NAMED_MAX: usize = 20;
 
 /// The result of an audit.

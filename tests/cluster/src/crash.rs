@@ -30,10 +30,10 @@ use crate::{PATIENCE, audit};
 /// Rounds per cluster: by default one of each fault. With more, the logs would get too long to compare after every round.
 const ROUNDS_EACH: usize = Fault::ALL.len();
 
-/// Each user sends to every channel.
+/// The number of users. Each sends to every channel.
 const USERS: usize = 4;
 
-/// On average two per message shard.
+/// The number of channels: on average two per message shard.
 const CHANNELS: usize = 4;
 
 /// A fault is injected after a random number of acks per channel, up to this.
@@ -101,7 +101,7 @@ pub struct Report {
     pub divergent: u64,
     /// Terms with log entries, not counting each shard's first.
     pub leader_changes: u64,
-    /// Per round, the longest time without an ack in any channel, from the fault to the recovery.
+    /// Per round, the longest time that any one channel went without an ack, from the fault to the recovery.
     pub gap_ms: Gaps,
     /// The duration of the run.
     pub wall_s: f64,

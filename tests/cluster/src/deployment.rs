@@ -15,7 +15,7 @@ use crate::process::{Binary, Running, log_file};
 use crate::system::{AddressPlan, blocking};
 use crate::{PATIENCE, sdk};
 
-/// The minimum that lets one shard of a plane fail alone.
+/// Two is the minimum that lets one shard of a plane fail while another keeps serving.
 pub const SHARDS_PER_PLANE: u32 = 2;
 
 pub const EDGES: usize = 2;

@@ -18,7 +18,7 @@ use crate::process::Binary;
 use crate::progress;
 use crate::system::{CORES, Shape, System};
 
-/// Each user sends to every channel.
+/// The number of users. Each sends to every channel.
 const USERS: usize = 2;
 
 const CHANNELS_PER_SHARD: usize = 1;

@@ -18,7 +18,7 @@ use throng_raft_store::{Batch, HeedStore, Table};
 
 pub use self::held::ReplicaWrites;
 
-/// The most violations that are described; a broken log would have thousands.
+/// The maximum number of violations that are described; a broken log would have thousands.
 const NAMED_MAX: usize = 20;
 
 /// The result of [`compare`].

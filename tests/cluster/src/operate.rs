@@ -23,7 +23,7 @@ use crate::progress;
 use crate::status::{self, Status};
 use crate::{PATIENCE, audit};
 
-/// Each user sends to every channel.
+/// The number of users. Each sends to every channel.
 const USERS: usize = 2;
 
 const CHANNELS: usize = 4;
@@ -69,7 +69,7 @@ pub struct Report {
     pub lost: u64,
     /// Messages stored or acked twice.
     pub doubled: u64,
-    /// Per change, the longest time without an ack in any channel.
+    /// Per change, the longest time that any one channel went without an ack.
     pub gap_ms: Gaps,
     /// The duration of the run.
     pub wall_s: f64,
@@ -302,7 +302,8 @@ impl System {
         }
     }
 
-    /// Starts a command, sometimes interrupts it, and kills a shard's leader unless that is `leaves`. Then repeats it to completion.
+    /// Starts a command, sometimes interrupts it, and kills and restarts a random shard's leader, unless that is the departing node
+    /// `leaves`. Then repeats the command until it succeeds.
     async fn command(&mut self, args: &[&str], leaves: Option<usize>, round: &mut Round<'_>) -> Result<()> {
         let mut command = Running::start(&mut self.ctl().command(&[&["ctl"], args].concat()))?;
         let acks = round.random.random_range(1..=WAIT_ACKS_MAX);

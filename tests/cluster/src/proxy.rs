@@ -4,7 +4,7 @@
 //! sender by source address: core nodes send from their listening address, and an edge's address is learned when it first uses
 //! one of its dedicated fronts. Like a NAT, the front forwards each sender's packets from a separate socket, on which the replies
 //! return. So each direction between two parties has its own link conditions ([`Weather`]).
-//! Edges have fronts too, one per region, whose clients count as one party.
+//! Each edge also has one front per region. All clients of a region count as one party.
 //!
 //! The proxy never inspects packets, and injects no faults for unknown senders.
 
@@ -33,7 +33,7 @@ const PACKET_BYTES_MAX: usize = 65_536;
 /// A front forgets all senders when it has this many. There are few processes, but each restarted edge has a new address.
 const SENDERS_MAX: usize = 512;
 
-/// Packets read from a socket before its readiness is awaited again.
+/// The maximum number of packets read from a socket before its readiness is awaited again.
 const BURST: usize = 64;
 
 /// The size of the proxy's socket buffers. It equals that of the nodes, so that the proxy is not where bursts are dropped.

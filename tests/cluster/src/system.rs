@@ -36,7 +36,7 @@ pub const CORES: usize = 3;
 /// The subdirectory of the main `cluster.json`.
 const CLUSTER: &str = "cluster";
 
-/// The first port. All are below the ephemeral range, so that a killed node's address is still free at its restart.
+/// The first port of the first cluster. All ports are below the ephemeral range, so that a killed node's is still free at its restart.
 const PORTS_FIRST: u16 = 7_000;
 
 /// The ports reserved per cluster.
@@ -89,8 +89,9 @@ impl Shape {
 /// The size of an LMDB page.
 const PAGE: usize = 4_096;
 
-/// LMDB's page flags for branch pages and for the two meta pages.
+/// LMDB's page flag for branch pages.
 const PAGE_BRANCH: u8 = 1;
+/// LMDB's page flag for the two meta pages.
 const PAGE_META: u8 = 8;
 
 /// A running cluster. Dropping it kills every process.

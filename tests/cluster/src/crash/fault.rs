@@ -93,7 +93,7 @@ impl FromStr for Fault {
     }
 }
 
-/// The fault of each round: repeated shuffles of `kinds`, so that all occur equally often.
+/// The fault of each round: repeated shuffles of `kinds`, so that their counts differ by at most one.
 pub fn plan(kinds: &[Fault], rounds: usize, seed: u64) -> Vec<Fault> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut plan = Vec::with_capacity(rounds);

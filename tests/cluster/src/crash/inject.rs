@@ -27,7 +27,7 @@ const DEGRADED_MS: std::ops::Range<u64> = 1_500..3_500;
 /// The time from a start to the kill: some kills come before the store is open, and some after the node is ready.
 const STARTING_MS: std::ops::Range<u64> = 0..400;
 
-/// The time from when a lagging node listens to its kill.
+/// The delay between a lagging node starting to listen and its kill.
 const CATCHING_UP_MS: std::ops::Range<u64> = 0..300;
 
 /// The time between the kills of two nodes.

@@ -11,9 +11,11 @@ use super::recording::{Answer, Ask, Call, Kill, Recording, Stored, UserIndex};
 /// An edge waits at least 25 ms before it retries a request that may have been executed.
 const RETRIED_US: u64 = 20_000;
 
-/// A meaningful round needs this many successful sends and reads per channel, and joins.
+/// The minimum number of successful sends per channel in a meaningful round.
 const SENDS_MIN: usize = 40;
+/// The same for reads.
 const READS_MIN: usize = 20;
+/// The minimum number of successful joins in the whole round.
 const JOINS_MIN: usize = 2;
 
 /// The result of a round. Only `Linearizable` passes.

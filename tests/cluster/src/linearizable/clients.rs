@@ -28,19 +28,21 @@ use crate::sdk;
 /// longer, so that some outcomes are unknown.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-/// How often a send with an unknown outcome is retried under the same idempotency key.
+/// The maximum number of retries of a send with an unknown outcome, under the same idempotency key.
 const SEND_RETRIES: usize = 3;
 
-/// Join attempts in a row. If all fail, the next `not_member` refusal starts another series.
+/// The maximum number of join attempts in a row. If all fail, the next `not_member` refusal starts another series.
 const JOIN_ATTEMPTS: usize = 3;
 
-/// The ranges from which the intervals between a user's sends to a channel, and between a user's reads, are drawn. They keep
-/// many operations in flight, and the history small enough for the checker.
+/// The range from which the interval between a user's sends to a channel is drawn. It keeps many operations in flight, and the
+/// history small enough for the checker.
 const SEND_PACE_MS: std::ops::Range<u64> = 20..40;
+/// The same for a user's reads.
 const READ_PACE_MS: std::ops::Range<u64> = 15..30;
 
-/// The same for kicks, and for a user's voluntary leaves.
+/// The same for kicks.
 const KICK_PACE_MS: std::ops::Range<u64> = 150..350;
+/// The same for a user's voluntary leaves.
 const LEAVE_PACE_MS: std::ops::Range<u64> = 900..2_000;
 
 /// The entry limit of a history read.
@@ -178,7 +180,7 @@ impl User {
         Ok(())
     }
 
-    /// The index of an edge, which is `turn` modulo their number, and the device there.
+    /// The index of an edge (`turn` modulo the number of edges), and the user's device at that edge.
     fn device(&self, turn: usize) -> (usize, &Client) {
         let edge = turn % self.devices.len();
         (edge, &self.devices[edge])

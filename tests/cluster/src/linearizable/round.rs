@@ -16,7 +16,7 @@ use crate::process::Binary;
 use crate::system::{Shape, System};
 use crate::{PATIENCE, crash};
 
-/// The first user creates the group, and kicks the others.
+/// The number of users. The first creates the group, and kicks the others.
 const USERS: usize = 4;
 
 /// Short Raft logs, so that a restarted node may need a snapshot.

@@ -12,7 +12,7 @@ use throng_state::command::{Command, MessageCommand};
 use throng_state::query::{self, PageWanted};
 use throng_state::{View, ViewError};
 
-/// The byte target of a page, which need not fit into a frame here.
+/// The target size in bytes of a history page, which need not fit into a frame here.
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The writes of one channel that a replica holds.

@@ -24,8 +24,9 @@ const CHATS: usize = 5;
 /// The allowed number of round trips after the handshake.
 const ROUND_TRIPS: u32 = 2;
 
-/// `HERE` is the edge and the region that are measured. The setup uses `ELSEWHERE`, so that it warms no cache.
+/// The edge and the region that are measured.
 const HERE: usize = 1;
+/// The edge and the region that the setup uses, so that it warms no cache of the measured edge.
 const ELSEWHERE: usize = 2;
 
 /// Returns the startup times, and the number of samples.

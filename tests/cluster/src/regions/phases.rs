@@ -15,9 +15,9 @@ use crate::figures::Gaps;
 use crate::progress;
 use crate::system::System;
 
-/// The lengths of the partitions. The short one ends before the far edge and its clients detect it, and the long one outlasts
-/// every timeout.
+/// The length of the short partition, which ends before the far edge and its clients detect it.
 const SHORT_CUT: Duration = Duration::from_millis(1_500);
+/// The length of the long partition, which outlasts the idle timeouts of connections.
 const LONG_CUT: Duration = Duration::from_secs(60);
 
 /// The edge that is killed.
@@ -31,7 +31,8 @@ pub struct PhaseRunner<'a> {
     pub topology: Topology,
     pub clients: Clients,
     pub report: &'a mut Report,
-    /// Messages per client between two faults.
+    /// The duration of the traffic between two faults. Clients send one message per second, so this is both the number of acks awaited per
+    /// client and the seconds added to the timeout of that wait.
     pub seconds: usize,
 }
 

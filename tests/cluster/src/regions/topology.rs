@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::proxy::{Net, Party, Weather};
 use crate::system::{CORES, REGIONS_MAX};
 
-/// Regions are numbered from 1. Edge N and the clients N are in region N.
+/// The number of regions, which are numbered from 1. `Party::Edge(N)` and `Party::Clients(N)` are in region N.
 pub const REGIONS: usize = REGIONS_MAX;
 
 /// The region that is far from the core.

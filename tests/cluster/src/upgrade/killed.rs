@@ -20,7 +20,7 @@ const MISSED: usize = 300;
 /// The upper bound of the random number of acks per channel between two steps.
 const WAIT_ACKS_MAX: usize = 8;
 
-/// Lets a lagging node catch up by snapshot: first one that is upgraded, and then one that is rolled back.
+/// Makes two lagging nodes catch up by snapshot: first one that is upgraded, and then one that is rolled back.
 pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);

@@ -11,8 +11,9 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use crate::process::Binary;
 use crate::trace;
 
-/// The length and rate of a replay, which lasts as long as several node restarts.
+/// The number of messages per replay. At the rate below, a replay lasts as long as several node restarts.
 const REPLAYED: u64 = 120;
+/// The rate of a replay in messages/s.
 const REPLAYED_A_SECOND: &str = "20";
 
 /// A sequence of replays that alternates between two builds.

@@ -36,7 +36,7 @@ pub struct Rolling {
     pub traffic: TrafficAudit,
     /// Self-auditing replays that ran meanwhile, alternating between the builds.
     pub replayed: u64,
-    /// Per restart, the longest time without an ack in any channel.
+    /// Per restart, the longest time that any one channel went without an ack.
     pub gap_ms: Gaps,
     /// Pairs of states compared at the end, each at the same applied entry.
     pub states: u64,
@@ -104,16 +104,16 @@ pub struct Limits {
 /// The result of [`Phase::Programs`].
 #[derive(Debug, Default, Serialize)]
 pub struct Programs {
-    /// The released SDK's examples, which compiled against the new SDK.
+    /// The number of the released SDK's examples, all of which compiled against the new SDK.
     pub examples: u64,
-    /// The entries of its `tests` directory, whose tests passed.
+    /// The number of entries in the released SDK's `tests` directory, all of whose tests passed.
     pub tests: u64,
 }
 
 /// The result of [`Phase::Finish`].
 #[derive(Debug, Default, Serialize)]
 pub struct Finish {
-    /// The steps at which `upgrade finish` was refused, and named the blocking nodes.
+    /// The number of steps at which `upgrade finish` was refused and named the blocking nodes.
     pub held_back: u64,
     /// The final cluster version.
     pub level: u64,

@@ -72,7 +72,7 @@ fn order(random: &mut StdRng) -> Vec<Party> {
     [edges, cores, last].concat()
 }
 
-/// Restarts a node on the same data with the current build. Returns the longest time without an ack in any channel.
+/// Restarts a node on the same data with the selected build. Returns the longest time that any one channel went without an ack.
 async fn change(system: &mut System, node: Party, traffic: &Traffic) -> Result<Duration> {
     let at = Instant::now();
     match node {

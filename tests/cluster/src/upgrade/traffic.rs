@@ -16,10 +16,10 @@ use crate::sdk;
 use crate::system::System;
 use crate::{PATIENCE, audit};
 
-/// Each sends to every channel.
+/// The number of senders. Each sends to every channel.
 const SENDERS: usize = 3;
 
-/// Each subscribes to every channel.
+/// The number of readers. Each subscribes to every channel.
 const READERS: usize = 3;
 
 const CHANNELS: usize = 4;

@@ -10,8 +10,9 @@ use crate::ctl::Ctl;
 use crate::process::Binary;
 use crate::sdk;
 
-/// The size and number of long messages. Together they exceed the smallest retention limit, 1 MiB.
+/// The size of a long message in bytes.
 const LONG: usize = 120_000;
+/// The number of long messages. Together they exceed the smallest retention limit, 1 MiB.
 const LONG_ONES: usize = 10;
 
 /// The workload of one group.
@@ -72,7 +73,7 @@ impl Workload<'_> {
             ("PUT", "/roles/moderator", moderates),
             ("PUT", "/members/bob/roles", json!({"roles": ["moderator"]})),
         ])?;
-        // The last of these messages make retention remove the first.
+        // Together these messages exceed the channel's retention limit, so retention removes the oldest.
         let long = json!({"sender": "kim", "text": "x".repeat(LONG)});
         (0..LONG_ONES).try_for_each(|_| self.send_text("short", &long).map(drop))
     }

@@ -90,8 +90,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Waits until a node is ready, restarting it like a service manager. It must then have applied as much as `before`, and keep
-    /// the quorum when another node is killed.
+    /// Waits until a node is ready, and restarts it whenever it exits, as a service manager would. It must then have applied as much as
+    /// it had in `before`, and the cluster must keep serving when another node is killed.
     async fn await_resync(&mut self, id: usize, before: &Status) -> Result<()> {
         let until = Instant::now() + PATIENCE;
         loop {
