@@ -9,7 +9,7 @@ use throng_protocol::limits::FRAME_BYTES_MAX;
 use throng_protocol::message::Message;
 
 /// The CPU time limit for decoding one frame: a thousand times that of a large frame, to allow for sanitizers. A payload that makes the
-/// verifier traverse the same bytes repeatedly is far above it.
+/// FlatBuffers verifier traverse the same bytes repeatedly takes far longer.
 const CPU_NANOS_MAX: i64 = 50_000_000;
 
 /// Runs the target.

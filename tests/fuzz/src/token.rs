@@ -23,8 +23,9 @@ pub const APP: &str = "app";
 /// The time at which tokens are verified, in Unix seconds.
 pub const NOW_S: u64 = 1_700_000_000;
 
-/// The maximum lifetime of a token, and the leeway for an `iat` in the future, as in SPEC.md.
+/// The maximum lifetime of a token, as in SPEC.md.
 const LIFETIME_MAX_S: f64 = 24.0 * 3_600.0;
+/// How far in the future `iat` and `nbf` may be, as in SPEC.md.
 const LEEWAY_S: f64 = 5.0;
 /// The tolerance for rounding errors in fractional times, in seconds.
 const ROUNDING_S: f64 = 0.002;

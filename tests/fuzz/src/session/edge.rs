@@ -245,7 +245,7 @@ impl Edge {
             return;
         };
         self.cursors.insert(channel, last.max(cursor));
-        // Even if the subscription does not allow skips, as if the frame were left over from an earlier subscription.
+        // The skip is sent even if the subscription does not allow skips, like a frame left over from an earlier subscription.
         if luck % 32 >= 26 {
             let frame = Message::from(model::skipped(channel, from, last)).encode();
             self.lanes[usize::from(luck & 1)].push_back(frame);

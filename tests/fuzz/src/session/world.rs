@@ -18,8 +18,9 @@ use super::{OPERATIONS_MAX, Operation};
 
 /// More timers than this at one instant indicate a livelock.
 const WAKES_MAX: usize = 10_000;
-/// The maximum number of rounds that complete all pending work (one send per channel and round), and the length of a round.
+/// The maximum number of rounds in [`World::settle`]. A round may complete only one send per channel, so this exceeds `OPERATIONS_MAX`.
 const ROUNDS: usize = OPERATIONS_MAX + 200;
+/// How far the clock advances in each of those rounds.
 const ROUND_MS: u64 = 500;
 /// The round in which one more entry is appended to each channel, which reveals gaps.
 const APPEND_AT: usize = 4;
@@ -47,7 +48,7 @@ pub struct World {
     last_id: u64,
     /// Ids in the order the application sent them.
     sent: [Vec<u64>; CHANNELS],
-    /// The position of each subscription; `Some(None)` until it is confirmed.
+    /// Per channel, the last seq of its subscription: `None` without a subscription, and `Some(None)` until the edge confirms it.
     held: [Option<Option<u64>>; CHANNELS],
     taken: u64,
 }

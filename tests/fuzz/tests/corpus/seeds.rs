@@ -32,7 +32,7 @@ const NOW_MS: u64 = 1_700_000_000_000;
 const RAFT_WIRE_1: &str = include_str!("../../../../raft-store/tests/golden/wire-1.txt");
 const RAFT_WIRE_9: &str = include_str!("../../../../raft-store/tests/golden/wire-9.txt");
 
-/// Larger vectors are no more useful to a fuzzer.
+/// The maximum size of a test vector that becomes a seed. Larger ones would not help a fuzzer.
 const SEED_BYTES_MAX: usize = 4 * 1024;
 
 type Seed = (String, Vec<u8>);
@@ -81,7 +81,7 @@ fn unhex(text: &str) -> Vec<u8> {
     digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
 }
 
-/// Streams of several frames, with seeds for all three ways of splitting them.
+/// Streams of several frames. Their first bytes vary, so that they cover all three ways of splitting a stream into chunks.
 fn frames() -> Vec<Seed> {
     let vectors = vectors();
     let seeds = vectors.chunks(7).enumerate().map(|(place, group)| {
