@@ -40,7 +40,7 @@ impl<T> Outcome<T> {
 /// A request with its outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
-    /// Stores a message. Success gives its `seq`.
+    /// Stores a message. A successful outcome holds its `seq`.
     Send { entry: Entry, outcome: Outcome<u64> },
     /// Reads a part of the log.
     Read {
@@ -54,7 +54,7 @@ pub enum Operation {
     Join { user: User, outcome: Outcome<()> },
     /// Leaves the channel's group.
     Leave { user: User, outcome: Outcome<()> },
-    /// Removes a member. Success gives whether this channel's shard had the fence by the time of the response.
+    /// Removes a member. A successful outcome holds whether this channel's shard had the fence by the time of the response.
     Kick {
         /// The removed member.
         user: User,
@@ -72,7 +72,7 @@ pub struct Timed {
     pub operation: Operation,
 }
 
-/// The number of retries that are modelled per operation. There is time for only a few.
+/// The number of retries that are modelled per operation. A real request has time for only a few before its deadline.
 const RETRIES_MAX: usize = 2;
 
 impl Timed {

@@ -270,7 +270,7 @@ impl<'a> Translation<'a> {
         self.intervals.retain(|_| implied.next() != Some(true));
     }
 
-    /// Adds one step per log entry, for its storing. Retries need no step, because they only bound the time of that one.
+    /// Adds one step per log entry, at which the entry is stored. A retried send adds no step: it only bounds the time of that step.
     fn stores(&mut self) {
         for (bounds, (entry, seq)) in self.stored.iter().zip(self.history.log.iter().zip(1..)) {
             self.intervals.push(Interval {
@@ -366,10 +366,10 @@ impl<'a> Translation<'a> {
     fn change<T>(&mut self, timed: &Timed, user: User, change: Change, outcome: &Outcome<T>) {
         match outcome {
             Outcome::Done(_) => self.push(timed, Step::Changed { user, change }),
-            // The model tracks that it may take effect at any time after the request. A step with an unbounded interval would double the
-            // orders to search.
+            // From the request on, the model lets the change take effect at any time. A step with an unbounded interval would instead
+            // double the orders to search.
             Outcome::Unknown => self.instant(timed.start, Step::Possible { user, change }),
-            // Another check covers refusals to leave or to kick a non-member.
+            // A refused change has no effect. To have a `NotMember` refusal checked, the caller must add a refused read.
             Outcome::NotMember | Outcome::Refused => {}
         }
     }
