@@ -30,7 +30,7 @@ struct Origin {
 /// A recorded run.
 #[derive(Debug)]
 pub struct Recorded {
-    /// All file operations below the root, and the workload's marks, in order.
+    /// All file operations below the root, interleaved with the workload's own progress notes ([`Step::Mark`]), in order.
     pub steps: Vec<Step>,
     /// The root's inode.
     pub root: u64,

@@ -1,6 +1,6 @@
 //! A model of a disk after a power cut: all fsynced data, and an arbitrary part of the rest.
 //!
-//! It is harsher than real file systems. A new name may be lost until its directory is fsynced, even if the file itself was. A synchronous
+//! The model is harsher than real file systems. A new name may be lost until its directory is fsynced, even if the file was. A synchronous
 //! write makes no other write durable, and unsynced writes persist in any order. Like a real disk, it writes each sector atomically.
 
 use std::collections::BTreeMap;
