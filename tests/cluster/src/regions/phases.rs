@@ -17,7 +17,7 @@ use crate::system::System;
 
 /// The length of the short partition, which ends before the far edge and its clients detect it.
 const SHORT_CUT: Duration = Duration::from_millis(1_500);
-/// The length of the long partition, which outlasts the idle timeouts of connections.
+/// The length of the long partition, which equals the idle timeout of a client connection (`IDLE_TIMEOUT_MS`).
 const LONG_CUT: Duration = Duration::from_secs(60);
 
 /// The edge that is killed.
