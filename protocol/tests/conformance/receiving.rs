@@ -21,7 +21,7 @@ pub enum Step {
     Wait(u64),
 }
 
-/// A sequence of steps for a client that resumes from the position `holds`, or subscribes at the head.
+/// A sequence of steps for a client that resumes from the position `holds` or, if that is `None`, subscribes at the head.
 pub struct Sample {
     name: &'static str,
     holds: Option<Position>,
@@ -29,7 +29,7 @@ pub struct Sample {
     steps: Vec<Step>,
 }
 
-/// The request ids of the subscription, and of the client's first and second `Sync`.
+/// The request id of the subscription. The client's `Sync` requests follow it, as `FIRST` and `SECOND`.
 const SUBSCRIBE: RequestId = 1;
 const FIRST: RequestId = 2;
 const SECOND: RequestId = 3;

@@ -59,7 +59,7 @@ pub fn samples() -> Vec<Sample> {
     ]
 }
 
-/// The JSON form of `Authenticate`'s prefetch hints.
+/// The JSON form of `Authenticate::opens`, the prefetch hints: the groups and channels that the client is about to open.
 pub fn opens(opens: &[Intent]) -> Vec<Json> {
     let one = |intent: &Intent| {
         let channel = intent.channel.as_ref().map_or("", ChannelId::as_str);

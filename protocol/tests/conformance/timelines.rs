@@ -50,7 +50,7 @@ fn page(prev: u64, head: u64, entries: Vec<Entry>) -> Step {
     Step(page.into(), None)
 }
 
-/// Sets a page's oldest retained entry.
+/// Sets `oldest`, the oldest retained entry, if the step is a page.
 fn kept_from(oldest: u64, step: Step) -> Step {
     match step {
         Step(Message::Page(page), of) => {
