@@ -19,7 +19,7 @@ use quinn_proto::{Side, VarInt};
 
 /// `max_ack_delay`, in milliseconds (RFC 9000, 18.2).
 const MAX_ACK_DELAY: u64 = 0x0b;
-/// Applies when a client omits the parameter.
+/// The value of `max_ack_delay` if a client omits it.
 const MAX_ACK_DELAY_DEFAULT: u64 = 25;
 /// `min_ack_delay`, in microseconds. Its presence signals support for the extension.
 const MIN_ACK_DELAY: u64 = 0xff04_de1b;

@@ -3,7 +3,7 @@
 //! A handshake costs half a millisecond of CPU time, while an Initial packet costs its sender nothing. The
 //! decision uses only that packet, and keeps no state for clients that are turned away:
 //!
-//! * *prove*: address validation by a Retry, derived from the packet and a key, whose token the client
+//! * *retry*: address validation by a Retry, derived from the packet and a key, whose token the client
 //!   echoes. It costs a real client one round trip and stops a spoofed address.
 //! * *refuse*: one packet of about fifty bytes, far smaller than the 1,200 bytes that it answers. A real
 //!   client tries another edge at once instead of timing out after ten seconds.
@@ -129,7 +129,7 @@ impl Admission {
         }
     }
 
-    /// Decides on a TCP connection. Loopback addresses are exempt from per-network limits, because all clients of a local proxy share one.
+    /// Decides on a TCP connection. Loopback is exempt from per-network limits, because all clients of a local proxy share its address.
     pub fn decide_tcp(&self, address: IpAddr, full: bool) -> Decision {
         if !address.to_canonical().is_loopback() {
             return self.decide(address, true, full);
@@ -140,7 +140,7 @@ impl Admission {
         }
     }
 
-    /// The number of open handshakes if another is allowed; otherwise counts a refusal.
+    /// The number of open handshakes, if there is room for one more; otherwise counts a refusal and returns `None`.
     fn room(&self, limits: &Limits, full: bool) -> Option<usize> {
         let open = self.state.open.load(Ordering::Relaxed);
         let has_room = !full && open < limits.handshakes_max;
@@ -197,7 +197,7 @@ fn count(count: &AtomicU64) {
 #[derive(Debug)]
 pub(crate) struct OpenHandshake {
     state: Arc<State>,
-    /// The network entry that counts it; `None` for TCP from a loopback address.
+    /// The per-network entry that counts this handshake; `None` for TCP from a loopback address.
     counted_at: Option<CountedAt>,
 }
 

@@ -37,7 +37,7 @@ impl AmplificationLimit {
         self.bytes_received += bytes as u64;
     }
 
-    /// Writes the next datagram into `buffer` if the budget allows it. `make` must produce a single datagram.
+    /// Writes the next datagram into `buffer`, or holds it back if it exceeds the budget. `make` must produce a single datagram.
     pub fn next(
         &mut self,
         buffer: &mut Vec<u8>,

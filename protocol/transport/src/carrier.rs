@@ -17,7 +17,7 @@ use crate::socket::BindError;
 /// A network endpoint that connects and accepts links.
 pub trait Carrier: Send + Sync + fmt::Debug + 'static {
     /// Connects to a peer whose certificate is valid for `name`. Only the carrier's own timeout applies,
-    /// so wrap the call in another. Dropping the future aborts the attempt.
+    /// so callers should add their own. Dropping the future aborts the attempt.
     fn connect<'a>(
         &'a self,
         addr: SocketAddr,
@@ -56,7 +56,7 @@ pub trait Incoming: Send + fmt::Debug + 'static {
     /// Refuses the connection and notifies the peer.
     fn refuse(self: Box<Self>);
 
-    /// Drops the attempt without a response. Carriers on which that is no cheaper refuse it instead.
+    /// Drops the attempt without a response. The default refuses it instead, for carriers on which ignoring is no cheaper.
     fn ignore(self: Box<Self>) {
         self.refuse();
     }

@@ -165,7 +165,8 @@ impl ClientEndpoint {
     }
 
     /// Like [`Self::connect`] for a server without a configured name, where `host` resolved to `addr`. The certificate must be
-    /// valid for `host` or, unless the system's CAs are trusted, for `localhost`, as development certificates are.
+    /// valid for `host` or, unless the system's CAs are trusted, for `localhost`, as development certificates are. Over a custom carrier,
+    /// or if no certificate can name `host`, only `localhost` is checked, with any kind of trust roots.
     pub async fn connect_to_host(&self, addr: SocketAddr, host: &str) -> Result<Arc<dyn Link>, ConnectError> {
         match (&self.by_host, by_host::name_of(host)) {
             (Some(carrier), Some(name)) => connect(&**carrier, addr, &name).await,

@@ -24,7 +24,7 @@ pub fn now_ms() -> u64 {
 }
 
 fn machine_ms() -> u64 {
-    // A clock before 1970 yields zero. The core raises such a timestamp above the last one of the log.
+    // A clock before 1970 yields zero. The core nodes still keep a log's timestamps ascending.
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -197,7 +197,7 @@ impl DevCa {
 
     /// Whether the leaf exists with its key, is signed by this CA, is not about to expire, and covers `names`.
     fn is_usable(&self, files: &LeafFiles, names: &[SanType]) -> Result<bool, DevCaError> {
-        // A corrupt leaf is reissued. A corrupt CA is not, because that would invalidate all leaves.
+        // A corrupt leaf is simply reissued. A corrupt CA is an error instead, because replacing it would invalidate all leaves.
         let Ok(Some(certificate)) = read_certificate(&files.cert) else {
             return Ok(false);
         };

@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How long a result counts as fresh. A node that moves takes longer than this to restart.
+/// How long a result counts as fresh: less than a node needs to restart at another address.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// All addresses of a name, or the resolver's error.

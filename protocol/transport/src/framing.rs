@@ -10,7 +10,7 @@ use throng_protocol::frame::{self, Frame, FrameError};
 use crate::link::{LinkClosed, ReadError, RecvHalf, SendHalf, WriteError};
 use futures_util::future::BoxFuture;
 
-/// Most bytes per read from the carrier; a larger frame takes several reads.
+/// The maximum number of bytes per read from the carrier; a larger frame takes several reads.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Why no frame could be read. [`FrameReadError::code`] gives the close code for the peer.

@@ -17,7 +17,7 @@ pub struct Certificate {
 }
 
 impl Certificate {
-    /// `of` determines the expiry time. The digest covers `among`: its chain, or all certificates of its CA file.
+    /// Takes the expiry time from `of`, and the digest from `among`: the chain of `of`, or all certificates of its CA file.
     pub(crate) fn new(of: &CertificateDer<'_>, among: &[CertificateDer<'_>]) -> Self {
         let mut hashed = Context::new(&SHA256);
         among.iter().for_each(|certificate| hashed.update(certificate));

@@ -18,7 +18,7 @@ use throng_protocol::rate::{Bucket, Rate};
 
 use crate::settings::NetworkLimits;
 
-/// Most networks tracked, in about 2 MB. More within seconds means a distributed flood, which only
+/// The maximum number of networks tracked, which take about 2 MB. More networks within seconds mean a distributed flood, which only
 /// the server-wide limits can contain.
 pub const NETWORKS_MAX: usize = 16_384;
 /// Minimum interval between eviction passes, each of which scans the whole table.
@@ -50,7 +50,7 @@ impl Network {
 /// The response to an Initial packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Start the handshake. The caller must pass the value to [`Networks::ended`] afterwards.
+    /// Start the handshake. When it ends, the caller must pass the `CountedAt` to [`Networks::ended`].
     Admit(CountedAt),
     /// Validate the address with a Retry.
     Retry,

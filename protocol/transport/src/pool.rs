@@ -65,9 +65,9 @@ struct Peer {
 struct Connections {
     /// The latest connection, which may have ended.
     latest: Option<ClusterConnection>,
-    /// The addresses at which the node has answered since that connection was made. They all share it.
+    /// The addresses at which the node has answered since `latest` was opened. Requests to any of them use that connection.
     addrs: Vec<SocketAddr>,
-    /// Bytes sent and received on earlier connections.
+    /// The totals of earlier connections: (bytes sent, bytes received).
     before: (u64, u64),
 }
 
@@ -222,7 +222,7 @@ impl Peer {
     ) -> Result<ClusterConnection, ClusterConnectError> {
         let results = {
             let mut dials = self.dials.lock();
-            // A dial stores its connection and removes itself under this lock, so one of the two is seen.
+            // A dial stores its connection and removes itself under this lock, so either the connection or the dial is seen here.
             if let Some(connection) = self.connections.lock().connected(addr) {
                 return Ok(connection);
             }

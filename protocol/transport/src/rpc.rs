@@ -22,7 +22,7 @@ use crate::cluster::Chunks;
 use crate::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
 use crate::settings::CLUSTER_FRAME_BYTES_MAX;
 
-/// Most calls in flight per client; further ones queue. Bounds the backlog that a slow peer causes.
+/// The maximum number of calls in flight per client; further ones queue. Bounds the backlog that a slow peer causes.
 pub const RPC_IN_FLIGHT_MAX: usize = 4_096;
 /// Capacity of the writer's queue, which it drains in batches.
 const QUEUE_MAX: usize = 1_024;

@@ -124,8 +124,8 @@ enum Renewal {
     Quinn(quinn::Endpoint),
 }
 
-/// Most workers per port: more than a port's traffic needs, and few enough to keep connection id generation
-/// cheap, which takes one try per worker on average.
+/// The maximum number of workers per port: more than a port's traffic needs, and few enough to keep connection id generation
+/// cheap, which on average takes as many tries as there are workers.
 pub const WORKERS_MAX: usize = if cfg!(target_os = "linux") { 64 } else { 1 };
 
 /// The admission state that all workers of a port share.
@@ -133,7 +133,7 @@ pub const WORKERS_MAX: usize = if cfg!(target_os = "linux") { 64 } else { 1 };
 struct Gate {
     admission: Admission,
     refusing: AtomicBool,
-    /// Like `refusing`, but reversible.
+    /// New connections are refused until the port is resumed; `refusing`, in contrast, is permanent.
     pausing: AtomicBool,
     retries: RetryKey,
     /// The web origins that may connect.
@@ -245,7 +245,7 @@ impl PortWorker {
 #[derive(Debug)]
 pub struct ServerEndpoint {
     carrier: Arc<dyn Carrier>,
-    /// `None` over a custom carrier, which manages its own certificate.
+    /// `None` for a custom carrier, which manages its own certificate.
     renewal: Option<Renewal>,
     gate: Arc<Gate>,
     /// `None` unless the endpoint is a worker of a [`ServerPort`].
@@ -382,7 +382,7 @@ impl ServerEndpoint {
         self.gate.tcp_budget.add_to(self.gate.admission.counts())
     }
 
-    /// Counts the datagrams that arrived at another worker than their connection's.
+    /// The port's counts of datagrams that arrived at the wrong worker and had to be forwarded to their connection's worker.
     pub fn handed(&self) -> HandedCounts {
         self.router.as_ref().map(Router::counts).unwrap_or_default()
     }

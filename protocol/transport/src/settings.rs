@@ -22,17 +22,17 @@ pub const SERVER_BIDI_STREAMS: u32 = 4;
 /// Unidirectional streams that a client may open. `throng/1` uses none, but browsers abort unless the three of HTTP/3
 /// are allowed, and the limit is fixed before ALPN is known.
 pub const SERVER_UNI_STREAMS: u32 = 3;
-/// An edge's receive window per stream: a quarter of the largest message body per round trip.
+/// An edge's receive window per stream. Sending the largest message body takes about four round trips.
 pub const SERVER_STREAM_WINDOW: u32 = 32 * 1024;
 /// An edge's receive window per connection.
 pub const SERVER_WINDOW: u32 = 64 * 1024;
 /// Unacknowledged bytes that an edge buffers per client, which bounds the cost of a slow reader.
 /// It exceeds the largest frame, and allows 2.5 MB/s at a round trip of 100 ms.
 pub const SERVER_SEND_WINDOW: u64 = 256 * 1024;
-/// The initial congestion window towards a client: 32 full datagrams, as other services use. A client that
-/// returns to a busy channel after a minute catches up two round trips sooner than with ten.
+/// The initial congestion window towards a client: 32 full datagrams. A client that returns to a busy channel after a
+/// minute catches up two round trips sooner than with the usual ten datagrams.
 pub const SERVER_FIRST_WINDOW: u64 = 32 * 1_500;
-/// The datagram buffer per client and direction: about a dozen datagrams, which may be dropped.
+/// The buffer for unreliable datagrams, per client and direction: about a dozen of them. On overflow the oldest are dropped.
 pub const SERVER_DATAGRAM_BUFFER: usize = 16 * 1024;
 /// The buffer for out-of-order handshake bytes: a browser's ClientHello has about 2 KiB.
 pub const CRYPTO_BUFFER: usize = 8 * 1024;
@@ -156,8 +156,8 @@ pub(crate) fn server_transport() -> Arc<TransportConfig> {
     let mut transport = base(idle(Duration::from_millis(u64::from(IDLE_TIMEOUT_MS))));
     let mut acks = AckFrequencyConfig::default();
     acks.ack_eliciting_threshold((CLIENT_ACK_DATAGRAMS - 1).into())
-        // The lower bound; `ack_frequency` raises it to each client's own delay. Without it, quinn would request
-        // more while the round-trip time is unknown.
+        // The lower bound; `ack_frequency` raises it to each client's own delay. Without this setting, quinn would request
+        // a longer delay while the round-trip time is unknown.
         .max_ack_delay(Some(CLIENT_ACK_DELAY.start))
         .reordering_threshold(1u32.into());
     transport

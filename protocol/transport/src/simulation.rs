@@ -76,10 +76,10 @@ pub(crate) struct World {
     pub bottleneck: Option<Bottleneck>,
     /// When the bottleneck's queue will be empty.
     free_at: Instant,
-    /// Bytes sent to the server (up) and to the client (down).
+    /// Bytes sent to the server; `bytes_down` counts the other direction.
     pub bytes_up: usize,
     pub bytes_down: usize,
-    /// Datagrams sent to the client, and those that the bottleneck dropped.
+    /// Datagrams sent to the client, including the `lost` ones that the bottleneck dropped.
     pub sent: u64,
     pub lost: u64,
     pub lane: Option<StreamId>,

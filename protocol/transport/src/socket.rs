@@ -71,7 +71,7 @@ fn grow_buffer(mut set: impl FnMut(usize) -> io::Result<()>) {
 }
 
 /// Binds sockets to one address with `SO_REUSEPORT`, so that the kernel spreads peers over them. The first binds
-/// without the option, so that an address in use by another process is still an error.
+/// without the option and sets it afterwards, so that an address in use by another process is still an error.
 #[cfg(feature = "server")]
 pub(crate) fn bind_many(addr: SocketAddr, sockets: usize) -> Result<Vec<UdpSocket>, BindError> {
     let first = bind(addr)?;
@@ -147,7 +147,7 @@ fn config(secret: Option<&ResetSecret>, addr: SocketAddr) -> EndpointConfig {
     // A restarted edge must reset thousands of clients; quinn's default of one reset per 20 ms would leave
     // most of them waiting. A reset is smaller than the packet it answers, so there is no amplification.
     config.min_reset_interval(RESET_INTERVAL);
-    // quinn's default generator drops packets with the ids of a previous process, without a reset.
+    // With quinn's default generator, the endpoint would drop packets with the ids of a previous process without sending a reset.
     config.cid_generator(|| Box::new(RandomCids));
     config
 }

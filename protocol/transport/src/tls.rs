@@ -1,7 +1,7 @@
 //! Loads certificates and keys from PEM files and builds rustls configurations.
 //!
 //! Only TLS 1.3 is enabled (except in `HttpsRoots`), with ring passed explicitly as the provider and
-//! no early data (0-RTT). Every error names the file and a remedy.
+//! no early data (0-RTT). An error about a file names that file.
 
 #[cfg(feature = "server")]
 mod server;

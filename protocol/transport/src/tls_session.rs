@@ -33,7 +33,7 @@ use crate::amplification::validation;
 use crate::connection_ids;
 use crate::settings::CLIENT_ACK_DELAY;
 
-/// Connections of other QUIC versions use quinn's own session.
+/// The only QUIC version that [`TlsSession`] handles; connections of other versions use quinn's own session.
 const QUIC_V1: u32 = 1;
 
 /// The alert `unexpected_message` of TLS (RFC 8446, 6).
@@ -148,7 +148,7 @@ struct TlsSession {
 enum Next {
     None,
     Secrets(Box<Secrets>),
-    /// The secrets of the update that was returned last.
+    /// The key update that was returned last, from which the next secrets are derived.
     After(Arc<Update>),
 }
 
@@ -326,7 +326,7 @@ impl Update {
         })
     }
 
-    /// Derives this update's keys and takes the secrets of the next one. May be called only once.
+    /// Derives this update's keys and takes the secrets of the next one. Panics if it is called twice.
     fn pass_on(&self) -> Box<Secrets> {
         self.keys();
         let secrets = self.secrets.lock().take();

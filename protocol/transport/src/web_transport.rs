@@ -35,7 +35,7 @@ pub(crate) const ALPN: &[u8] = b"h3";
 /// Unidirectional streams that a browser may open: the three of HTTP/3, and spares for its GREASE streams.
 pub(crate) const UNI_STREAMS: u32 = 8;
 
-/// The prefixes of streams and datagrams. A connection has one session, whose id is 0.
+/// The prefix of a bidirectional stream. Like the two prefixes below, it ends with the id of the connection's only session, 0.
 const BIDI_HEADER: [u8; 3] = [0x40, 0x41, 0];
 const UNI_HEADER: [u8; 3] = [0x40, 0x54, 0];
 const DATAGRAM_HEADER: u8 = 0;

@@ -39,7 +39,7 @@ pub(crate) use steering::Router;
 #[cfg(test)]
 pub(crate) use test_server::TestServer;
 
-/// Most datagrams per GSO batch, as in quinn.
+/// The maximum number of datagrams per GSO batch, as in quinn.
 const SEGMENTS_MAX: usize = 10;
 
 /// State shared by the driver and the carrier.
@@ -61,7 +61,7 @@ struct Core {
     /// The accept queue, with the size of each attempt's first datagram; bounded by `max_incoming`.
     incoming: VecDeque<(Incoming, usize)>,
     responses: VecDeque<(Transmit, Vec<u8>)>,
-    /// The tasks that wait in `accept`; `idlers` are those in `wait_idle`.
+    /// The tasks that wait in `accept`.
     acceptors: Vec<Waker>,
     idlers: Vec<Waker>,
     /// The close code and reason, once the endpoint is closed.

@@ -29,7 +29,7 @@ use crate::tls::{self, Identity, TlsError};
 /// The accept backlog, in Initial packets. A cluster has few nodes and edges.
 const INCOMING_MAX: usize = 1_024;
 
-/// The hello is delayed by the round-trip time divided by this: the jitter of an intercontinental link.
+/// The initiator delays its hello by the round-trip time divided by this, which covers the jitter of an intercontinental link.
 const FIRST_BYTES_AFTER: u32 = 8;
 
 /// Upper bound of that delay, however slow the handshake was.
@@ -108,7 +108,7 @@ impl ClusterTls {
         self.certificate
     }
 
-    /// The CA that issued the certificate, or else the file's first. Its digest covers the whole CA file, so any change there shows.
+    /// The CA that issued the certificate, or else the first in the CA file. The digest covers all certificates in that file.
     pub fn ca(&self) -> Certificate {
         self.ca
     }
@@ -143,7 +143,7 @@ impl ClusterTls {
 #[derive(Debug)]
 pub struct ClusterEndpoint {
     carrier: Arc<dyn Carrier>,
-    /// The carrier whose certificates can be renewed, and whether it listens; `None` over a custom carrier.
+    /// The carrier whose certificates can be renewed, and whether it listens; `None` for a custom carrier.
     renewal: Option<(Arc<QuicCarrier>, bool)>,
     hello: Arc<Hello>,
     me: PeerId,
@@ -270,7 +270,7 @@ impl ClusterEndpoint {
             }
             Err(reason) => return Err(refuse_peer(&*link, addr, name, reason)),
         }
-        // A packet that overtakes the last handshake packet cannot be processed yet and is dropped, which would cost a round trip.
+        // Delay the hello: if it overtook the last handshake packet, the peer would drop it, which would cost a round trip.
         sleep((link.stats().rtt / FIRST_BYTES_AFTER).min(FIRST_BYTES_WAIT_MAX)).await;
         match self.hello.initiate(&link, expected).await {
             Ok(negotiated) => Ok(ClusterConnection::new(link, expected, negotiated)),

@@ -8,7 +8,7 @@ use throng_protocol::cluster::{Claim, PeerId};
 use crate::link::{Link, LinkClosed};
 use crate::settings::CLUSTER_CONNECT_TIMEOUT;
 
-/// Close codes of the hello exchange. Higher layers close with `throng_protocol::code` numbers, which are far lower.
+/// The first of the hello exchange's close codes. Higher layers close with `throng_protocol::code` numbers, which are far lower.
 pub(super) const CLOSE_VERSION: u32 = 0x1_0001;
 const CLOSE_CLUSTER: u32 = 0x1_0002;
 pub(super) const CLOSE_PEER: u32 = 0x1_0003;

@@ -103,8 +103,8 @@ impl Hello {
         Ok(negotiated)
     }
 
-    /// The cached result for `peer`, if it can be reused. It must have the newest version, because an older release may no longer be
-    /// accepted and needs that error at once. It must also have this side's identity, since callers act on the peer's claim.
+    /// The cached result for `peer`, if it can be reused. It must have the newest version: a peer on an older release may no longer be
+    /// accepted, and `connect` must report that. It must also have this side's cluster identity, since callers act on the peer's claim.
     fn negotiated(&self, peer: PeerId, own: Claim) -> Option<Negotiated> {
         let negotiated = self.negotiated.lock().get(&peer).cloned();
         negotiated.filter(|negotiated| {

@@ -6,7 +6,7 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 /// The parent domain of all node names; never resolved.
 const DOMAIN: &str = "throng.internal";
-/// Longest cluster name: shorter than a DNS label may be, to keep node names readable.
+/// The maximum length of a cluster name. It is below the limit of a DNS label, to keep node names readable.
 const CLUSTER_BYTES_MAX: usize = 40;
 
 /// The DNS name a node's certificate carries.

@@ -14,9 +14,9 @@ pub const CONTROL_LANE: u8 = 0;
 
 /// Size of the length prefix.
 const LENGTH_BYTES: usize = 4;
-/// Payloads up to this size are copied behind their length prefix, which is cheaper than a separate chunk.
+/// Payloads up to this size are copied into the buffer of their length prefix, which is cheaper than a separate chunk.
 const COPY_BYTES_MAX: usize = 2 * 1024;
-/// Most bytes per read from the carrier.
+/// The maximum number of bytes per read from the carrier.
 const READ_BYTES_MAX: usize = 256 * 1024;
 
 /// Why a frame could not be written to a lane.

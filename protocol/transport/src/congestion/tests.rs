@@ -65,7 +65,7 @@ fn the_window_grows_while_it_is_fully_used() {
     while world.received.len() < burst.len() {
         world.step();
     }
-    // Slow start: windows of 48 KB, 96 KB, ... take a round trip each, and the last one half.
+    // Slow start: windows of 48 KB and 96 KB take a round trip each, and the remainder takes half of one.
     let took = world.now - began;
     assert!(world.server.window() >= 3 * window, "{}", world.server.window());
     assert!(took <= Duration::from_millis(200), "{took:?}");

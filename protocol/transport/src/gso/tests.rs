@@ -154,7 +154,7 @@ fn a_gso_batch_is_sent_once_and_blocks_only_if_nothing_was_sent() {
         segment_size: Some(100),
         src_ip: None,
     };
-    // The segment limit, the sends that succeed before the socket blocks, the expected sends, and whether the result is `Ok`.
+    // Columns: the segment limit, the sends that succeed before the socket blocks, the expected sends, and whether `send` returns `Ok`.
     for (max_segments, room, calls, over) in [
         (10, 9, 1, true),
         (1, 9, 3, true),

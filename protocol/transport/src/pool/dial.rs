@@ -14,14 +14,14 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::ClusterConnectError;
 
-/// The interval between hedged attempts, and thus the most that dialling adds to a handshake after a link recovers.
+/// The interval between hedged attempts, and thus the longest delay from the recovery of a link to the next attempt.
 /// An unreachable node costs seven new attempts per second.
 const HEDGE_DELAY: Duration = Duration::from_millis(150);
-/// Most concurrent attempts: as many as start within the connect timeout of the first.
+/// The maximum number of concurrent attempts: as many as start within the connect timeout of the first.
 const ATTEMPTS_MAX: usize = 10;
-/// How long dialling continues after the last request for the address. Callers that retry do so more often.
+/// How long dialling continues after the last request for the address. Callers retry at shorter intervals, which keeps it going.
 const DEMAND_TIMEOUT: Duration = Duration::from_secs(1);
-/// The backoff after a node's first refusal; it doubles with each further one.
+/// The backoff after the first failure other than a timeout, such as a refusal; it doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// The longest backoff. A node that refuses is reachable, so this does not delay the recovery of a link.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);

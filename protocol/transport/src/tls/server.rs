@@ -96,7 +96,7 @@ pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerCo
         .with_single_cert(identity.chain.clone(), identity.key.clone_key())
         .map_err(|error| identity.pair_error(&error))?;
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
-    // Stateless tickets cost no memory, save the signatures in a reconnect storm, and rule out
+    // Stateless tickets cost no memory, avoid certificate signatures during a reconnect storm, and rule out
     // early data, which rustls offers only with stored sessions.
     config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(config_error)?;
     config.session_storage = Arc::new(NoServerSessionStorage {});

@@ -24,10 +24,10 @@ use crate::link::{
 };
 use crate::server::OpenLink;
 
-/// Most received frames that wait for the reader; beyond that, TCP applies backpressure.
+/// The maximum number of received frames that wait for the reader; beyond that, TCP applies backpressure.
 const FRAMES_READ_MAX: usize = 16;
 
-/// How long a client may take to receive the remaining frames, and again to complete the close handshake.
+/// After a local close, the client has this long to receive the remaining frames, and as long again for the close handshake.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// The offset of protocol close codes: the start of WebSocket's private-use range.
@@ -201,7 +201,7 @@ async fn write_frames(shared: &Shared, out: &mut (impl SinkExt<Message, Error = 
     }
 }
 
-/// Completes [`CLOSE_WAIT`] after a local close, in case the client does not read the remaining frames.
+/// Waits for a local close and then for [`CLOSE_WAIT`], so that the link ends even if the client does not read the remaining frames.
 async fn close_timeout(shared: &Shared) -> Ending {
     let mut closes = shared.closes.subscribe();
     let request = closes.wait_for(Option::is_some).await;

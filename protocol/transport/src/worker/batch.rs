@@ -1,7 +1,7 @@
 //! Batches outgoing datagrams into few system calls.
 //!
 //! Fan-out sends one small datagram per subscriber, and one system call each would be a third of a delivery's
-//! kernel CPU time. Runs of datagrams to one destination go through `quinn-udp`, which uses segmentation offload (GSO).
+//! kernel CPU time. Several datagrams to one destination go through `quinn-udp`, which uses segmentation offload (GSO).
 //! This module handles only the socket, not connections.
 
 use std::io;
@@ -15,7 +15,7 @@ use tokio::net::UdpSocket;
 use super::SEGMENTS_MAX;
 use crate::gso;
 
-/// Most datagrams per system call; larger batches gained nothing measurable.
+/// The number of slots in a batch, and so the maximum number of datagrams per `sendmmsg`. Larger batches gained nothing measurable.
 pub(super) const BATCH: usize = 64;
 /// The initial capacity of a slot's buffer: the Ethernet MTU.
 const BUFFER: usize = 1_500;
@@ -28,7 +28,7 @@ pub(super) struct Outlet {
     /// Whether replies must specify their source address, because the socket is bound to a wildcard address.
     #[cfg(target_os = "linux")]
     names_source: bool,
-    /// Whether the socket marks datagrams as ECN-capable by default, which `sendmmsg` relies on here.
+    /// Whether the socket marks datagrams as ECN-capable by default. If not, `sendmmsg` is not used, because `linux::send` sets no mark.
     marks: bool,
 }
 
@@ -65,13 +65,13 @@ impl Outlet {
         )
     }
 
-    /// Most datagrams per GSO batch; 1 once GSO has failed.
+    /// The maximum number of datagrams per GSO batch; 1 once GSO has failed.
     pub fn segments(&self) -> usize {
         self.udp.max_gso_segments().min(SEGMENTS_MAX)
     }
 
-    /// Sends a run of datagrams and returns how many are done. If the kernel rejects the first, it is skipped
-    /// and counts as lost in transit.
+    /// Sends datagrams with one `sendmmsg`, and returns how many slots were consumed. If the kernel rejects the first datagram, that one
+    /// is skipped and counts as lost in transit.
     #[cfg(target_os = "linux")]
     fn send_run(&self, slots: &[Slot]) -> io::Result<usize> {
         let source = slots.first().and_then(|slot| slot.to.source);

@@ -24,7 +24,7 @@ use super::waits::{Wait, Waits};
 use crate::amplification::{AmplificationLimit, validation};
 use crate::link::{LinkClosed, ReadError, WriteError};
 
-/// Most transmits of one connection before the next is driven.
+/// The maximum number of transmits of one connection before the next connection is driven.
 const TRANSMITS_PER_TURN: usize = 4;
 
 /// A datagram up to this size had room for everything pending, so polling again would find nothing: path and
@@ -157,7 +157,7 @@ impl Connection {
             return None;
         }
         let mut turns = 0;
-        // Whether one small datagram holds everything pending. Not after a timeout, whose probes are separate datagrams.
+        // Whether a small datagram means that nothing else is pending. It does not after a timeout, whose probes are separate datagrams.
         let mut all_in_one = state.connected && !state.has_datagrams();
         loop {
             if state.poll_endpoint(self.key, endpoint) {

@@ -21,9 +21,9 @@ use super::connection::Connection;
 use super::timers::Timers;
 use super::{Core, Shared};
 
-/// Most receive calls per poll, before connections are driven: a few hundred datagrams.
+/// The maximum number of receive calls per poll, before connections are driven: a few hundred datagrams.
 const RECEIVES: usize = 4;
-/// Most connections driven before yielding to the thread's other tasks: about a millisecond.
+/// The maximum number of connections driven before yielding to the thread's other tasks: about a millisecond of work.
 const TURNS: usize = 256;
 /// The receive buffer per datagram: the maximum UDP payload advertised to peers.
 const DATAGRAM: usize = 1_472;

@@ -56,7 +56,7 @@ struct Port {
     lost: AtomicU64,
 }
 
-/// Counts the datagrams that arrived at another worker than their connection's, since the port was bound.
+/// Counts, since the port was bound, the datagrams that arrived at a worker other than the one that owns their connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HandedCounts {
     /// Forwarded to the owning worker.
@@ -112,7 +112,7 @@ impl Router {
             return None;
         }
         let owner = self.owner(rest.get(..CID_BYTES)?);
-        // Any worker can send the stateless resets of one that has stopped.
+        // Nothing is forwarded to a stopped worker: this one can send the stateless reset instead.
         let gone = |inbox: &Inbox| inbox.gone.load(Ordering::Relaxed);
         let there = owner != self.me && !self.port.inboxes.get(owner).is_none_or(gone);
         there.then_some(owner)
@@ -176,7 +176,7 @@ struct Ids(Router);
 
 impl ConnectionIdGenerator for Ids {
     fn generate_cid(&mut self) -> ConnectionId {
-        // Rejection sampling: on average one try per worker.
+        // Rejection sampling: on average as many tries as there are workers.
         loop {
             let id = random_id();
             if self.0.owner(&id) == self.0.me {

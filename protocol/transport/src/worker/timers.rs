@@ -4,8 +4,8 @@
 //! Deadlines more than one revolution away stay in their slot and are checked once per revolution. The wheel
 //! works on ticks and keys, with no access to a clock or to connections.
 
-/// One revolution takes four seconds, longer than typical probe timeouts and ACK delays. Longer timers are
-/// mostly idle timeouts, of which each tick scans only 1/4,096.
+/// The number of slots. One revolution takes four seconds, longer than typical probe timeouts and ACK delays. Longer timers are
+/// mostly idle timeouts, and each tick scans only 1/4,096 of them.
 const SLOTS: usize = 4_096;
 /// Slots per word of the occupancy bitmap.
 const WORD: usize = 64;

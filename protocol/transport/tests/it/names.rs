@@ -23,7 +23,7 @@ impl Named {
         }
     }
 
-    /// Whether the client accepts the certificate with `name` as the host, and with `name` as the configured server name.
+    /// Whether the client accepts the certificate: first with `name` as the host, then with `name` as the configured server name.
     async fn accepts(&self, name: &str) -> (bool, bool) {
         let addr = self.server.local_addr().unwrap();
         let taken = async {

@@ -121,7 +121,7 @@ async fn migrating_clients_stay_with_their_workers() {
         of_each.iter().filter(|clients| **clients > 0).count() > 1,
         "one worker has all clients: {of_each:?}"
     );
-    // After a migration, a client's packets reach its own worker's socket with a probability of 1/4.
+    // After a migration, a client's packets reach its own worker's socket with a probability of only 1/4, so most are forwarded.
     for round in 0_u8..4 {
         for (client, _, server) in &mut clients {
             let moved = client.endpoint.rebind().unwrap();
