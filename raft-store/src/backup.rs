@@ -4,7 +4,9 @@
 //! built from the live records alone (a logical backup), so it contains no deleted bytes. It is sent while it is built, so the node
 //! needs neither disk space nor memory for a second copy. The caller provides the transport.
 //!
-//! [`verify`](mod@verify) checks a backup, and [`rebuild`](crate::node::rebuild) restores a cluster from one.
+//! [`verify`](mod@verify) checks a backup, and [`rebuild`](crate::node::rebuild) restores a cluster from one. In other crates,
+//! `core/src/node/backup.rs` sends the stream to an operator, `core/backup` stores it in an S3-compatible object store, and
+//! `core/src/node/recover.rs` runs a disaster recovery.
 
 pub mod inspect;
 mod live;
@@ -68,7 +70,7 @@ impl StoreCopy {
                 if let Ok(only) = started.blocking_recv()
                     && let Err(error) = copy(&*store, only, &to)
                 {
-                    // The receiver may be gone, in which case that caused the error.
+                    // This fails if the receiver is gone, and then there is nobody to report the error to.
                     let _ = to.blocking_send(Err(error));
                 }
                 drop((store, permit));

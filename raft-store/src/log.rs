@@ -42,7 +42,7 @@ pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Durable entries kept in memory per shard: several group commits, enough for `apply` and for followers that are up to date.
 const TAIL_ENTRIES_MAX: usize = 1_000;
 
-/// The maximum size of one replication read, although one entry is always returned. It keeps an append small for the transport, and
+/// A replication read stops after the entry that reaches this size. The limit keeps an append small for the transport, and
 /// bounds the leader's memory for a lagging follower.
 pub const READ_BYTES_MAX: usize = 1024 * 1024;
 
@@ -460,7 +460,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // Piggybacked on a later write of the log: the position only determines how far a restart reapplies.
+        // Written with a later append or vote. The delay is safe: the position only determines how far a restart reapplies the log.
         let mut inner = self.shared.inner.lock();
         inner.committed = committed;
         inner.wrote_committed = false;
@@ -505,7 +505,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             append
         };
-        // The callback must not hold the store: the notified task may close and reopen it immediately.
+        // The callback must not hold the store: the task that it notifies may close and reopen the store immediately.
         let inner = Arc::clone(&self.shared.inner);
         let durable = move |result: Result<(), crate::store::StoreFailure>| {
             if result.is_ok() {
@@ -592,8 +592,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let on_durable = move |_| inner.lock().late_purges -= 1;
             store.submit_late(LateChanges::new(0, changes), Box::new(on_durable));
         } else {
-            // The log continues after a gap, so this purge must reach the disk before later appends. An earlier late purge would
-            // overwrite its position, so wait for those first.
+            // The log continues after a gap, so this purge must reach the disk before later appends. A pending late purge would then
+            // overwrite the stored purge position with an older one, so wait for late purges first.
             if late_purges > 0 {
                 settle(&**store).await?;
             }

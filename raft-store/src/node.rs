@@ -74,7 +74,8 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// The replica's member id in its Raft group; `None` if the replica is empty, because it never joined or its disk was wiped.
+    /// The replica's member id in its Raft group. `None` if the replica is empty and has no id stored for `node`: it has never joined,
+    /// or its disk was wiped.
     pub fn member(&self, node: NodeId) -> Option<Member> {
         let known = self.log.member().filter(|member| member.node == node);
         if known.is_some() || self.log.is_new() && self.reader.applied_index() == 0 {

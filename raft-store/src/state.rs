@@ -37,8 +37,8 @@ use crate::store::record::{self, RECORD_HEAD};
 use crate::store::spool::Spool;
 use crate::store::{Batch, LateChanges, Limit, Store, StoreFailure, Table, submit_and_wait};
 
-/// The bytes of flushes in flight at which `apply` blocks (backpressure). It bounds the memory per shard, and covers seconds at
-/// full speed, so that a leader whose own disk stalls keeps serving while a quorum of other nodes fsyncs.
+/// `apply` blocks (backpressure) while flushes of this many bytes are in flight. That bounds the memory per shard, and covers seconds of
+/// writes at full speed, so that a leader whose own disk stalls keeps serving while a quorum of other nodes fsyncs.
 pub const UNFLUSHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// How long applied records are buffered before a flush. Most messages rewrite the same few records of their channel and shard, and a

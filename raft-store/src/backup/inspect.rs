@@ -224,7 +224,7 @@ impl Replica {
                 "shard {shard}: purged {purged:?}, applied only {applied:?}"
             ));
         }
-        // An installed snapshot may be ahead of the log, but state that was applied from the log may not.
+        // An installed snapshot can be ahead of the log, but state that was applied from the log cannot.
         if self.generation == 0 && self.applied > self.last() {
             let (applied, last) = (self.applied, self.last());
             return Err(format!(

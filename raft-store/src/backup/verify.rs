@@ -35,7 +35,7 @@ pub struct Holding {
     pub entries: u64,
     /// Records of all kinds.
     pub records: u64,
-    /// The index of the last log entry of each shard.
+    /// The index of each shard's last log entry, even if it was purged; 0 if there has been none.
     #[serde(default)]
     pub ends: BTreeMap<u32, u64>,
 }

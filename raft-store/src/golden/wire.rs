@@ -11,7 +11,7 @@ use super::{SHARD, compare, unhex};
 use crate::raft::types::{CommandBytes, Entry, Vote, log_id};
 use crate::raft::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 
-/// The messages of all wire versions, one name and its hex bytes per line.
+/// The messages that every wire version has, one name and its hex bytes per line.
 const WIRE_1: &str = include_str!("../../tests/golden/wire-1.txt");
 /// The messages that wire version 9 added.
 const WIRE_9: &str = include_str!("../../tests/golden/wire-9.txt");

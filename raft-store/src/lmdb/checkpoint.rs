@@ -79,14 +79,14 @@ struct OpenWal {
 /// The checkpointer's progress.
 #[derive(Default)]
 struct Progress {
-    /// The age and size of the backlog.
+    /// When the oldest change of the backlog was added; `bytes` is the backlog's size.
     since: Option<Instant>,
     bytes: usize,
     /// The last LSN in LMDB.
     checkpointed: u64,
     /// Late changes, which bypass the WAL, with their callbacks.
     late: Vec<(LateChanges, OnDurable)>,
-    /// The number of late changes submitted, and written to LMDB.
+    /// The number of late changes submitted, of which `late_written` are in LMDB.
     late_submitted: u64,
     late_written: u64,
     /// A caller is waiting for a checkpoint.
@@ -216,7 +216,7 @@ impl Disk {
         })
     }
 
-    /// Waits until LMDB has everything that is durable now. After a failure it may lack late changes, which can be recomputed.
+    /// Waits until LMDB has everything that is durable now. After a failure LMDB may lack late changes, which can be recomputed.
     pub fn settle(&self) -> Result<(), StoreFailure> {
         let last = self.wal.lock().as_ref().map_or(0, |wal| wal.last.lsn);
         let mut progress = self.progress.lock();
@@ -298,7 +298,7 @@ impl Disk {
     /// Commits a group straight to LMDB, after a checkpoint of everything before it.
     fn write_through(&self, ops: &[&Op]) -> Result<(), StoreFailure> {
         self.settle()?;
-        // `settle` ignores a failure of late changes, which is harmless only for a backup.
+        // `settle` succeeds even if late changes have failed. A backup can tolerate that, but a write cannot.
         if let Some(failure) = self.failure() {
             return Err(failure);
         }

@@ -44,7 +44,7 @@ impl ClosedStore {
 /// The kind of corruption in a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Damage {
-    /// Single records are corrupt. Reading one of them fails.
+    /// Individual records are corrupt, so that reading one of them fails, or the store has a `DAMAGED` marker.
     Records(String),
     /// The page structure, the WAL or the `FORMAT` file is corrupt. If the store is opened anyway, records may be silently missing.
     Pages(String),

@@ -27,7 +27,7 @@ pub(super) fn failure(why: &io::Error) -> StoreFailure {
     StoreFailure::new(FailureKind::Full, text)
 }
 
-/// The OS error for a full disk or an exceeded quota, if one of them caused this error of the environment in `folder`.
+/// If a full disk or an exceeded quota caused `error` in the LMDB environment in `folder`, returns the OS error for that cause.
 pub(super) fn cause(error: &heed::Error, folder: &Path) -> Option<io::Error> {
     let heed::Error::Io(error) = error else {
         return None;

@@ -119,7 +119,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
             Ok(())
         })?;
     }
-    // The last page is either in a tree or on the free list. If its number is corrupt, the file would grow needlessly.
+    // The last page must be in a tree or on the free list. Otherwise its number is corrupt, and the file would grow needlessly.
     if !walk.is_marked(newest.last) {
         return Err(Corruption::new(newest.last, "the last page is unreachable"));
     }

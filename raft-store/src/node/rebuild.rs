@@ -100,8 +100,8 @@ fn invalid(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
-/// Scans a store, without changing it, for the data that a recovery needs. Unapplied log entries contribute only the times of their
-/// messages.
+/// Scans a store, without changing it, for the data that a recovery needs. From log entries that are not applied yet, it takes only
+/// the send times of messages.
 pub fn remains(store: &NodeStore) -> io::Result<Remains> {
     let mut remains = Remains::default();
     let meta = applied_of(store, META_SHARD)?;

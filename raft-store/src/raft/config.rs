@@ -21,7 +21,7 @@ pub struct ShardTiming {
     pub log_keep: u64,
 }
 
-/// Bounds the interval of Raft heartbeats, whose absence reveals a stuck group on a node that still sends beats.
+/// The maximum number of beats per Raft heartbeat. Missing Raft heartbeats reveal a stuck group on a node that still sends beats.
 const BEATS_PER_HEARTBEAT_MAX: u32 = 3;
 
 impl Default for ShardTiming {
@@ -41,7 +41,7 @@ impl Default for ShardTiming {
     }
 }
 
-/// The safety margin for disk and queuing delays: a round trip must leave a fifth of the heartbeat timeout unused.
+/// The safety margin for disk and queuing delays, as a divisor: a round trip must leave a fifth of the heartbeat timeout unused.
 const RESERVE: u32 = 5;
 
 impl ShardTiming {
@@ -78,8 +78,8 @@ impl ShardTiming {
             .clamp(1, BEATS_PER_HEARTBEAT_MAX)
     }
 
-    /// How long a leader may be silent before its followers resume ticking. It should exceed the beat interval, and is short enough that a
-    /// node that checks once per beat resumes the ticks in time for the shortest election timeout.
+    /// How long a leader can be silent before its followers resume ticking, that is, checking their election timers. It should exceed the
+    /// beat interval. It is short enough that a node that checks once per beat resumes in time for the shortest election timeout.
     pub fn patience(self) -> Duration {
         self.election_min.saturating_sub(self.heartbeat + self.tick())
     }

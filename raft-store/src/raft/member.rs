@@ -8,7 +8,8 @@ use throng_protocol::ids::NodeId;
 /// The low bits of a member id, which hold the node id.
 const NODE_BITS: u32 = 48;
 
-/// The disk incarnations (`life` values) of one generation, which limit how often a replica's disk can be wiped.
+/// The number of `life` values in a generation, which limits how often a replica's disk can be wiped. A replica gets a new generation
+/// each time it is added to a node.
 const LIVES_PER_GENERATION: u16 = 32;
 
 /// The largest id of a core node.

@@ -22,7 +22,7 @@ const WITHOUT_DRAINING: u16 = 1;
 #[derive(Debug, Clone)]
 pub struct RaftRequest {
     pub shard: ShardId,
-    /// The disk incarnation of the addressed replica. Another incarnation is not bound by this one's votes and acks.
+    /// The disk incarnation of the addressed replica. The votes and acks of one incarnation do not bind any other.
     pub life: u16,
     pub body: RaftBody,
 }
@@ -97,7 +97,7 @@ pub enum RaftAnswer {
     Joins {
         /// The disk incarnation that the replica has, or must adopt.
         life: u16,
-        /// Whether the replica is a voter, and its predecessor no longer is.
+        /// Whether the replica is a voter, and its previous incarnation no longer is.
         votes: bool,
     },
 }

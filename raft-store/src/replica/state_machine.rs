@@ -27,7 +27,7 @@ use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::store::record;
 use crate::store::{Batch, Reads, Table, settle, submit_and_wait};
 
-/// The entries applied before yielding to other tasks and to readers of the state: about a millisecond of work.
+/// The maximum number of entries applied before yielding to other tasks and to readers of the state: about a millisecond of work.
 const APPLY_CHUNK: usize = 64;
 
 /// The size of a batch during a snapshot install. It is small enough to share a group commit with the batches of other shards.

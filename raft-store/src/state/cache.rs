@@ -1,8 +1,8 @@
 //! The read cache of `apply`: a two-generation approximation of LRU, with negative entries.
 //!
 //! Every message reads the records of its channel, group and shard, which rarely change. The cache saves those store lookups, including
-//! the ones for absent keys. A record is admitted on its second miss, so the records of a crowd that joins neither fill the cache nor
-//! evict those of busy channels.
+//! the ones for absent keys. A record is admitted on its second miss, so records that are read once, as in a mass join, neither fill the
+//! cache nor evict those of busy channels.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -14,7 +14,8 @@ use smallvec::SmallVec;
 
 use crate::store::keys::MapKey;
 
-/// Records of one generation: the most that fit into a table of 4,096 buckets. Two generations cover about a thousand busy channels.
+/// The maximum number of records per generation: the capacity of a table of 4,096 buckets. Two generations cover about a thousand busy
+/// channels.
 const GENERATION: usize = 3_584;
 
 /// Recent misses that a [`Doorkeeper`] remembers, at two bytes each.
@@ -26,7 +27,7 @@ const MISSES_PER_SEED: u64 = 2 * MISSES as u64;
 /// The longest value that is cached.
 const VALUE_BYTES_MAX: usize = 1_024;
 
-/// The size of the number at the end of a numbered key.
+/// The size of the number at the end of a numbered key, which is a prefix followed by a `u64`.
 pub(crate) const NUMBER: usize = size_of::<u64>();
 
 /// A cached value. The ones that most messages read fit inline, without a heap allocation.
@@ -163,7 +164,7 @@ impl Doorkeeper {
     }
 }
 
-/// A map with a young and an old generation. A hit in the old one promotes the entry, and the others are evicted with it.
+/// A map with a young and an old generation. A hit in the old one promotes the entry. When the young one is full, it replaces the old.
 #[derive(Debug)]
 struct Generations<V> {
     young: HashMap<MapKey, V, RandomState>,

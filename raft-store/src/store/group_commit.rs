@@ -25,7 +25,7 @@ use crate::store::{Batch, OnDurable, Op, StoreFailure, closed};
 
 pub use thread::{Medium, Writer};
 
-/// The maximum size of a group commit, although a batch is never split. It bounds the latency of a small batch behind large ones:
+/// The maximum size of a group commit, unless a single batch is larger. It bounds the latency of a small batch behind large ones:
 /// 4 MiB are written and fsynced in a few milliseconds.
 pub const TXN_BYTES_MAX: usize = 4 * 1024 * 1024;
 

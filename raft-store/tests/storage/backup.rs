@@ -26,7 +26,7 @@ async fn opened(node: &NodeStore) -> Shard {
     shard.await.unwrap()
 }
 
-/// Large enough that a few hundred of them exceed the buffers of a backup.
+/// A command large enough that a few hundred of them exceed the buffers of a backup.
 fn command(number: u64) -> Bytes {
     put_app(&format!("app{}", number % 50), 10_000)
 }

@@ -377,7 +377,7 @@ async fn crash_and_write(seed: u64) {
     }
     let first = cluster.network.replicas.lock()[&1].0.clone();
     first.initialize(BTreeSet::from([1, 2, 3])).await.unwrap();
-    // Write once before the first crash, so that a quorum has the membership. Only a real node initializes a lost group again.
+    // Write once before the first crash, so that a quorum has the membership: unlike a real node, this test initializes only once.
     write_through_crashes(&cluster.network, put_app("first", 100)).await;
     let commands: Vec<Bytes> = (0..CRASHES * 25)
         .map(|number| put_app(&format!("app{}", number % 40), 100 + number))

@@ -55,7 +55,7 @@ pub fn put_app(name: &str, size: usize) -> Bytes {
     .encode(Level::FIRST)
 }
 
-/// The version byte of a command of the newest cluster version. It may be appended to a log, but must not be applied.
+/// A command of the newest cluster version that has only its version byte. It can be appended to a log, but must not be applied.
 pub fn newer() -> Bytes {
     let mut versions = (0..=u8::MAX).map(|version| Bytes::from(vec![version]));
     let newer = versions.find(|command| Command::level_of(command) == Level::NEWEST);

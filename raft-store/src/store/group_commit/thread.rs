@@ -11,8 +11,8 @@ use super::WriteQueue;
 use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, OnDurable, Op, StoreFailure};
 
-/// The niceness of the writer thread, because every ack waits for a commit. On busy cores the thread's scheduling delay is 10 ms at
-/// niceness 0, and less than 1 ms at -10.
+/// The niceness of the writer thread, which gets a high priority because every ack waits for a commit. On busy cores its scheduling delay
+/// is 10 ms at niceness 0, and less than 1 ms at -10.
 const WRITER_NICE: i32 = -10;
 
 /// A slower commit is logged; a healthy disk takes milliseconds.

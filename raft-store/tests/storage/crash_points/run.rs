@@ -60,9 +60,9 @@ type Number = Arc<OnceLock<u64>>;
 /// The most recently submitted batches.
 #[derive(Debug, Default)]
 struct Last {
-    /// Including late batches.
+    /// The last batch of any kind, including late ones.
     of_all: Number,
-    /// Excluding late batches.
+    /// The last batch that was not late.
     of_logs: Number,
 }
 
@@ -200,7 +200,7 @@ pub async fn record(seed: u64) -> Recorded {
 }
 
 impl History {
-    /// Adds the changes in the order in which they reached the disk, where others may overtake a late one.
+    /// Adds the changes in the order in which they reached the disk: later batches can overtake a late one.
     fn after(mut self, changes: Vec<(Number, Change)>) -> Self {
         let number = |batch: Number| *batch.get().expect("everything was written");
         let changes = changes.into_iter().map(|(batch, change)| (number(batch), change));
