@@ -335,7 +335,7 @@ impl Admin {
         }
     }
 
-    /// Queries a core node's view of the shard leaders. With `hand_over`, it first transfers those shards to the given node.
+    /// Queries a core node's view of the shard leaders. With `hand_over`, that node first transfers the listed shards to the node named.
     pub async fn leaders(
         &self,
         node: NodeId,
@@ -379,7 +379,7 @@ impl Admin {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut last = "no node responded".to_owned();
         let (mut hint, mut addresses) = (None, self.nodes.clone());
-        // During a rolling upgrade, other nodes may support a request that these do not.
+        // The nodes whose release does not support the request. During a rolling upgrade, other nodes may support it.
         let mut older = HashSet::new();
         loop {
             let (mut untrusted, mut answered, mut stranger) = (0, false, None);

@@ -120,8 +120,8 @@ impl ClusterFile {
         parsed.transpose().map_err(|why| invalid("cluster_id", why))
     }
 
-    /// Replaces the file atomically, with mode 0600. The app's keys stay as they are on disk: they may have been rotated since this
-    /// process read them.
+    /// Replaces the file atomically, with mode 0600. If the existing file is for the same app, its keys are kept: they may have been
+    /// rotated since this process read them.
     pub fn write(&self, dir: &Path) -> Result<(), Failure> {
         let _lock = credentials::lock(dir);
         self.with_keys_of(dir).prepare(dir)?.put()

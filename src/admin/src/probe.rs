@@ -35,7 +35,7 @@ pub fn look<'a>(file: &'a ClusterFile, admin: &'a Admin) -> BoxFuture<'a, Seen> 
                 untrusted,
                 stranger,
                 about,
-                // Older releases do not report this.
+                // Older releases do not report excessive round-trip times.
                 too_far: match leaders {
                     NodeAnswer::This(leaders) => leaders.too_far,
                     NodeAnswer::Older | NodeAnswer::Nothing => None,

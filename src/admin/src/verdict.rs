@@ -205,7 +205,7 @@ impl Seen {
             .collect()
     }
 
-    /// Whether an edge is ready; true if there are no edges, and `None` if none is ready but some were not checked.
+    /// Whether any edge is ready; true if there are no edges, and `None` if none is ready but some were not checked.
     fn is_edge_serving(&self) -> Option<bool> {
         let any = |is: fn(&Health) -> bool| self.edges.iter().any(|edge| is(&edge.health));
         let is_ready = any(|health| matches!(health, Health::Told { missing: None, .. }));
@@ -484,7 +484,7 @@ mod tests {
         }
     }
 
-    /// Checks cases of: the reports, the expected availability, the summary and the problems.
+    /// Checks each case: (the reports, the expected availability, the expected summary, the expected problems).
     fn check<const N: usize>(cases: [(Seen, Option<bool>, &str, &str); N]) {
         for (seen, serves, text, problem) in cases {
             let verdict = seen.verdict();

@@ -74,7 +74,8 @@ impl Admin {
         self.versions_without(&[]).await
     }
 
-    /// [`Self::versions`], where `edges` do not block if offline. Queries all core nodes concurrently, as some may be older or down.
+    /// Like [`Self::versions`], but unreachable edges among `edges` do not block the upgrade. Queries all core nodes concurrently, as some
+    /// may be older or down.
     pub async fn versions_without(&self, edges: &[EdgeId]) -> Result<ClusterVersions, Failure> {
         let request = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Survey {
             without: edges.to_vec(),
