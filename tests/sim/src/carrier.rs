@@ -26,13 +26,13 @@ const NARROW_WINDOW: u64 = 1_024;
 /// The kind of endpoint that uses a carrier. It determines the flow-control limits and the ALPN protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// An endpoint of the cluster wire.
+    /// An endpoint of the cluster protocol, which core nodes, edges and operators use.
     Cluster,
     /// An edge's endpoint for clients.
     Server,
     /// A client, which sends keep-alives on an idle link.
     Client,
-    /// A client whose lanes hold only a few frames, so that its edge soon sees backpressure.
+    /// A client whose incoming one-way streams (lanes) hold only a few frames, so that its edge soon sees backpressure.
     NarrowClient,
 }
 

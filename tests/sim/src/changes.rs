@@ -46,13 +46,13 @@ pub struct Changing {
 /// The attributes of an entry that [`Seen`] omits. Unlike its identity, they may depend on the reader and the time of the read.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Shown {
-    /// The number of its `EntryKind`.
+    /// Its `EntryKind`, as a number.
     pub kind: u8,
     /// For a change, the message that it changes; otherwise 0.
     pub target: Seq,
     /// For a message, the seq of its last change. For a change, that of the previous one.
     pub version: Seq,
-    /// The number of its `Hole`.
+    /// Its `Hole` as a number: the reason why the content is missing, or 0 if it is present.
     pub hole: u8,
     /// The hash of its body and expansion.
     pub content: BodyHash,

@@ -31,7 +31,7 @@ const SCALE_OUT_EVERY: u64 = 5;
 const PLANES_EVERY: u64 = 6;
 /// The same for `events`.
 const EVENTS_EVERY: u64 = 2;
-/// The fewest seeds for which coverage is checked. Means over fewer seeds are too noisy.
+/// The minimum number of seeds for which coverage is checked. Means over fewer seeds are too noisy.
 const COVERAGE_SEEDS_MIN: u64 = 20;
 /// The exit code for a failed check. The exit codes match those of `throng`.
 const FAILED: u8 = 1;

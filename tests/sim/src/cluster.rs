@@ -60,7 +60,7 @@ const SHARDS: InitialShards = InitialShards {
 /// The interval of retention passes, which is short enough for entries to expire during a run.
 const SWEEP_EVERY: Duration = Duration::from_millis(400);
 
-/// The bytes of an edge's history cache, few enough to cause evictions.
+/// The size of an edge's history cache in bytes, small enough to cause evictions.
 const PAGES: usize = 64 * 1024;
 
 /// A component that runs in the process of a core node.
@@ -76,7 +76,7 @@ pub struct Core {
     pub host: Host,
     /// Survives crashes.
     pub disk: SimDisk,
-    /// How often its disk has been replaced.
+    /// The number of times that its disk has been replaced.
     pub lost: u8,
     /// Whether its disk is a restored snapshot.
     pub is_restored: bool,

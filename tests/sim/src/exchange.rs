@@ -39,7 +39,7 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// Starts replacing a node that is down.
+    /// Creates the progress record for the replacement of a node that is down. [`operate`] does the work.
     pub fn new(place: usize) -> Self {
         Self {
             place,
@@ -76,7 +76,7 @@ async fn change(operator: &BackEnd, change: NodesChange) {
     let mut request = NodesRequest::Change {
         change,
         dry_run: false,
-        // The removal leaves only two of three nodes.
+        // The removal leaves only two of three nodes, so it must be forced.
         force: true,
     };
     loop {

@@ -26,8 +26,8 @@ const ROUGH: std::ops::RangeInclusive<Us> = 200_000..=2_000_000;
 const DISK: std::ops::RangeInclusive<Us> = 300_000..=2_000_000;
 /// The extra fsync latency of a slow disk, in milliseconds.
 const SLOW_MS: std::ops::RangeInclusive<u64> = 20..=700;
-/// The offset of a wall clock after a jump, in milliseconds. An edge accepts tokens and grants from slightly in its future; a leader that
-/// is half a second ahead steps down.
+/// The offset of a wall clock after a jump, in milliseconds. The range includes offsets that make a leader step down, which it does
+/// when its clock is more than half a second ahead of the majority's.
 const JUMP_MS: std::ops::RangeInclusive<i64> = -2_000..=2_000;
 /// The days by which a clock leaps forward or back, which exceed the maximum age of a retry.
 const LEAP_DAYS: std::ops::RangeInclusive<i64> = 3..=9;

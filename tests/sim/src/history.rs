@@ -145,13 +145,13 @@ pub enum Start {
     FullEpoch,
     /// At the head, because the position is beyond the edge's head.
     FullAhead,
-    /// At the head, because the user was out of the group since the position.
+    /// At the head, because the user was out of the group at some time after the requested position.
     FullFence,
     /// At the oldest retained entry.
     FullRetention,
 }
 
-/// The cause of a fence.
+/// The cause of a fence: a record in a message shard's log that invalidates earlier grants of rights.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum FenceKind {
     Kick,
@@ -377,7 +377,7 @@ pub enum Answer {
     Fenced {
         /// The group version that it created.
         version: u64,
-        /// The channels whose shards have not applied it yet. It is complete if there are none.
+        /// The channels whose shards have not applied it yet. The operation is complete if there are none and `more` is 0.
         pending: Vec<Channel>,
         /// The number of further pending channels.
         more: u32,
@@ -392,7 +392,7 @@ pub enum Answer {
         head: Seq,
     },
     Page(Page),
-    /// Any request has failed.
+    /// The failure of a request of any kind.
     Refused {
         /// The protocol's error code; 0 if the client gave up by itself.
         code: u16,

@@ -175,8 +175,8 @@ pub fn broken(run: &Run) -> Vec<(Invariant, Violation)> {
         .collect()
 }
 
-/// The longest that an edge may serve outdated data: it can be partitioned or down for 2.5 s, and its connections can hang for as long
-/// again before it switches to another node.
+/// The maximum time for which an edge may serve outdated data: it can be partitioned or down for 2.5 s, and its connections can hang for as
+/// long again before it switches to another node. The rest is a margin.
 pub(crate) const EDGE_LAG_US: u64 = 7_000_000;
 
 /// A channel's final log. It is a violation if no replica has one.

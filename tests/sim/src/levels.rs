@@ -17,8 +17,9 @@ use crate::rng::stream;
 /// The retry interval. A request fails while a node is down or the leader changes.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// The time from the start of the faults to the upgrade: 0 in a quarter of the seeds, and never in another. The invariants thus cover both
-/// versions, and shards at different ones. Seeds with rate limits need the newest version, so they upgrade at once.
+/// The time from the start of the faults to the upgrade: 0 in a quarter of the seeds, `None` (no upgrade) in another quarter, and otherwise
+/// random. The invariants thus cover the old and the new version, and shards at different versions. Seeds with rate limits need the newest
+/// version, so they always upgrade at once.
 #[must_use]
 pub fn due(seed: u64, lasts: Us) -> Option<Us> {
     let mut random = stream(seed, "levels");
@@ -30,7 +31,7 @@ pub fn due(seed: u64, lasts: Us) -> Option<Us> {
     }
 }
 
-/// The cluster version at founding: the newest in half of the seeds that upgrade at once, and otherwise the first.
+/// The version at which the cluster is created: the newest in half of the seeds that upgrade at once, and otherwise the oldest.
 #[must_use]
 pub fn initial(seed: u64) -> Level {
     let is_new = due(seed, Us::MAX) == Some(0) && stream(seed, "initial level").random_bool(0.5);

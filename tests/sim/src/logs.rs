@@ -106,7 +106,7 @@ pub struct Replica {
     pub channels: Vec<ChannelLog>,
     /// One table per group.
     pub fences: Vec<GroupFences>,
-    /// Its traces of deleted channels.
+    /// The data for finding leftovers of deleted channels.
     pub remains: Remains,
     /// Whether its Raft log has a retention pass that is not in its durable state yet.
     pub sweep_waits: bool,

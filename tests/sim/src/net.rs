@@ -59,9 +59,9 @@ pub struct HostId(pub usize);
 /// The transport parameters of one end of a link: flow-control limits and timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flow {
-    /// The most bidirectional streams that the peer may have open.
+    /// The maximum number of bidirectional streams that the peer may have open.
     pub two_way_max: u64,
-    /// The most unidirectional streams that the peer may have open.
+    /// The maximum number of unidirectional streams that the peer may have open.
     pub one_way_max: u64,
     /// The receive window of a bidirectional stream, in bytes.
     pub stream_window: u64,

@@ -66,7 +66,7 @@ impl Placing {
         }
     }
 
-    /// The operation that replaces its restriction when the run settles, if one is needed.
+    /// The operation that must follow this one before the run can settle, if any: it reopens the channel, or sets the final retention.
     #[must_use]
     pub fn undone_by(self) -> Option<Self> {
         match self {

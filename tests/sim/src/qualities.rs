@@ -17,7 +17,7 @@ use crate::{quotes, world};
 /// The channel with targeted messages.
 pub const FOR_SOME: Channel = Channel(3);
 
-/// The number of the hole that replaces a targeted message for other readers.
+/// The `Hole` number of the placeholder that replaces a targeted message for users who may not read it.
 pub const WITHHELD: u8 = 5;
 
 /// The content type of the messages that have one.
@@ -199,8 +199,8 @@ pub fn shown(
     }))
 }
 
-/// Gives each withheld entry the identity of the stored entry with its seq and timestamp, which every reader sees. Its [`Shown`] stays as
-/// received, for `targets` to check.
+/// Restores the identity of each withheld entry from the stored entry with the same seq and timestamp, two fields that every reader sees.
+/// The entry's [`Shown`] stays as received, for the invariant `targets` to check.
 pub(crate) fn name_what_is_withheld(history: &mut History, logs: &FinalLogs) {
     history.name(|channel, seen: &mut Seen, shown: &mut Shown| {
         let nothing = (seen.sender, seen.key, seen.hash) == (world::NOBODY, ClientMessageId(0), GONE);

@@ -12,7 +12,8 @@ use crate::logs::FinalLogs;
 use crate::qualities;
 use crate::world::{FLEETING, RETAINED};
 
-/// A slower operation may have been retried: by its client on another connection, or by its edge at another node after at least 25 ms.
+/// An operation that takes at least this long may have been retried: by its client on another connection, or by its edge at another node,
+/// which it tries after 25 ms at the earliest.
 const RETRIED_US: u64 = 20_000;
 
 /// How long after the answer an earlier attempt may still take effect: a proposal waits while its leader is partitioned, and commits with

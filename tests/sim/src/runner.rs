@@ -174,7 +174,7 @@ fn cpu_ms() -> u64 {
     u64::try_from(ms).unwrap_or_default()
 }
 
-/// Runs a seed in a process of its own: of a scenario and with an injected bug, if they are named.
+/// Runs a seed in a child process, optionally as the named scenario and with the named injected bug.
 pub fn run_apart(seed: u64, scenario: Option<&str>, planted: Option<&str>) -> Report {
     let report = child(seed, scenario, planted).and_then(|child| wait(child, seed));
     report.unwrap_or_else(|error| lost(seed, error.to_string()))

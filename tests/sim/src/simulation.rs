@@ -29,7 +29,7 @@ const SETUP_MAX: Us = 20_000_000;
 pub(crate) const SAFETY: Us = 14_000_000;
 /// The time limit for convergence after the last fault. It covers idle timeouts, elections and retries.
 const LIVENESS_MAX: Us = 60_000_000;
-/// Restarts of failed nodes after the last fault, beyond which they are in a crash loop that would take minutes to simulate.
+/// The maximum number of restarts of failed nodes after the last fault. More indicate a crash loop, which would take minutes to simulate.
 const RESTARTS_MAX: usize = 30;
 /// The idle time before the disks are read, since applied state reaches them with a delay.
 const QUIET: Us = 1_000_000;
@@ -44,7 +44,7 @@ pub struct Simulation {
     pub now: Us,
     pub net: Network,
     pub(crate) recorder: Recorder,
-    /// Methods identify a core node, an edge or a device by its index, which they call its `place`.
+    /// The core nodes. A parameter named `place` is an index into this vector, `edges` or `devices`.
     pub cores: Vec<Core>,
     pub edges: Vec<Edge>,
     pub devices: Vec<Device>,

@@ -210,7 +210,7 @@ pub fn body_of(key: ClientMessageId, hash: BodyHash) -> Option<Vec<u8>> {
         .find(|body| BodyHash::of(body) == hash)
 }
 
-/// Whether a request failed with an unknown outcome or a non-fatal error, so that a retry may succeed.
+/// Whether a retry may succeed: the request failed with an unknown outcome or a non-fatal error, or the client gave up.
 fn may_succeed_later(answer: &Answer) -> bool {
     use throng_protocol::code::{Class, Code};
     match *answer {

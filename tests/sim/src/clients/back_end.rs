@@ -1,8 +1,8 @@
 //! The app's back end, which manages roles and channels directly at the core nodes. In the standard workload it runs on the host of the
 //! creator's client, and crashes with it.
 //!
-//! The workload's operations are not retried after a lost response: their outcome is reported as unknown. Any other operation therefore
-//! took effect between its request and its response, or never.
+//! The workload's operations are not retried after a lost response: their outcome is reported as unknown. An operation with a known outcome
+//! therefore took effect between its request and its response, or never.
 
 use std::io;
 use std::sync::Arc;

@@ -79,7 +79,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     nothing_kept_back(run)
 }
 
-/// A subscription may start after a fence only if its user was out of the group. A loss of access is no reason to skip entries.
+/// A subscription may skip entries with `Start::FullFence` only if its user was out of the group. A loss of access is no reason to.
 fn nothing_kept_back(run: &Run) -> Result<(), Violation> {
     for stretch in &run.stretches {
         let user = stretch.client.user();

@@ -1,5 +1,5 @@
 //! A deleted channel accepts no writes or reads, and edges stop serving it once they must have learned of the deletion. A new channel with
-//! the same name has none of the old entries and all of its own. No record of the deleted channel remains.
+//! the same name has none of the old entries, and loses none of its own. No record of the deleted channel remains.
 
 use std::collections::{BTreeMap, BTreeSet};
 

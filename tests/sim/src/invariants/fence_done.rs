@@ -1,5 +1,5 @@
-//! By the end of the run, every successful kick or mute is stored as a fence, or folded into the floor, on every replica of each shard with
-//! a channel of the group.
+//! By the end of the run, every successful kick or mute has reached every replica of each shard with a channel of the group: the replica
+//! stores its fence, or has a floor (the version below which all grants are void) that covers it.
 
 use super::Violation;
 use crate::history::{Answer, Ask};

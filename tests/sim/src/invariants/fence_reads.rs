@@ -47,8 +47,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The first delivery after a fence, unless it is legitimate: the client had all entries up to the fence, and then reconnected or
-/// resubscribed when its user may have rejoined.
+/// The first delivery after a fence; `None` if there is none or it is legitimate. It is legitimate if the user may have rejoined by then,
+/// and the client had all entries up to the fence and has reconnected or resubscribed (`asked_again`) since.
 fn across<'a>(stretch: &'a Stretch, placed: &Placed, asked_again: bool) -> Option<&'a Delivery> {
     let place = stretch
         .deliveries

@@ -155,7 +155,7 @@ pub(super) struct MutePeriod {
 }
 
 /// How much earlier than requested a mute may end. Real clients compute the end by their edge's clock, so an edge that is ahead of the core
-/// subtracts its offset. The workload always uses the core's time.
+/// subtracts its offset. The workload computes the end by the core's clock, so such an edge shortens its mutes.
 fn sooner_ms(run: &Run) -> u64 {
     let (mut ahead, mut most) = (BTreeMap::new(), 0);
     for event in run.history.events() {

@@ -15,7 +15,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let mut asked: BTreeMap<crate::history::Op, (Channel, Seq)> = BTreeMap::new();
     for (event, at) in run.history.events().iter().enumerate() {
         match &at.what {
-            // A recreated channel restarts its seqs.
+            // Skip the channel that is recreated, because its seqs restart.
             What::Asked(op, Ask::Page { channel, .. }) if *channel != FLEETING => {
                 asked.insert(*op, (*channel, known.get(channel).copied().unwrap_or_default()));
             }

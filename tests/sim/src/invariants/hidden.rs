@@ -55,7 +55,7 @@ fn check_answer(run: &Run, asked: &Asked, channel: Channel, found: &[Seq]) -> Re
     }
 }
 
-/// The seqs in those of a user's hide requests in a channel that `which` selects.
+/// The seqs that a user has requested to hide in a channel, counting only the requests that `which` selects.
 pub(super) fn hidden(run: &Run, of: (Channel, User), which: impl Fn(&Asked) -> bool) -> BTreeSet<Seq> {
     let mut places = BTreeSet::new();
     for asked in run.ops.values() {

@@ -127,7 +127,7 @@ fn timed(asked: &Asked, channel: Channel) -> Option<Timed> {
         Ask::Kick { group, user: whom } if group == channel.group() => Operation::Kick {
             user: user(whom),
             outcome: outcome(asked, |answer| match answer {
-                // Any channel may be among the `more` pending ones.
+                // If `more` is not 0, this channel may be among the unlisted pending ones, so the kick is not known to be complete.
                 Answer::Fenced { pending, more, .. } => Some(*more == 0 && !pending.contains(&channel)),
                 _ => None,
             }),

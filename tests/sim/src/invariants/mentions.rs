@@ -1,8 +1,8 @@
 //! A user's mentions match a naive model of the logs and requests: every message that mentioned the user, by their membership, role and
 //! user group at the time of sending, except for removed messages, their own, and those targeted at others.
 //!
-//! The model knows the earliest and the latest start of a membership, role or user group. A message in between may count or not, and so may
-//! one that an edge may have forwarded without reaching the group's management shard.
+//! The model knows the earliest and the latest start of a membership, role or user group. A message in between may or may not count. The
+//! same holds for a message that its edge may have forwarded without a response from the group's management shard.
 //!
 //! No mention is excused for being late: the workload sends its final queries only when all mentions are due.
 
@@ -19,7 +19,7 @@ use crate::qualities::{self, SimQualities};
 use crate::run::{Asked, Run};
 use crate::world::{self, PRIVATE};
 
-/// A send that is acked within this time was not forwarded without a response from management, because an edge waits longer for one.
+/// If a send is acked within this time, its edge had a response from the management shard: it waits longer before it forwards without one.
 const PROMPT_US: u64 = 1_000_000;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -61,7 +61,7 @@ struct Message {
     asked_us: u64,
     /// The time by which it certainly existed.
     known_us: u64,
-    /// The first attempt stored it within [`PROMPT_US`], so management was reachable.
+    /// The first attempt stored it within [`PROMPT_US`], so the management shard was reachable.
     prompt: bool,
 }
 
@@ -129,7 +129,7 @@ fn mentions(options: &SimQualities) -> bool {
     is_wide(options) || !options.users.is_empty()
 }
 
-/// Bounds on the start of a state that still holds; `u64::MAX` where no request or answer supports one.
+/// The earliest and latest time at which a state that still holds can have begun; `u64::MAX` if no request or answer gives such a bound.
 #[derive(Debug, Clone, Copy)]
 struct Begun {
     earliest_us: u64,
@@ -334,7 +334,7 @@ fn check_incremental(run: &Run, messages: &[Message], edits: &Edits) -> Result<(
             continue;
         };
         let model = Model::new(run, group, client.user(), last.span());
-        // Mentions that were skipped while the user had no access are not reported later.
+        // Skip the private channel: mentions that were passed over while the user had no access are not reported later.
         let open = messages.iter().filter(|message| message.channel != PRIVATE);
         for message in open.filter(|message| message.channel.group() == group) {
             let ways = model.ways(message);

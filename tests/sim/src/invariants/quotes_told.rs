@@ -1,5 +1,5 @@
-//! By the end of a run, a channel has a notice for the last change of each message that it quotes from another channel, and no notice for a
-//! message that it does not quote.
+//! By the end of a run, a channel has a notice for the last change of each untargeted message that it quotes from another channel, and no
+//! notice for any other message.
 
 use std::collections::{BTreeMap, BTreeSet};
 

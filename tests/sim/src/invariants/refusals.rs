@@ -1,5 +1,5 @@
-//! The history must justify every final refusal. For example, a certain member never gets `not_member`, a user who was never muted never
-//! gets `muted`, and an unused key never causes an idempotency conflict.
+//! No refusal has an error code that the history contradicts. For example, a user who certainly is a member never gets `not_member`, a user
+//! who was never muted never gets `muted`, and an unused key never causes an idempotency conflict.
 
 use super::Violation;
 use super::fences::{causes, departures, joins};
@@ -110,7 +110,8 @@ fn reason(run: &Run, asked: &Asked, code: u16) -> Result<(), &'static str> {
     }
 }
 
-/// Whether a send to the secret channel may precede its access list: the change was reported as pending, and no send was acked yet.
+/// Whether a refused send to the secret channel may have reached the channel's shard before its sender was on the access list there:
+/// adding the sender was answered as pending, and no send to the channel had been acked by the time of the refusal.
 fn access_list_is_pending(run: &Run, asked: &Asked) -> bool {
     let is_secret = |ask| matches!(ask, Ask::Send { channel, .. } if channel == world::SECRET);
     let lets_in = |ask| {

@@ -1,6 +1,6 @@
 //! Retention removes only the oldest entries, never too early, and permanently. Every page reports the oldest entry and is complete from
-//! there, deliveries skip only removed entries, a change to a removed message is a hole, and idempotency keys stay in use. By the end of
-//! the run, every entry that is due for removal is gone.
+//! there, deliveries skip only removed entries, a change to a removed message has no content, and idempotency keys stay in use. By the end
+//! of the run, every entry that is due for removal is gone.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ mod rules;
 
 use rules::{Rule, not_too_early};
 
-/// The longest that a run continues after its last event.
+/// The maximum time for which a run continues after its last event.
 const QUIET_US: u64 = 3_000_000;
 
-/// The hole of a change whose message retention has removed.
+/// The `Hole` number of a change whose message was removed by retention.
 const GONE: u8 = 3;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -182,7 +182,8 @@ fn check_page(ask: Ask, page: &Page) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// A stretch has no gaps, and starts at the requested position unless retention, a fence or a lagging edge explains another.
+/// Checks that a subscription's deliveries have no gaps, and start at the requested position unless retention, a fence or a lagging edge
+/// explains a different start.
 fn check_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), Violation> {
     let mut last = stretch.at.seq;
     for delivery in &stretch.deliveries {

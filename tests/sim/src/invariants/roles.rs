@@ -36,7 +36,8 @@ fn is_done(asked: &Asked, on: bool) -> bool {
     asked.is_fenced_everywhere() || (gain && matches!(asked.answer(), Some(Answer::Fenced { .. })))
 }
 
-/// The time after which an operation can no longer take effect. Unlike clients, the back end does not retry after a lost response.
+/// The time after which an operation can no longer take effect; `u64::MAX` if its outcome is unknown. Unlike clients, the back end does not
+/// retry after a lost response, so its operations with a known outcome end with their answer.
 pub(super) fn ends_us(asked: &Asked) -> u64 {
     match (asked.ask, asked.answer()) {
         (
@@ -57,7 +58,7 @@ pub(super) fn of(run: &Run, is: impl Fn(Ask, User) -> bool) -> Vec<&Asked> {
         .collect()
 }
 
-/// Whether a member has the moderator role.
+/// The operations that give a member the moderator role, and those that take it away.
 pub(super) fn assigned(run: &Run, group: Group, user: User) -> Switch<'_> {
     let mine = (group, user);
     Switch {
@@ -78,7 +79,7 @@ pub(super) fn assigned(run: &Run, group: Group, user: User) -> Switch<'_> {
     }
 }
 
-/// Whether the moderator role has its permissions.
+/// The operations that give the moderator role its permissions, and those that remove them.
 fn permitted(run: &Run, group: Group) -> Switch<'_> {
     let put = |wanted: bool| {
         of(
@@ -97,7 +98,7 @@ pub(super) fn certainly_not(run: &Run, group: Group, user: User, span: (u64, u64
     assigned(run, group, user).is(false, true, span) || permitted(run, group).is(false, false, span)
 }
 
-/// Whether it certainly did throughout the span.
+/// Whether the role certainly let a user change others' messages throughout a span.
 pub(super) fn certainly(run: &Run, group: Group, user: User, span: (u64, u64)) -> bool {
     assigned(run, group, user).is(true, false, span) && permitted(run, group).is(true, true, span)
 }

@@ -1,5 +1,5 @@
-//! Sends are idempotent: all acks for a key have the same position and timestamp, only one is not marked as a repeat, and a different body
-//! with that key is never acked.
+//! Sends are idempotent: all acks for a key have the same position and timestamp, at most one is not marked as a repeat, and a different
+//! body with that key is never acked.
 
 use std::collections::BTreeMap;
 

@@ -13,7 +13,7 @@ use crate::{qualities, world};
 /// recipient's edge. In addition, a connection may hang for 5 s before it times out, and the client may stop reading.
 const LATENCY_MAX_US: u64 = 12_000_000;
 
-/// The longest that an edge takes to learn of an unsubscribe: the client may pause for 1.5 s, and its connection may hang for 5 s.
+/// The maximum time until an edge learns of an unsubscribe: the client may pause for 1.5 s, and its connection may hang for 5 s.
 const LEAVING_US: u64 = 7_000_000;
 
 /// A signal as a client received it.
@@ -134,7 +134,8 @@ fn check_receipt(
     }
 }
 
-/// Whether the recipient may have been subscribed to the signal's channel, or to any of its group, while it was in transit.
+/// Whether the recipient may have had a matching subscription while the signal was in transit: to the signal's channel or, for a signal to
+/// the whole group, to any channel of the group.
 fn follows(
     run: &Run,
     (group, channel): (Group, Option<Channel>),
@@ -164,7 +165,7 @@ fn follows(
 }
 
 /// Whether a user was certainly not a member throughout a span: they never joined, or a departure completed before the span and no join can
-/// have taken effect after it.
+/// have taken effect after it. The creator is always a member.
 fn is_out(run: &Run, group: Group, user: User, (from_us, to_us): (u64, u64)) -> bool {
     let joined_us = joins(run, group, user)
         .filter(|join| join.at_us <= to_us)

@@ -1,8 +1,8 @@
 //! An unread count covers the messages after the highest read position of any of the user's devices. It excludes the user's own messages,
 //! and those that are uncounted, targeted at others, removed or hidden.
 //!
-//! Channel lists must report the same. A mark as unread overrides the read positions of devices that do not know of it. In this workload
-//! none ever does, except in calls that the marking device makes before its mark is answered.
+//! Channel lists must report the same. Marking a channel as unread overrides the read positions of devices that do not know of it. In this
+//! workload no device learns of it, so only a read position that the same device reports while that request is in flight can override it.
 //!
 //! A live list may be seconds old, so it is checked as of its own head. It must eventually catch up without a request.
 //!
@@ -130,7 +130,7 @@ impl UnreadAnswer<'_> {
             (least, acked, is_again) = (known, Seq(0), false);
         }
         if again.contains(&read) {
-            // The first mark wins, but the order of concurrent ones is unknown.
+            // Any of these positions is valid: the first mark as unread wins, but the order of concurrent ones is unknown.
         } else if is_again {
             return Err(format!(
                 "read up to {read}, but the user marked the channel as unread after one of {again:?}"
@@ -242,7 +242,8 @@ mod tests {
         }
     }
 
-    /// Twenty messages of user 1, which follow an empty count for the creator. Also returns how many of them count.
+    /// A story with twenty messages of user 1 in the log, and an unread count of 0 at head 0 for the creator. Also returns how many of
+    /// them count as unread.
     fn written() -> (Story, u64) {
         let mut story = Story::new();
         let entries: Vec<_> = (1..=20).map(|seq| seen(User(1), seq)).collect();

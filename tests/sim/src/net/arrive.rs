@@ -7,7 +7,7 @@ use super::side::{Phase, Side};
 use super::stream::Piece;
 use super::{Flow, HostId, Network, State, Us};
 
-/// The most unread datagrams of a link. The oldest are dropped first.
+/// The maximum number of unread datagrams per link. The oldest are dropped first.
 const DATAGRAMS_MAX: usize = 16;
 /// The listen backlog of a port.
 const BACKLOG_MAX: usize = 1_024;

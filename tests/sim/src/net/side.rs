@@ -52,11 +52,13 @@ pub(super) struct Side {
     pub two_way: VecDeque<StreamId>,
     pub one_way: VecDeque<StreamId>,
     pub datagrams: VecDeque<Bytes>,
-    /// The bytes sent on all streams. `allowed` is the peer's limit for them.
+    /// The total bytes sent on all streams.
     pub sent: u64,
+    /// The peer's flow-control limit for `sent`.
     pub allowed: u64,
-    /// The bytes read or discarded on all streams. `announced` is the last limit sent to the peer.
+    /// The total bytes read or discarded on all streams.
     pub taken: u64,
+    /// The last flow-control limit for the whole link that was announced to the peer, in total bytes.
     pub announced: u64,
     /// The tasks that wait for the handshake, a new stream, a datagram or the close.
     pub waiting: Wakers,

@@ -61,7 +61,7 @@ impl Known {
         }
     }
 
-    /// A user without access gets `ChannelUnknown`, so the private channel may need to be made public.
+    /// Handles a refusal. `ChannelUnknown` may mean a lack of access, so the private channel must be made public before the run can settle.
     fn refused(&mut self, code: u16) {
         if code == Code::ChannelUnknown.number() {
             self.closed.insert((world::PRIVATE, PUBLIC));
@@ -112,7 +112,7 @@ impl Known {
             (Ask::Place { channel, placing }, Answer::Fenced { .. }) => {
                 self.closed.remove(&(channel, placing));
             }
-            // An archive request with an unknown outcome may have taken effect since.
+            // An archive request with an unknown outcome may have taken effect late, so the channel must be unarchived again.
             (Ask::Send { channel, .. } | Ask::Change { channel, .. }, Answer::Refused { code, .. })
                 if *code == Code::ChannelArchived.number() =>
             {
@@ -156,7 +156,7 @@ impl Known {
         self.closed.first().copied()
     }
 
-    /// The highest acked timestamp in any channel.
+    /// An estimate of the core's clock: the highest acked timestamp in any channel, in milliseconds.
     pub fn now_ms(&self) -> u64 {
         self.now_ms
     }

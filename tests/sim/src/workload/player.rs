@@ -20,7 +20,7 @@ use crate::places::Placing;
 use crate::rng;
 use crate::world;
 
-/// The most requests in flight per client: an active user's burst, plus room for retries.
+/// A client starts no new random operation while this many requests are in flight. Retries and other deferred steps ignore the limit.
 const IN_FLIGHT_MAX: usize = 6;
 /// The number of steps in a burst.
 const BURST: std::ops::RangeInclusive<u32> = 3..=9;
@@ -65,8 +65,9 @@ pub(super) struct Player {
     pub sent_final: Vec<Channel>,
     /// The time of its last refused subscription.
     pub refused_us: u64,
-    /// Whether the final queries have begun. `completed_queries` holds the completed ones.
+    /// Whether the final queries have begun.
     pub in_final_queries: bool,
+    /// The final queries that are completed or skipped.
     completed_queries: Vec<Ask>,
     /// The mentions query whose last answer had no more pages.
     caught_up: Option<Ask>,

@@ -17,8 +17,8 @@ pub(super) const SHARE: f64 = 0.08;
 /// The channels in which messages are hidden.
 const HIDES: [Channel; 2] = [Channel(0), FOR_SOME];
 
-/// The channels that are looked up in the channel list. `PRIVATE` is not always listed, and channel 1 is never marked as read, so only its
-/// messages change its row.
+/// The channels that are looked up in the channel list. `PRIVATE` is in the list only while the user has access. Channel 1 is never marked
+/// as read, so only new entries change its row.
 const LISTED: [Channel; 4] = [Channel(0), FOR_SOME, PRIVATE, Channel(1)];
 
 /// The highest position of a mark as unread. It is low, so that nearly all reported read positions lie after it.
@@ -138,7 +138,7 @@ impl Player {
         let live = |channel: &Channel| {
             let head = known.head(*channel);
             let read = match *channel {
-                // A mark as unread may have pinned the read position in this channel.
+                // A mark as unread may have pinned the read position in this channel, so do not wait for one.
                 FOR_SOME => Seq(0),
                 _ => READS[0].min(head),
             };
