@@ -38,7 +38,7 @@ pub struct DeliveryLog {
 }
 
 impl DeliveryLog {
-    /// Records that a restarted observer resumes after `seq`. Later deliveries are discarded, since they must be delivered again.
+    /// Records that a restarted observer resumes after `seq`. Its deliveries beyond `seq` are discarded, since they must come again.
     pub fn resume_after(&mut self, seq: u64) {
         self.delivered.retain(|delivered| delivered.seq <= seq);
     }
@@ -132,7 +132,7 @@ fn check_observer(log: &BTreeMap<u64, u64>, watched: &DeliveryLog, verdict: &mut
     verdict.lost += entitled.count() as u64 - right;
 }
 
-/// Counts the messages that precede an earlier message of the same sender in the log.
+/// Counts the messages that have a lower `seq` than a message that the same sender sent earlier in the trace.
 fn sender_order_broken(history: &ChannelHistory<'_>) -> u64 {
     let mut last: BTreeMap<&str, u64> = BTreeMap::new();
     let mut broken = 0;

@@ -35,7 +35,7 @@ const FIRST_ID: u64 = 1 << 40;
 /// A change targets one of this many preceding trace lines, so that about half of the changes share their target with another.
 const BACK: usize = 400;
 
-/// One message in this many mentions @all, and another one a role.
+/// One message in this many mentions @all, and equally many mention a role.
 const MENTIONS_ONE_IN: u32 = 500;
 
 /// The role that is mentioned; every member may mention it.
@@ -230,8 +230,8 @@ impl Changes {
         made.map(|made| (made.seq, made.id)).chain(quoting).collect()
     }
 
-    /// The draft of the message at a trace index. With `--changes` it has its quote, and may mention everybody or a role. Otherwise members
-    /// lack that permission, and some messages mention a reader instead.
+    /// The draft of the message at a trace index. With `--changes` it has its quote, and sometimes mentions everybody or a role. Without
+    /// `--changes` it has no quote, and sometimes mentions a reader, except in capped groups.
     pub fn draft(&self, context: &Context, index: usize) -> Draft {
         let line = &context.trace.lines[index];
         let mut draft = Draft::from(line.body());
@@ -291,7 +291,7 @@ impl Changes {
         }
         let channel = &context.trace.lines[index].ch;
         let quotes = random.random_range(0..6) == 0;
-        // A third of the quotes refer to a recent message of another channel. A capped group has only one channel.
+        // A third of the quotes refer to a recent message of another channel, except in capped groups, which have only one channel.
         let elsewhere = quotes && random.random_range(0..3) == 0 && context.topics.is_none();
         let near = index.saturating_sub(BACK)..=index;
         let is_one = |earlier: &usize| (context.trace.lines[*earlier].ch == *channel) != elsewhere;
@@ -599,7 +599,7 @@ fn quoted(context: &Context, index: usize) -> Option<(usize, Acked)> {
     Some((original, context.ack(original)?))
 }
 
-/// Permits every member to mention @all and roles, and creates the role that is mentioned.
+/// Permits every member to mention @all and roles, and creates the role that is mentioned. Capped groups without such mentions are skipped.
 pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
     let everyone = Permissions::EVERYONE.with(Permissions::MENTION_ALL);
     let lines = context.trace.lines.iter().enumerate();

@@ -38,7 +38,7 @@ const FREEZE: Duration = Duration::from_secs(60);
 /// The capacity of a program's fault queue. Faults are applied at once, so it does not fill.
 const FAULTS_MAX: usize = 64;
 
-/// The most instances of one command; each may be a whole browser.
+/// The maximum number of instances of one command; each may be a whole browser.
 const COUNT_MAX: usize = 100;
 
 /// One `--observer`: a shell command and its number of instances.
@@ -165,7 +165,7 @@ struct Supervisor {
     resumes: BTreeSet<ChannelId>,
 }
 
-/// Runs a program until it has all deliveries or times out, and returns them.
+/// Runs a program until it has caught up with the final heads or times out, and returns its deliveries.
 pub async fn watch(
     context: Arc<Context>,
     program: ExternalObserver,

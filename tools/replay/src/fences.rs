@@ -18,7 +18,7 @@ pub struct Kick {
     pub version: u64,
     /// The time just before the request to rejoin, in microseconds of the replay.
     pub joined_us: u64,
-    /// For each channel, a `seq` that was acked before the rejoin.
+    /// For each channel, the highest `seq` that was known to be acked before the rejoin.
     pub known: BTreeMap<ChannelId, u64>,
 }
 

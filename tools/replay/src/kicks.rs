@@ -25,13 +25,14 @@ use super::report::KickReport;
 use crate::collect::CollectTree as _;
 use crate::{Error, Fenced};
 
-/// The most members that are kicked. Each has two devices that subscribe to every channel, so more would test fan-out instead of fences.
+/// The maximum number of members that are kicked. Each has two devices that subscribe to every channel, so more members would test fan-out
+/// instead of fences.
 const MEMBERS_MAX: usize = 24;
 
-/// Concurrent kicks, so that some members rejoin while others are being kicked. It also limits concurrent reads of fences.
+/// The maximum number of concurrent kicks, which lets some members rejoin while others are kicked. It also limits concurrent fence reads.
 const AT_ONCE: usize = 4;
 
-/// Other messages that are answered after a fence before its user rejoins.
+/// The number of further messages that should be answered after a kick before the kicked user rejoins.
 const BEHIND: usize = 20;
 
 /// The timeout for those messages, since all senders may be waiting for the kicked member.

@@ -41,7 +41,8 @@ pub struct Report {
     pub reordered: u64,
     /// The latency from the first send attempt to the delivery, at external observers and those that stayed connected.
     pub delivery_ms: Percentiles,
-    /// Channels that had not caught up at the timeout, summed over the clients.
+    /// Channels that had not caught up at the timeout, summed over the clients. For an observer with none, its outdated copies of
+    /// quoted messages count instead.
     pub holes: u64,
     /// The number of times that clients reconnected and resumed.
     pub resumes: u64,
@@ -121,7 +122,7 @@ pub struct Chaos {
     pub done: u64,
     /// Those that hit sends in flight.
     pub inflight_hit: u64,
-    /// The longest time from a fault until all its sends in flight were answered.
+    /// The longest time from a fault until all sends that were in flight at the time had been answered.
     pub recovered_ms_max: u64,
 }
 

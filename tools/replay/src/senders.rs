@@ -18,7 +18,7 @@ use super::members::Member;
 use super::record::{Record, SendLine, now_us};
 use crate::Error;
 
-/// The most messages in flight: enough to fill every shard's group commit, but few enough that a fault does not hit thousands.
+/// The maximum number of messages in flight: enough to fill every shard's group commit, but few enough that a fault does not hit thousands.
 const WINDOW: usize = 512;
 
 /// Sends the whole trace, and returns the latencies from first attempt to ack in microseconds.

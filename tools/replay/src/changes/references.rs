@@ -52,7 +52,7 @@ impl References {
         }
     }
 
-    /// An upper bound of the originals that wait to be fetched.
+    /// An upper bound on the number of originals that have yet to be fetched.
     pub fn waiting(&self) -> usize {
         self.waiting
     }

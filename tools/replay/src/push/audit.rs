@@ -22,7 +22,7 @@ const KICK_GRACE_US: u64 = 5_000_000;
 /// The cluster compares times in whole milliseconds, and by a clock that may be slewed against the monotonic one.
 const CLOCK_TOLERANCE_US: u64 = 20_000;
 
-/// The most findings of each kind that are described.
+/// The maximum number of findings of each kind that are described.
 const EXAMPLES_MAX: u64 = 3;
 
 /// A user with devices.

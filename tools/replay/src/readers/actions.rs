@@ -11,11 +11,11 @@ use super::recount::{Entrance, Span};
 use super::scenario;
 use crate::Error;
 
-/// Readers from this index on join late, leave and rejoin. The others stay: retention passes are 10 s apart, and a recent member has no
-/// unread messages for it to remove.
+/// Readers from this index on join late, leave and rejoin. The others stay, in order to test retention: its passes are 10 s apart, and a
+/// user who has just joined has no unread messages that are old enough to be removed.
 pub const FIRST_TO_LEAVE: usize = 2;
 
-/// The most messages hidden per turn. Over all turns this stays below the 1,000 hidden messages that a count can exclude.
+/// The maximum number of messages hidden per turn. The sum over all turns stays below the 1,000 hidden messages that a count can exclude.
 const HIDDEN_AT_ONCE: u64 = 3;
 
 impl Reader {
@@ -175,7 +175,7 @@ impl Reader {
         }
     }
 
-    /// Whether the reader may mark or hide messages in a channel. The retention channel is never read.
+    /// Whether the reader may move its read position or hide messages in a channel. It never does in the channel with a retention limit.
     pub(super) fn may_read(&self, channel: &ChannelId) -> bool {
         !scenario::is_short(channel) && (!scenario::is_private(channel) || self.state.let_in.is_some())
     }

@@ -58,7 +58,7 @@ impl Ledger {
         acked.map(|(seq, span)| (*seq, span.answered_us)).collect()
     }
 
-    /// Records the only edit of a message's mentions.
+    /// Records an edit of a message's mentions. A message must have at most one such edit.
     pub fn edited(&self, channel: &ChannelId, seq: u64, span: Span, mentioned: Mentioned) {
         self.update(channel, |record| record.edits.extend([(seq, (span, mentioned))]));
     }
@@ -68,7 +68,7 @@ impl Ledger {
         self.update(channel, |record| {
             let hidden = record.hidden.entry(user.to_owned()).or_default();
             for seq in seqs {
-                // The first hiding of a message counts.
+                // If a message is hidden twice, keep the first span.
                 hidden.entry(seq).or_insert(span);
             }
         });

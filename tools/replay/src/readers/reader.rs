@@ -32,7 +32,7 @@ const READ_AT_ONCE: usize = 4;
 /// One in this many of a turn's channels is marked as unread again.
 const BACK_ONE_IN: u32 = 6;
 
-/// A reader never reads one channel in this many, so all its messages stay unread.
+/// A reader leaves one in this many channels unread for the whole run.
 const NEVER_READ_ONE_IN: usize = 5;
 
 /// The poll interval while waiting for a retention pass to remove messages.

@@ -103,7 +103,7 @@ pub struct LogEntry {
     pub stored: Option<Span>,
 }
 
-/// The parameters of one unread count, to which [`Log::count`] gives the bounds.
+/// The parameters of one unread count, for which [`Log::count`] computes the bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CountQuery<'a> {
     pub user: &'a str,

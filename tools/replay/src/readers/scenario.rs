@@ -34,7 +34,7 @@ const SHORT_BODY: usize = 64 * 1024;
 /// The number of its newest messages that retention must keep.
 const SHORT_KEPT: u64 = SHORT_BYTES / SHORT_BODY as u64;
 
-/// The messages that it gets at the start: over its limit, so that retention soon removes some.
+/// The number of messages that it gets at the start. They exceed its limit, so that retention soon removes some.
 const SHORT_FIRST: usize = 24;
 
 /// The owner's messages per trace: enough for a few between two turns of a reader.

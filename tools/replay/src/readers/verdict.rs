@@ -14,10 +14,10 @@ use super::{Readers, scenario};
 use crate::Error;
 use crate::context::Context;
 
-/// The mismatches that the report describes. The first ones show the cause, and thousands may follow from it.
+/// The maximum number of mismatches that the report describes. The first ones show the cause, and thousands may follow from it.
 pub const DESCRIBED_MAX: usize = 3;
 
-/// The mismatches of each kind that are logged, so that they do not flood the log.
+/// The maximum number of mismatches of each kind that are logged, so that they do not flood the log.
 pub const LOGGED_MAX: u64 = 100;
 
 /// The kind of a check, which selects its counters in the report.
@@ -256,8 +256,8 @@ impl Poll {
         }
     }
 
-    /// Checks the group's total, which names no position. It was requested between the two channel queries, so each channel's head and
-    /// oldest entry lie between those of the two. A hidden row adds nothing.
+    /// Checks the group's total. The response does not report the channels' heads, but it was requested between the two channel queries,
+    /// so each channel's head and oldest entry lie between the values that those returned. A channel that the user has hidden adds nothing.
     fn check_total(&self, logs: &Logs, filter: Filter) -> Result<Cases, String> {
         let nothing_known = Log::default();
         let sum =
