@@ -1,4 +1,4 @@
-//! The expected contents of a store at a point of the record: every acknowledged write, and nothing that was never issued.
+//! The expected contents of a store at a point of the recorded run: every acknowledged write, and nothing that was never issued.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -28,10 +28,10 @@ use crate::shards::{self, SHARDS};
 /// The store's directory below the root. The store also creates its parents.
 pub const STORE: &str = "node/store";
 
-/// How often the store is closed and reopened during a run.
+/// The number of times that the store is closed and reopened during a run.
 const RESTARTS: u64 = 3;
 
-/// Appends in flight per shard; more would only make the commits larger.
+/// The maximum number of appends in flight per shard; more would only make the commits larger.
 const IN_FLIGHT: usize = 4;
 
 /// The memory map size: far more than a run fills.

@@ -1,4 +1,5 @@
-//! Marks that the workload writes into the record of its system calls, so that the acknowledgements before each write are known.
+//! Marks: events that the workload writes into the record of its system calls when it starts a store operation or gets its
+//! acknowledgement. They show which operations had been acknowledged before each disk write.
 
 use std::fs::File;
 use std::io::{self, Write};
