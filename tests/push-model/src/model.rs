@@ -1,8 +1,8 @@
 //! The model's schedule, after "Rounds and windows" and "Guarantees and limits" in docs/push.md.
 //!
-//! It has no queues and shares nothing between providers: each scans its position in each group's entries, and each page evaluates the
-//! rules for every member. The manual leaves open the order of work that is due together, which decides the round that probes a failed
-//! provider, so the model takes that order from the scheduler.
+//! It has no queues and shares nothing between providers: each provider has its own position in each group's entries, and the rules are
+//! evaluated anew for every member on each page of users. The manual leaves open the order of work that is due at the same time. That order
+//! decides which round probes a failed provider, so the model takes it from the real scheduler.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;

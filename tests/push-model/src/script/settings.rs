@@ -11,7 +11,7 @@ use crate::world::{Member, World, channel_number};
 
 /// A join to a small group beyond this size kicks another member.
 const SMALL_GROUP_MEMBERS: usize = 60;
-/// A user has settings for at most this many channels of a group, so that a long trace does not turn all users into followers.
+/// A user has settings for at most this many channels of a group, so that they do not accumulate for all channels in a long trace.
 const CHANNEL_SETTINGS_MAX: usize = 3;
 
 impl Script {
