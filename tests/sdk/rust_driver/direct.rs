@@ -6,7 +6,7 @@ use throng_client::{Client, InboxEvent, InboxStart, RequestError};
 
 use crate::json::{self, Arguments};
 
-/// Returns `None` for any other request.
+/// Executes a request about direct chats, blocks or the inbox. Returns `None` for any other request.
 pub async fn handle(client: &Client, request: Arguments<'_>) -> Result<Option<Value>> {
     Ok(Some(match request.text("op") {
         "open_direct" => {

@@ -79,7 +79,7 @@ pub fn report_activity(cast: &Cast) {
     }
 }
 
-/// A sign-out by the back end closes a client permanently. Kotlin, Swift and Python share the Rust SDK's session.
+/// A sign-out by the back end closes a client permanently. Only Rust and TypeScript are tested: the other SDKs wrap the Rust SDK's session.
 pub fn are_signed_out(cast: &Cast) {
     let drivers = [rust::driver(), typescript::driver()].into_iter().flatten();
     let peers: Vec<Peer> = drivers
