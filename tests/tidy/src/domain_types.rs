@@ -18,7 +18,7 @@ const SERIALIZABLE: &[&str] = &[
     "user_state",
 ];
 
-/// The only serializable modules that a domain type may import. `layers` keeps the wire formats out of the whole model.
+/// The only serializable modules that a domain type may import. The lint `layers` keeps the wire formats out of the whole model.
 const IMPORTABLE: &[&str] = &["code", "ids"];
 
 /// Domain types that are serializable, or import a module of such types.

@@ -24,7 +24,7 @@ struct Sdk {
     is_camel_case: bool,
     /// The words that may precede a method's name on its line.
     keywords: &'static [&'static str],
-    /// One of which must be among them.
+    /// At least one of these words must precede the name, unless the list is empty.
     required: &'static [&'static str],
 }
 

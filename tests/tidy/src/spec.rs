@@ -11,7 +11,7 @@ use crate::{Finding, Tree};
 const SPEC: &str = "protocol/SPEC.md";
 const SCHEMA: &str = "protocol/schema/client.fbs";
 
-/// The longest clause, in words, that can be understood in one reading.
+/// The maximum number of words in a clause, so that it can be understood in one reading.
 const CLAUSE_WORDS_MAX: usize = 50;
 
 /// Allowed prefixes of link targets: the files that ship with the specification, anchors and URLs, but no implementation's source.
