@@ -6,7 +6,8 @@ use std::process::Command;
 
 use crate::{left_out, present};
 
-/// The interpreter of a virtual environment in `place` with the packages in `requirements`. It is created on first use.
+/// The interpreter of a virtual environment in `place` with the packages in `requirements`. The environment is created on first use, and
+/// again if the requirements change. Returns `None` if Python or the packages are unavailable.
 ///
 /// # Panics
 ///
