@@ -43,7 +43,7 @@ fn seqs(page: &Page) -> Vec<u64> {
     page.entries.iter().map(|entry| entry.seq.0).collect()
 }
 
-/// The numbers of page reads and of cache fills that the core has served.
+/// The number of page reads and the number of cache fills that the core has served.
 fn reads(edge: &Edge) -> (usize, usize) {
     let [pages, stretches] =
         [&edge.core.pages, &edge.core.stretches].map(|count| count.load(Ordering::SeqCst));

@@ -132,7 +132,7 @@ async fn a_message_with_mentions_carries_the_current_group_version() {
         edge.core.last_options.lock().take().unwrap().found.as_of
     };
     assert_eq!(as_of(2).await, 1);
-    // If management is unavailable, the message is still sent, with version 0.
+    // If the group version cannot be read, the message is still sent, with version 0.
     edge.core.no_extent.store(true, Ordering::SeqCst);
     assert_eq!(as_of(3).await, 0);
 }

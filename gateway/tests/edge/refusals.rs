@@ -297,13 +297,13 @@ async fn a_refusal_is_not_confirmed_by_a_grant_requested_before_the_permission_w
 async fn a_subscription_outlives_another_request_for_it_that_fails() {
     let edge = Edge::start().await;
     edge.core.append(1, 1, "x".into());
-    // Makes the edge follow the channel.
+    // Bob's subscription makes the edge open the channel's feed.
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
     let mut client = Client::open(&edge, "ann").await;
     edge.core.hold_pages.send_replace(true);
     let by_time = Subscribe {
-        // Before the first entry, so that the edge must read a page to resolve it.
+        // A timestamp before the first entry, so that the edge must read a page to find its position.
         ts: Ts(ts_of(Seq(1)).0 - 1),
         ..frames::subscribe(client.next_request(), 1, Position::default())
     };

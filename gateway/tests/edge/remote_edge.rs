@@ -10,7 +10,7 @@ use crate::client::Client;
 use crate::stand_in::Edge;
 use crate::wan_link::{Link, ROUND_TRIP};
 
-/// The recovery time after an outage: two round trips and a second.
+/// The allowed recovery time after an outage: two round trips and a second.
 const BACK: Duration = Duration::from_millis(1_500);
 
 /// The timeout of a whole test, so that it fails if the edge never recovers.

@@ -51,7 +51,7 @@ async fn retention_announced_on_an_open_feed_evicts_entries_from_the_ring() {
     edge.core.keep_from(1, 12);
     edge.core.fill(1, 13..=13);
     client.take(1, 12, 13).await;
-    // The feed has announced the removal, so a new subscriber starts after it although the ring held those entries.
+    // The feed has announced the removal, so a new subscriber skips the removed entries although the hot ring held them.
     let mut late = Client::open(&edge, "bob").await;
     let subscribed = late.subscribe(1, Some(9)).await;
     assert_eq!(

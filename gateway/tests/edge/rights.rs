@@ -13,7 +13,7 @@ pub struct Placed {
 }
 
 impl Placed {
-    /// The entry after which the fence lies in a channel; 0 if the channel was empty then.
+    /// The seq of the entry that precedes the fence in a channel; 0 if the channel was empty when the fence was placed.
     pub fn place(&self, channel: ChannelNumber) -> Seq {
         self.places.get(&channel).copied().unwrap_or_default()
     }

@@ -173,7 +173,7 @@ async fn an_older_core_gets_separate_requests_instead_of_arrive() {
     let _other = Client::open(&edge, "ann").await;
     edge.core.rounds.hold();
     let mut client = Client::arrive(&edge, "bob", &[&["user"]]).await;
-    // Prefetched because of the intent alone.
+    // The login's prefetch hint triggers these requests; the client has not opened the channel yet.
     edge.core.rounds.next(vec!["grant", "channel"]).await;
     edge.core.rounds.release();
     client.ask_for_channel().await;

@@ -15,10 +15,10 @@ use crate::client::{Client, WAIT_MAX, token};
 use crate::stand_in::{Edge, silent_address, start_gateway};
 use crate::wan_link::Link;
 
-/// The alternative edge that notices name.
+/// The address of the alternative edge that `Service` notices offer to clients.
 const OTHER: &str = "other:7443";
 
-/// The time within which clients must be notified, so that they can move.
+/// The time within which clients must be notified of an outage, so that they can move to another edge.
 const MOVED: Duration = Duration::from_secs(5);
 
 async fn far_edge() -> (Edge, Arc<Link>) {
@@ -123,7 +123,7 @@ async fn an_edge_becomes_ready_with_core_nodes_that_have_no_list_of_erased_users
     Edge::of_an_older_core_with_dead_follower().await.ready().await;
 }
 
-/// As after a recovery, when new nodes have joined the survivor and it stops before the edge has learned of them.
+/// This happens after a disaster recovery, if the surviving node stops before the edge has learned of the newly added nodes.
 #[tokio::test]
 async fn an_edge_whose_known_core_nodes_are_gone_falls_back_to_the_configured_ones() {
     let edge = Edge::start().await;

@@ -102,7 +102,7 @@ pub struct State {
     pub non_members: Mutex<Vec<UserId>>,
     /// Refusals for the next appends, popped from the end.
     pub refuse_appends: Mutex<Vec<Refusal>>,
-    /// Appends refuse the first this many grants as `not_member`.
+    /// Appends fail with `not_member` if their grant is among the first N issued, where N is this value.
     pub grants_void_below: AtomicUsize,
     pub grants: AtomicUsize,
     pub appends: AtomicUsize,
@@ -140,13 +140,13 @@ pub struct State {
     pub cut_feeds: watch::Sender<usize>,
     /// The fence version in the last `Follow`.
     pub fences_held: watch::Sender<u64>,
-    /// The number of entries that the next feed batch omits at its start, except its last one.
+    /// The number of leading entries to drop from the next feed batch, to create a gap. The batch's last entry is always kept.
     pub skip: AtomicUsize,
     /// The channels that responses to kicks and mutes list as pending.
     pub pending: Mutex<Vec<ChannelId>>,
     group: Mutex<Group>,
     pub audiences: audience::Audiences,
-    /// Accepted signals, each for a channel or for the whole group. Each open feed lane sends them once.
+    /// Accepted signals, each for a channel or for the whole group. Each open feed lane sends those of its channels once.
     signals: Mutex<Vec<(Option<ChannelNumber>, FedSignal)>>,
     /// The oldest retained entry, by channel; 1 for channels that are not listed.
     oldest: Mutex<BTreeMap<ChannelNumber, Seq>>,
@@ -157,7 +157,7 @@ pub struct State {
     pub map: Mutex<ClusterMap>,
     /// The options of the last appended message.
     pub last_options: Mutex<Option<Box<KeptQualities>>>,
-    /// Each shard's mentions, with their ascending cursor positions.
+    /// Each shard's mentions with their log indexes, ascending.
     pub mentions: Mutex<BTreeMap<ShardId, Vec<(u64, Mention)>>>,
     /// A shard that refuses reads of mentions as if it had no leader.
     pub mentions_down: Mutex<Option<ShardId>>,
@@ -373,7 +373,7 @@ impl State {
         })
     }
 
-    /// Handles a send with an unresolved quote as a shard does: only the retry of a stored message succeeds.
+    /// Handles a send that quotes an unknown channel as a shard does: only the retry of a stored message succeeds.
     fn repeat(&self, channel: ChannelNumber, key: ClientMessageId) -> Answer {
         let logs = self.logs.lock();
         let mut log = logs.get(&channel).into_iter().flatten();
@@ -532,7 +532,7 @@ impl State {
         *users.entry(user.clone()).or_insert(next)
     }
 
-    /// Checks a grant as a shard does: staleness first, and then the mute if the request `sends`.
+    /// Refuses a grant that predates a fence of its user and, if the request `sends`, the grant of a muted user.
     fn check_grant(&self, grant: &Grant, sends: bool) -> Result<(), Refusal> {
         let claims = grant.read().unwrap();
         let group = self.group.lock();
@@ -547,12 +547,12 @@ impl State {
         Ok(())
     }
 
-    /// Looks up a channel by name; `None` if it was deleted.
+    /// Looks up a channel's number by name; `None` if the name is not a number or the channel was deleted.
     fn number(&self, channel: &ChannelId) -> Option<ChannelNumber> {
         number(channel).filter(|number| !self.group.lock().deleted.contains(number))
     }
 
-    /// Those of `channels` that exist and that the user can access.
+    /// Those of `channels` that are not deleted and that the user can access.
     fn accessible(
         &self,
         of: (&AppId, &GroupId),
@@ -576,7 +576,7 @@ impl State {
         self.group.lock().private.contains_key(&channel)
     }
 
-    /// Makes a channel private with this access list, and places a channel-wide fence at the head.
+    /// Makes a channel private with this access list, and places a fence for all members at the head of the log.
     pub fn close(&self, channel: u64, users: &[&str]) -> u64 {
         let users = users
             .iter()
@@ -649,7 +649,7 @@ impl State {
         })
     }
 
-    /// Fences a user at the heads, as if through another edge. A kind that ends reading also ends the membership.
+    /// Places a user's fence at the head of every channel, as if through another edge. `Kick` and `Left` also end the membership.
     pub fn fence(&self, user: &UserId, kind: FenceKind) -> u64 {
         if kind.ends_reading() {
             self.non_members.lock().push(user.clone());
@@ -681,7 +681,7 @@ impl State {
         version
     }
 
-    /// Mutes a user with a fence, or for 0 unmutes without one.
+    /// Mutes a user and places a fence. An `until_ms` of 0 unmutes, without a fence.
     pub fn mute(&self, user: &UserId, until_ms: u64) -> u64 {
         let number = self.number_of(user);
         self.group.lock().muted.insert(number, until_ms);
@@ -1132,7 +1132,7 @@ pub fn channel(number: u64) -> ChannelId {
     ChannelId::new(&number.to_string()).unwrap()
 }
 
-/// Whether a message quotes another channel that the edge could not resolve to a number.
+/// Whether a message quotes another channel whose number the edge could not look up.
 fn quotes_nothing(qualities: Option<&Qualities>) -> bool {
     let quote = qualities.and_then(|qualities| qualities.quote.as_ref());
     quote.is_some_and(|quote| quote.channel.is_some() && quote.number == ChannelNumber(0))

@@ -26,7 +26,7 @@ pub struct Link {
     packets: AtomicUsize,
 }
 
-/// The address of one side's peer, updated from each packet that it sends.
+/// The address of the edge or the core node, updated from each packet that it sends.
 type SharedAddr = Arc<Mutex<SocketAddr>>;
 
 impl Link {

@@ -473,7 +473,7 @@ impl State {
         }
     }
 
-    /// Checks that a channel exists and, given a grant, that its user is on the access list of a private one.
+    /// Refuses a deleted channel and, given a grant, a private channel whose access list lacks the grant's user.
     pub(super) fn check_access(&self, channel: ChannelNumber, grant: Option<&Grant>) -> Result<(), Refusal> {
         let group = self.group.lock();
         if group.deleted.contains(&channel) {

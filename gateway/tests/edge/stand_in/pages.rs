@@ -89,7 +89,7 @@ impl State {
         Ok(Reply::Stretch(Stretch { page, blocks }))
     }
 
-    /// Recalls a message, appends the change and wakes the feeds.
+    /// Recalls a message: turns it into a hole, appends the `Recall` entry and wakes the feeds.
     pub fn recall(&self, channel: u64, target: u64) {
         let (number, mut logs) = (ChannelNumber(channel), self.logs.lock());
         let log = logs.get_mut(&number).unwrap();
