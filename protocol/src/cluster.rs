@@ -209,7 +209,7 @@ pub struct Entry {
     pub sender: UserId,
     /// The sender's idempotency key.
     pub client_message_id: ClientMessageId,
-    /// The opaque payload. For a change: its target's current body.
+    /// The opaque payload. For an edit: its target's current body. Empty for other changes.
     pub body: Bytes,
     /// For a change: the seq of the message that it changes. 0 for a message.
     pub target: Seq,
@@ -301,19 +301,19 @@ pub struct AppendChange {
     pub change: KeptChange,
 }
 
-/// The most groups in one page; the same as for members.
+/// The maximum number of groups in one page; the same as for members.
 pub const GROUPS_PAGE_MAX: u32 = 500;
 
-/// The most members in one request or page: about 40 KiB with 64-byte names, which is a small part of a frame.
+/// The maximum number of members in one request or page: about 40 KiB with 64-byte names, which is a small part of a frame.
 pub const MEMBERS_PAGE_MAX: u32 = 500;
 
-/// Most users in one [`GroupRequest::Departed`]: at most 100 KB, and a few milliseconds of reads.
+/// The maximum number of users in one [`GroupRequest::Departed`]: at most 100 KB, and a few milliseconds of reads.
 pub const DEPARTED_CHECK_MAX: usize = 5_000;
 
-/// The most roles per group, not counting the implicit role of everyone. This is Discord's limit.
+/// The maximum number of roles per group, not counting the implicit role of everyone. This is Discord's limit.
 pub const ROLES_MAX: usize = 250;
 
-/// The most channels in one page; the same as for members.
+/// The maximum number of channels in one page; the same as for members.
 pub const CHANNELS_PAGE_MAX: u32 = 500;
 
 /// A group's state on its management shard.
@@ -387,7 +387,7 @@ pub struct Page {
     pub entries: Vec<Entry>,
     /// The last seq of the log when the page was read.
     pub head: Seq,
-    /// The group version up to which the shard had the group's fences when the page was read. A feed that has delivered fewer is lagging.
+    /// The group version up to which the shard had the group's fences when the page was read. A feed below this version is lagging.
     pub fenced: u64,
     /// If requested, the fences located within the page, ascending. That range runs from `prev` to just before the last entry, or to the
     /// end of the log if the last entry is the head, so consecutive pages report each fence once.

@@ -146,7 +146,7 @@ impl ChannelList {
             if !changed.capped && is_stale(&changed.group) {
                 changed.level = details.level;
             }
-            // Not from a row request: the version determines how the client holds a group.
+            // `apply_rows` does not set these: whether the client holds a group as capped must match its list version.
             (details.capped, details.peer) = (changed.capped, changed.peer.take());
             self.apply_group(changed, details);
         }

@@ -15,7 +15,7 @@ use crate::model::ids::{ChannelId, ChannelNumber, Epoch, Seq};
 use crate::model::limits::PAGE_ENTRIES_MAX;
 use crate::util::vec_map::VecMap;
 
-/// The hole numbers of messages that the reader may not see. Such a hole carries no version.
+/// The [`Entry::hole`] values of messages that the reader has no permission to see. Such an entry carries no version.
 const WITHHELD: [u8; 2] = [4, 5];
 
 /// A batch of quoted messages to fetch from one channel.

@@ -317,7 +317,7 @@ impl Timeline {
     }
 }
 
-/// Whether `entry` should replace the cached copy: it has a higher version, or the same one with the missing extensions.
+/// Whether `entry` should replace the cached copy: it has a higher version, or the same version and the extensions that the copy lacks.
 fn replaces(held: &Entry, entry: &Entry) -> bool {
     let completes = held.keys_elsewhere && !entry.keys_elsewhere;
     held.version < entry.version || (completes && held.version == entry.version)

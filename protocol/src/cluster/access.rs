@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 use super::{ListedChannel, MemberInfo};
 use crate::model::ids::{ChannelId, RoleId, UserGroupId, UserNumber};
 
-/// The most roles and user groups on a channel's access list, which its shard scans for every message.
+/// The maximum number of roles and user groups on a channel's access list, which its shard scans for every message.
 pub const BADGES_MAX: usize = 100;
 
-/// The most user groups per group, so that one page lists them all.
+/// The maximum number of user groups per group, so that one page lists them all.
 pub const USER_GROUPS_MAX: usize = 500;
 
-/// The most user groups per member, because a grant carries all of them.
+/// The maximum number of user groups per member, because a grant carries all of them.
 pub const MEMBER_USER_GROUPS_MAX: usize = 50;
 
 /// A back end's linearizable query of access lists and user groups.

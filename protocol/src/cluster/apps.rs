@@ -6,7 +6,7 @@ use super::AppKey;
 use crate::cluster::encoding::{self, As};
 use crate::model::ids::AppId;
 
-/// Most apps in one request or reply. With the largest keys, a reply has about 300 kB.
+/// The maximum number of apps in one request or reply. With the largest keys, a reply has about 300 kB.
 pub const APPS_PAGE_MAX: usize = 16;
 
 /// A request about apps, for the leader of the meta shard.

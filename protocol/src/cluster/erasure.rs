@@ -64,7 +64,7 @@ pub enum ErasureReply {
     Status(ErasureStatus),
     /// Reply to `Notices`.
     Notices(ErasureNotices),
-    /// Reply to `Step`: the cursor of the next step, or `None` if the shard has completed the task.
+    /// Reply to `Step`: the cursor of the next step, or `None` if the shard has completed the task. `LogReleased` also gets `None`.
     Step(Option<Bytes>),
 }
 

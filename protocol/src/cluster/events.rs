@@ -14,7 +14,7 @@ pub use webhook::{
     webhook_shard,
 };
 
-/// The most events in one page.
+/// The maximum number of events in one page.
 pub const EVENTS_PAGE_MAX: u32 = 500;
 
 macro_rules! event_types {

@@ -33,7 +33,7 @@ pub struct FenceTable {
     pub last: u64,
     /// The last fence of each user who was kicked or has left, ascending by version.
     pub fenced: Vec<Fenced>,
-    /// The oldest retained seq when the table was built. The positions of earlier fences are clamped to the seq before it.
+    /// The oldest retained seq when the table was built. A fence among the removed entries is reported as lying just before this seq.
     pub oldest: Seq,
     /// Whether the channel is private, in which case its shard decides who has access.
     pub private: bool,

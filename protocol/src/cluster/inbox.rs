@@ -26,7 +26,7 @@ pub const BATCH_REFERENCES_MAX: usize = 2_000;
 /// Bytes of entries that accompany a batch. Clients fetch further entries with `Sync`.
 pub const BATCH_ENTRY_BYTES_MAX: usize = 1024 * 1024;
 
-/// Most records in an [`InboxPage`].
+/// The maximum number of records in an [`InboxPage`].
 pub const INBOX_PAGE_MAX: usize = 200;
 
 /// Time after which the record of a removed channel may be purged.

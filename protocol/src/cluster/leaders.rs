@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::ids::{NodeId, Region, ShardId};
 
-/// The most that the clocks of leaders differ, in milliseconds: a node that is half a second ahead of the majority, or five seconds
-/// behind, leads nothing. A time that is further ahead comes from a wrong clock.
+/// The maximum difference between the clocks of leaders, in milliseconds: a node that is half a second ahead of the majority, or five
+/// seconds behind, leads no shard. A time that is further ahead comes from a wrong clock.
 pub const LEADERS_APART_MS: u64 = 10_000;
 
 /// A core node's view of shard leadership: the reply to [`NodeRequest::Leaders`](super::NodeRequest::Leaders).

@@ -12,7 +12,7 @@ use crate::frames::listing::{LastMessage, NewsItem, NewsRow};
 use crate::model::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, UserNumber};
 use crate::model::limits::NEWS_ITEMS_MAX;
 
-/// Most entries of one channel in an update: as many as a shard stores in a second.
+/// The maximum number of entries of one channel in an update: as many as a shard stores in a second.
 pub const UPDATE_ENTRIES_MAX: usize = 16_384;
 
 /// The changes to one group on one message shard, between two log indexes.

@@ -9,7 +9,7 @@ use super::{Grant, GroupKind};
 use crate::cluster::encoding::Since;
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, ShardId, UserId};
 
-/// The number of channels after which a reply with a user's groups starts no further group.
+/// A reply with a user's groups takes no further group once it holds this many channels.
 pub const MEMBERSHIP_CHANNELS_MAX: usize = 10_000;
 
 /// Bytes of titles after which a reply begins no further group. The last one may add 2.5 MB, which still fits a cluster frame.
@@ -18,7 +18,7 @@ pub const MEMBERSHIP_TITLE_BYTES_MAX: usize = 1024 * 1024;
 /// The channels of a row request, by group.
 pub type NamedChannels = BTreeMap<GroupId, BTreeSet<ChannelId>>;
 
-/// Most groups in [`Selection::Named`]: those of one inbox page.
+/// The maximum number of groups in [`Selection::Named`]: those of one inbox page.
 pub const SELECTED_GROUPS_MAX: usize = super::inbox::INBOX_PAGE_MAX;
 
 /// The groups that a read of memberships selects. Each kind has its own index, so the other kinds cost nothing.

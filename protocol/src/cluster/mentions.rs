@@ -103,7 +103,7 @@ impl Cursor {
         let mut sources: BTreeMap<ShardId, Source> = shards.iter().map(source).collect();
         if newer {
             for source in sources.values_mut() {
-                // Keep a range that its shard has never responded for: it may hold new mentions.
+                // Keep a range for which the shard has never responded: it may hold new mentions.
                 source.left = source.left.filter(|left| left.before == END);
             }
         }

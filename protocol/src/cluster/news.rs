@@ -10,12 +10,12 @@ use crate::model::ids::{Badge, ChannelNumber, GroupId, Seq, UserNumber};
 /// The update of one group for edges of wire 10, and from shards below level 3. Others use [`GroupUpdate`](super::GroupUpdate).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupNews {
-    /// The group's [mark](super::group_mark).
+    /// The hash that identifies the group; see [`group_mark`](super::group_mark).
     pub mark: u64,
     pub group: GroupId,
     /// The public channels that have updates, ascending by the bytes of their names.
     pub rows: Vec<NewsRow>,
-    /// The [marks](Whom::mark) of the members who must sync their lists, because `rows` does not convey a change that affects them.
+    /// The [hashes](Whom::mark) of the members who must sync their lists, because `rows` does not convey a change that affects them.
     pub ask: Vec<u64>,
     /// Whether all members must sync their lists.
     pub all_ask: bool,
@@ -67,7 +67,7 @@ impl Whom<'_> {
         messages.iter().map(|seq| base.wrapping_add(seq.0)).collect()
     }
 
-    /// A 64-bit hash that is the same on every node. A collision only causes an unnecessary list sync.
+    /// The mark of these users: a 64-bit hash that is the same on every node. A collision only causes an unnecessary list sync.
     pub fn mark(self) -> u64 {
         let mut hash = Sha256::new();
         match self {

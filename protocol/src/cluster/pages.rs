@@ -8,14 +8,15 @@ use crate::model::block::Block;
 use crate::model::ids::{ChannelNumber, Epoch, Seq, Ts};
 use crate::model::limits::BLOCK_ENTRIES;
 
-/// The most readers in one revalidation request; their grants take about 50 KiB.
+/// The maximum number of readers in one revalidation request; their grants take about 50 KiB.
 pub const PAGE_READERS_MAX: usize = 256;
 
-/// The most bytes of entries in one [`Stretch`]: small enough for one disk cache entry and for a quick intercontinental transfer.
+/// The maximum number of bytes of entries in one [`Stretch`]: small enough for one disk cache entry and for a quick intercontinental
+/// transfer.
 pub const STRETCH_BYTES_MAX: usize = 1024 * 1024;
 
-/// The most extra blocks in one query. A page spans two blocks, each entry of which may change a message in another block; twice that
-/// allows for the edge's uncertainty about which two.
+/// The maximum number of extra blocks in one query. A page spans two blocks, each entry of which may change a message in another block.
+/// The limit is twice that number, because the edge does not know exactly which two blocks the page spans.
 pub const PAGE_BLOCKS_MAX: usize = 4 * BLOCK_ENTRIES as usize;
 
 /// The revalidation query for one history page.

@@ -25,7 +25,7 @@ pub const META_SHARD: ShardId = ShardId(0);
 /// The version of a cluster's first map.
 pub const FIRST_MAP: u64 = 1;
 
-/// The most shards per plane in a new cluster, which is the spacing of the planes' id ranges.
+/// The maximum number of shards per plane in a new cluster. The planes' ranges of shard ids start this far apart.
 pub const SHARDS_PER_PLANE_MAX: u32 = 100;
 
 /// A kind of shard. The planes fail independently.

@@ -32,7 +32,7 @@ pub const SIGN_OUTS_SINCE: u16 = 11;
 /// The first version of the cluster wire with [`PresenceEvent::Rows`].
 pub const ROW_CHANGES_SINCE: u16 = 11;
 
-/// The longest address: a maximal host name and a port.
+/// The maximum length of an address: the longest host name and a port.
 pub const ADDRESS_BYTES_MAX: usize = 261;
 
 /// An edge's configured location.
@@ -71,10 +71,11 @@ pub struct RowChange {
     pub read: Option<ReadUpTo>,
 }
 
-/// The most [`DeviceRead`]s queued for a lane, at about 100 bytes each. Dropped ones reach devices once stored, a second later.
+/// The maximum number of [`DeviceRead`]s queued for a lane, at about 100 bytes each. Further ones are dropped, and devices learn of them
+/// when the position is stored, a second later.
 pub const DEVICE_READS_MAX: usize = 10_000;
 
-/// Most [`DeviceRead`]s or [`RowChange`]s in one frame of a lane.
+/// The maximum number of [`DeviceRead`]s or [`RowChange`]s in one frame of a lane.
 pub const DEVICE_READS_PER_FRAME: usize = 500;
 
 /// A queue of read positions to forward, which keeps only the latest for each user and channel.
@@ -121,12 +122,12 @@ pub enum PresenceRequest {
     },
     /// These users no longer have a session on this edge.
     Offline { users: Vec<UserNumber> },
-    /// The edge's location. Only to nodes that speak [`EDGE_PLACE_SINCE`].
+    /// The edge's location. Sent only from wire version [`EDGE_PLACE_SINCE`] on.
     At(EdgePlace),
-    /// Read positions reported here, for the users' devices on other edges. Only to nodes that speak [`EDGE_PLACE_SINCE`].
+    /// Read positions reported here, for the users' devices on other edges. Sent only from wire version [`EDGE_PLACE_SINCE`] on.
     Read(Vec<DeviceRead>),
     /// Online users who now have an active session here, and users who have none any more. A user is idle until reported, and
-    /// again after `Offline`. Only to nodes that speak [`SIGN_OUTS_SINCE`].
+    /// again after `Offline`. Sent only from wire version [`SIGN_OUTS_SINCE`] on.
     Activity {
         /// The users who have become active.
         active: Vec<UserNumber>,
@@ -148,7 +149,7 @@ pub enum PresenceEvent {
         group: GroupId,
         /// Its recipients on this edge.
         users: Vec<UserNumber>,
-        /// The recipient list in its content is empty.
+        /// The signal. Its own recipient list is empty, because `users` replaces it.
         signal: Box<FedSignal>,
     },
     /// The channel lists of these users have changed. Only to edges that have sent [`PresenceRequest::At`].
@@ -156,12 +157,12 @@ pub enum PresenceEvent {
     /// Read positions reported at other edges. Only to edges that have sent [`PresenceRequest::At`].
     Read(Vec<DeviceRead>),
     /// Online users who were signed out, with the time up to which their tokens are revoked, in Unix milliseconds. Sent at the
-    /// sign-out and after each `Online` of such a user. Only to edges that speak [`SIGN_OUTS_SINCE`].
+    /// sign-out and after each `Online` of such a user, from wire version [`SIGN_OUTS_SINCE`] on.
     SignedOut(Vec<(UserNumber, u64)>),
-    /// Changed rows in the lists of online users. Edges that do not speak [`ROW_CHANGES_SINCE`] get `Listed` instead.
+    /// Changed rows in the lists of online users. Edges below wire version [`ROW_CHANGES_SINCE`] get `Listed` instead.
     Rows(Vec<RowChange>),
-    /// Changes of online users' inboxes, in commit order. Hints follow each `Online`, and replace changes that were dropped. Only to
-    /// edges that speak [`INBOX_SINCE`](super::inbox::INBOX_SINCE).
+    /// Changes of online users' inboxes, in commit order. Hints follow each `Online`, and replace changes that were dropped. Sent only from
+    /// wire version [`INBOX_SINCE`](super::inbox::INBOX_SINCE) on.
     Inbox(Box<super::inbox::InboxUpdate>),
 }
 

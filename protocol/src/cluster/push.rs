@@ -208,7 +208,7 @@ impl From<PushReply> for super::Reply {
     }
 }
 
-/// The most channels in one page of a poll.
+/// The maximum number of channels in one page of a poll.
 pub const POLL_CHANNELS_MAX: usize = 1_000;
 
 /// The new entries of one channel.

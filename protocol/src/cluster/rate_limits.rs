@@ -5,19 +5,19 @@ use serde::{Deserialize, Serialize};
 use crate::model::ids::{AppId, ChannelId, GroupId};
 use crate::model::rate_limit::{Kind, Limit, Rule, Scope, Subject, Target};
 
-/// Most rules of one app. Every core node keeps them in memory, at about 100 bytes each.
+/// The maximum number of rules of one app. Every core node keeps them in memory, at about 100 bytes each.
 pub const RULES_PER_APP_MAX: usize = 100_000;
 
-/// Most rules of one app whose kind edges enforce, because one reply carries them all.
+/// The maximum number of rules of one app whose kind edges enforce, because one reply carries them all.
 pub const EDGE_RULES_PER_APP_MAX: usize = 2_000;
 
-/// Most rules in a page, and most changes in a request.
+/// The maximum number of rules in a page, and of changes in a request.
 pub const RULES_PAGE_MAX: usize = 1_000;
 
-/// Most rows of each ranking in a reply to [`LimitsRequest::Top`].
+/// The maximum number of rows of each ranking in a reply to [`LimitsRequest::Top`].
 pub const TOP_ROWS_MAX: usize = 100;
 
-/// Most rows in a [`LimitsRequest::Report`].
+/// The maximum number of rows in a [`LimitsRequest::Report`].
 pub const EDGE_USAGE_ROWS_MAX: usize = 100;
 
 /// A request about rate limits. The leader of the meta shard answers all but [`Top`](Self::Top).

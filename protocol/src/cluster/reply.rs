@@ -30,8 +30,8 @@ pub enum Refusal {
         /// A human-readable description.
         text: String,
     },
-    /// The grant predates a fence that affects its user. Clients never see this: the edge fetches a fresh grant once, and reports the
-    /// resulting outcome.
+    /// The grant is outdated, for example because it has expired or predates a fence that affects its user. Clients never see this: the
+    /// edge fetches a fresh grant once, and reports the resulting outcome.
     GrantStale,
     /// The channel is private, and its access list does not admit the grant. Clients never see this: to them the channel does not exist.
     NoAccess,
@@ -49,7 +49,7 @@ pub enum Reply {
     Map(#[serde(with = "encoding::ClusterMap")] ClusterMap),
     /// Reply to `App`; `None` for an unknown app.
     App(#[serde(with = "As::<Option<Vec<encoding::AppKey>>>")] Option<Vec<AppKey>>),
-    /// To requests that return no data.
+    /// Reply to requests that return no data.
     Done,
     /// Reply to `Number`.
     User(UserNumber),
@@ -84,7 +84,7 @@ pub enum Reply {
     Leased { start: u64, end: u64 },
     /// Reply to `Clock`: Unix milliseconds.
     Clock(u64),
-    /// To a [`FenceRequest`](super::FenceRequest) other than `Remove`.
+    /// Reply to a [`FenceRequest`](super::FenceRequest) other than `Remove`.
     Fenced {
         /// The group version that the change created.
         version: u64,
@@ -164,7 +164,7 @@ pub enum Reply {
         /// Whether another page follows.
         more: bool,
     },
-    /// Reply to `MembersAmong`.
+    /// Reply to `MembersAmong` and `VisibleMembers`.
     MembersAmong {
         /// The group version.
         version: u64,
@@ -198,7 +198,7 @@ pub enum Reply {
     News {
         /// The log index through which changes are reported.
         index: u64,
-        /// The [marks](super::group_mark) of the changed groups; `None` if any group may have changed.
+        /// The [hashes](super::group_mark) of the changed groups; `None` if any group may have changed.
         groups: Option<Vec<u64>>,
     },
     /// Reply to `Draft`; empty if there is no draft.
@@ -241,7 +241,7 @@ pub enum Reply {
     Devices(super::DeviceReply),
     /// Reply to `Push`.
     Push(Box<super::push::PushReply>),
-    /// Reply to `Departed`, in its order: the users who are not members, or have rejoined since their grant. All if the group is gone.
+    /// Reply to `Departed`, in request order: the users who are not members or have rejoined since their grant; all if the group is gone.
     Departed(Vec<UserNumber>),
     /// Reply to `GroupChanges`.
     GroupChanges {
@@ -267,9 +267,9 @@ pub enum Reply {
     },
     /// Reply to `Presence`: whether each user is online. The state of a user who is left out is unknown.
     Presence(Vec<(UserNumber, bool)>),
-    /// Reply to `Typing`, in its order: the verdict on each typist.
+    /// Reply to `Typing`: whether each typist was accepted, in the order of the request.
     Typing(Vec<Result<(), Refusal>>),
-    /// Reply to `Numbers`, in its order.
+    /// Reply to `Numbers`, in the order of the request.
     Users(Vec<UserNumber>),
     /// Reply to `DeliverBatch`.
     Delivered {

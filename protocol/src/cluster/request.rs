@@ -112,7 +112,7 @@ pub enum GroupRequest {
     /// Creates a channel. Idempotent: if a member repeats it, the reply has the existing channel.
     CreateChannel {
         channel: ChannelId,
-        /// The requesting member; `None` for the app's back end, which edges may not send.
+        /// The requesting member; `None` for the app's back end. `None` is not accepted from edges.
         by: Option<UserNumber>,
         /// Whether a new channel is private, with an empty access list. Edges may not set this.
         private: bool,
@@ -238,7 +238,7 @@ pub enum FenceRequest {
     Kick {
         user: UserId,
         number: UserNumber,
-        /// The requesting member; `None` for the app's back end, which edges may not send.
+        /// The requesting member; `None` for the app's back end. `None` is not accepted from edges.
         by: Option<UserNumber>,
         /// Restricts the kick to the membership that began at this group version; `None` for the current one.
         since: Option<u64>,
@@ -249,7 +249,7 @@ pub enum FenceRequest {
         number: UserNumber,
         /// The end of the mute in Unix milliseconds; 0 unmutes.
         until_ms: u64,
-        /// The requesting member; `None` for the app's back end, which edges may not send.
+        /// The requesting member; `None` for the app's back end. `None` is not accepted from edges.
         by: Option<UserNumber>,
     },
     /// Makes a channel read-only for members, or writable again. Not from edges.
@@ -355,7 +355,7 @@ pub enum ChannelRequest {
         target: Position,
         /// The page starts after this key; empty for the first page.
         after: String,
-        /// The reader's grant; `None` for the app's back end, which edges may not send.
+        /// The reader's grant; `None` for the app's back end. `None` is not accepted from edges.
         grant: Option<Grant>,
     },
     /// Looks up the entry that a member has stored under an idempotency key. Answered with `Changed`.
@@ -370,7 +370,7 @@ pub enum ChannelRequest {
         epoch: Epoch,
         /// Ascending; at most `PAGE_ENTRIES_MAX`.
         seqs: Vec<Seq>,
-        /// The reader's grant; `None` for the app's back end, which edges may not send.
+        /// The reader's grant; `None` for the app's back end. `None` is not accepted from edges.
         grant: Option<Grant>,
     },
     /// The blocks of a range that have changed after `since`. Answered with `Versions`.
@@ -422,8 +422,8 @@ pub enum ShardRequest {
     Change(AppendChange),
     /// Forwards a signal to online users. Answered with `Done`.
     Signal(Signal),
-    /// A user's mentions on one shard, confirmed by a quorum. Message shards store wide mentions and those in private channels; session
-    /// shards store mentions by name.
+    /// A user's mentions on one shard, confirmed by a quorum. Session shards normally store mentions by name. Message shards store the
+    /// others, such as those in private channels and in messages that mention everyone, a role or a user group.
     Mentions {
         /// The exclusive lower bound of the records' log indexes.
         after: u64,
@@ -517,9 +517,9 @@ pub enum ShardRequest {
         app: AppId,
         /// The page starts after this name.
         after: Option<UserId>,
-        /// The most users.
+        /// The maximum number of users.
         limit: u32,
-        /// Only the user with this number. The shard then ignores `limit`, and reads a long stretch.
+        /// Only the user with this number. The shard then ignores `limit`, and scans a long range.
         number: Option<UserNumber>,
     },
 }
@@ -539,8 +539,8 @@ pub enum UserRequest {
     Number { app: AppId, user: UserId },
     /// Looks up a user's number without issuing one. Linearizable.
     KnownNumber { app: AppId, user: UserId },
-    /// Hides messages of a channel for one user, on the user's session shard. The sender has verified that the user may read the channel
-    /// and that the messages exist. Idempotent.
+    /// Hides messages of a channel for one user, on the user's session shard. The calling node has verified that the user can read the
+    /// channel and that the messages exist. Idempotent.
     Hide {
         /// The grant of the user who hides them.
         grant: Grant,

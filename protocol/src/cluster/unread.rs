@@ -15,14 +15,14 @@ use crate::model::ids::{
 };
 use crate::model::limits::LIST_ROWS_MAX;
 
-/// The most read positions in one command: an edge's batch of one second, at about 100 bytes each.
+/// The maximum number of read positions in one command: an edge's batch of one second, at about 100 bytes each.
 pub const READS_MAX: usize = 1_000;
 
-/// The most hidden messages that one reply subtracts from unread counts, over all its channels. Each costs a lookup.
+/// The maximum number of hidden messages that one reply subtracts from unread counts, over all its channels. Each costs a lookup.
 pub const HIDDEN_UNREAD_MAX: usize = 1_000;
 
-/// The most channels in one request to a shard: a whole channel list. Each count reads about ten records, and the node yields to other work
-/// in between.
+/// The maximum number of channels in one request to a shard: a whole channel list. Each count reads about ten records, and the node yields
+/// to other work in between.
 pub const UNREAD_CHANNELS_MAX: usize = LIST_ROWS_MAX;
 
 /// A user's report of a read position.
@@ -103,7 +103,7 @@ pub struct UnreadAsk {
     pub channel: ChannelNumber,
     /// The user's read position, if any.
     pub position: Option<Position>,
-    /// Whether the user has ever marked the channel as unread. If so, messages from before the upgrade to cluster version 2 may count.
+    /// Whether the user has ever marked the channel as unread. If so, messages from before cluster version 2 can count as unread too.
     pub again: bool,
     /// The message shard's log index up to which the user has marked everything as read; 0 for none.
     pub all: u64,

@@ -46,7 +46,7 @@ pub enum UpgradeReply {
     Node(NodeVersions),
     /// Reply to `Hold`.
     Held,
-    /// Reply to `Survey` and `Finish`.
+    /// Reply to `Survey`, `Finish` and `FinishWithout`.
     Cluster(ClusterVersions),
 }
 

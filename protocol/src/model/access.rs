@@ -2,7 +2,7 @@
 
 use crate::model::ids::{ChannelId, ChannelNumber, RoleId, UserGroupId, UserId, UserNumber};
 
-/// An idempotent change of a group that affects access to its channels.
+/// An idempotent administrative change of a group: to its access lists, user groups, channels or settings, or its deletion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccessChange {
     /// Sets whether a channel is private, and replaces the roles and user groups on its access list.
@@ -20,7 +20,7 @@ pub enum AccessChange {
     LetIn {
         /// The channel's name.
         channel: ChannelId,
-        /// The members to add; at most one page.
+        /// The members to add; at most `MEMBERS_PAGE_MAX`.
         members: Vec<(UserId, UserNumber)>,
     },
     /// Removes a user from a channel's access list.
@@ -46,7 +46,7 @@ pub enum AccessChange {
     Fill {
         /// The user group's name.
         user_group: UserGroupId,
-        /// The members to add; at most one page.
+        /// The members to add; at most `MEMBERS_PAGE_MAX`.
         members: Vec<(UserId, UserNumber)>,
     },
     /// Removes a member from a user group.

@@ -2,7 +2,7 @@
 
 use crate::model::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId};
 
-/// A resolved channel: its full name, numeric id and shard.
+/// A channel's full name, with its numeric id and shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChannelInfo {
     /// The app that owns the channel.

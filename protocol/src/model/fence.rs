@@ -2,7 +2,7 @@
 
 use crate::model::ids::{ChannelNumber, UserNumber};
 
-/// Most pending channels that the response to a kick or mute names: enough for a person to read, and bounded.
+/// The maximum number of pending channels that the response to a kick or mute names: enough for a person to read.
 pub const PENDING_CHANNELS_MAX: usize = 100;
 
 /// The kind of revocation that a fence stands for.

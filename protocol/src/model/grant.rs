@@ -3,7 +3,7 @@
 use super::{GroupLimits, MemberBadge, Permissions};
 use crate::model::ids::{AppId, GroupId, GroupRef, RoleId, UserGroupId, UserId, UserNumber};
 
-/// Most roles of a member: a grant is made from all of them.
+/// The maximum number of roles per member, because a grant carries all of them.
 pub const MEMBER_ROLES_MAX: usize = 32;
 
 /// The content of a grant: a member's rights in a group as of the group version `version`.

@@ -7,7 +7,7 @@ use crate::model::limits::{
     BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX, TARGETS_MAX,
 };
 
-/// The most channels per group: far above Discord's 500, and few enough to list in one scan.
+/// The maximum number of channels per group: far above Discord's 500, and few enough to list in one scan.
 pub const CHANNELS_PER_GROUP_MAX: u32 = 10_000;
 
 /// A group's own limits. An unset one falls back to the cluster's configuration, and then to the protocol's maximum.
@@ -15,15 +15,15 @@ pub const CHANNELS_PER_GROUP_MAX: u32 = 10_000;
 pub struct GroupLimits {
     /// The largest message body, up to [`BODY_BYTES_MAX`].
     pub body_bytes: Option<u32>,
-    /// The most extension keys per message, up to [`EXPANSION_KEYS_MAX`].
+    /// The maximum number of extension keys per message, up to [`EXPANSION_KEYS_MAX`].
     pub expansion_keys: Option<u32>,
     /// The largest extension value, up to [`EXPANSION_VALUE_BYTES_MAX`].
     pub expansion_value_bytes: Option<u32>,
-    /// The most recipients of a targeted message, up to [`TARGETS_MAX`].
+    /// The maximum number of recipients of a targeted message, up to [`TARGETS_MAX`].
     pub targets: Option<u32>,
-    /// The most roles, user groups and users that a message mentions in total, up to [`MENTIONS_MAX`].
+    /// The maximum number of roles, user groups and users that a message mentions in total, up to [`MENTIONS_MAX`].
     pub mentions: Option<u32>,
-    /// The most channels in the group, up to [`CHANNELS_PER_GROUP_MAX`].
+    /// The maximum number of channels in the group, up to [`CHANNELS_PER_GROUP_MAX`].
     pub channels: Option<u32>,
 }
 
@@ -117,7 +117,7 @@ impl GroupLimits {
         self.or(&Self::of(MAXIMUMS.map(Some)))
     }
 
-    /// Whether changing to `after` may lower an effective limit. Unsetting one counts, since the cluster's default may be lower.
+    /// Whether changing to `after` could lower an effective limit. Unsetting a limit counts, since the cluster's default may be lower.
     pub fn shrink_to(&self, after: &Self) -> bool {
         let shrinks = |((before, after), most): ((Option<u32>, Option<u32>), u32)| match (before, after) {
             (Some(before), Some(after)) => after < before,
@@ -132,12 +132,12 @@ impl GroupLimits {
             .any(shrinks)
     }
 
-    /// The most extension keys per message; the protocol's maximum if unset.
+    /// The maximum number of extension keys per message; the protocol's maximum if unset.
     pub fn expansion_keys(&self) -> usize {
         within(self.expansion_keys, EXPANSION_KEYS_MAX)
     }
 
-    /// The most channels in the group; the protocol's maximum if unset.
+    /// The maximum number of channels in the group; the protocol's maximum if unset.
     pub fn channels(&self) -> u32 {
         self.channels.unwrap_or(CHANNELS_PER_GROUP_MAX)
     }

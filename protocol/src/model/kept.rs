@@ -1,16 +1,16 @@
-//! The nodes' internal form of a message: the sender's input plus the data that nodes resolve for it.
+//! The nodes' internal form of a message: the sender's input plus the data that nodes resolve (look up) for it, such as shards.
 
 use super::{Change, Mentions, Qualities, QualityError, Quote};
 use crate::model::ids::{ShardId, UserNumber};
 
-/// The data that nodes resolve for a message's mentions.
+/// The data that nodes look up for a message's mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Found {
     /// A group version from before the message was stored; users who joined after it are not mentioned. The node that forwards the message
-    /// sets it.
+    /// sets it, and the message shard raises it if it knows a later one.
     pub as_of: u64,
-    /// The session shard of each mentioned user, in the same order; empty if the mention is not sent to the users' inboxes. The node that
-    /// stores the message sets it.
+    /// The session shard of each mentioned user, in the order of the mentioned users. Empty if the message shard keeps the mention record
+    /// instead of sending it to those shards. The node that stores the message sets it.
     pub inboxes: Vec<ShardId>,
     /// The Raft log index that keys the mention record on the message shard, if `inboxes` is empty.
     pub place: u64,
@@ -53,7 +53,7 @@ pub struct KeptQualities {
     /// The data resolved for the mentions.
     pub found: Found,
     /// The user numbers of `said.targets`, in the same order. A change to a targeted message also has the number of that message's sender
-    /// at the end.
+    /// as the last element.
     pub target_numbers: Vec<UserNumber>,
     /// Replaces the body in push notifications; empty for none. Readers never receive it.
     pub push_text: String,

@@ -13,20 +13,20 @@ pub const BODY_BYTES_MAX: usize = 128 * 1024;
 /// page of many small entries.
 pub const FRAME_BYTES_MAX: usize = 192 * 1024;
 
-/// The size of entries at which a page or `Deliver` frame is cut. It leaves room within [`FRAME_BYTES_MAX`] for one more entry with the
-/// largest body.
+/// The target size of the entries in a page or `Deliver` frame. One large entry can exceed it, and still fits within
+/// [`FRAME_BYTES_MAX`].
 pub const PAGE_BYTES_TARGET: usize = 32 * 1024;
 
-/// Most entries in a page: Centrifugo's recovery limit and Telegram's hard difference limit are 300.
+/// Maximum number of entries in a page: Centrifugo's recovery limit and Telegram's hard difference limit are 300.
 pub const PAGE_ENTRIES_MAX: u32 = 300;
 
 /// Entries in a page when the client names no limit: Telegram's channel difference default.
 pub const PAGE_ENTRIES_DEFAULT: u32 = 100;
 
-/// Most positions in one `Resume`; a client with more subscriptions sends several.
+/// Maximum number of positions in one `Resume`; a client with more subscriptions sends several.
 pub const RESUME_POSITIONS_MAX: usize = 500;
 
-/// Most versions that a `Hello` may offer.
+/// Maximum number of versions that a `Hello` may offer.
 pub const HELLO_VERSIONS_MAX: usize = 16;
 
 /// Longest token in bytes; a JWT with our claims has about 250.
@@ -35,11 +35,11 @@ pub const TOKEN_BYTES_MAX: usize = 4 * 1024;
 /// Longest human-readable text in an error or a drain notice, in bytes.
 pub const TEXT_BYTES_MAX: usize = 1024;
 
-/// Most channels one session may be subscribed to at once. Bounds the memory of a session at an
+/// Maximum number of channels one session may be subscribed to at once. Bounds the memory of a session at an
 /// edge to about 100 KiB; a phone shows far fewer.
 pub const SUBSCRIPTIONS_MAX: usize = 1_000;
 
-/// Most requests in flight per session; the next one is rejected with `too_many_requests`. Bounds the memory
+/// Maximum number of requests in flight per session; the next one is rejected with `too_many_requests`. Bounds the memory
 /// that one client can pin to this many bodies.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 64;
 
@@ -63,13 +63,13 @@ pub const FRAME_TIMEOUT_MS: u64 = 30_000;
 /// quinn's per-stream memory small.
 pub const LIVE_LANES: u8 = 4;
 
-/// Most out-of-order entries that a client buffers per channel; it fetches the others again with `Sync`.
+/// Maximum number of out-of-order entries that a client buffers per channel; it fetches the others again with `Sync`.
 pub const REORDER_ENTRIES_MAX: usize = 512;
 
-/// Most extension keys that one change may set and remove in total: RongCloud's limit.
+/// Maximum number of extension keys that one change may set and remove in total: RongCloud's limit.
 pub const EXPANSION_KEYS_PER_CHANGE_MAX: usize = 20;
 
-/// Most extension keys per message: RongCloud's limit.
+/// Maximum number of extension keys per message: RongCloud's limit.
 pub const EXPANSION_KEYS_MAX: usize = 300;
 
 /// Longest extension key in bytes: RongCloud's limit.
@@ -78,30 +78,30 @@ pub const EXPANSION_KEY_BYTES_MAX: usize = 32;
 /// Longest extension value in bytes: RongCloud's limit.
 pub const EXPANSION_VALUE_BYTES_MAX: usize = 4_096;
 
-/// Most bytes of keys and values for which an expansion is inlined in its entry; a larger one is fetched
+/// Maximum number of bytes of keys and values for which an expansion is inlined in its entry; a larger one is fetched
 /// separately. Half the target page size, so that every entry of a page fits in a frame.
 pub const EXPANSION_INLINE_BYTES_MAX: usize = 16 * 1024;
 
 /// Longest content type in bytes, the same as for a name.
 pub const CONTENT_TYPE_BYTES_MAX: usize = 64;
 
-/// Most roles, user groups and users that one message mentions in total: Discord's limit for roles and for users.
+/// Maximum number of roles, user groups and users that one message mentions in total: Discord's limit for roles and for users.
 pub const MENTIONS_MAX: usize = 100;
 
-/// Most recipients of a targeted message: RongCloud's limit.
+/// Maximum number of recipients of a targeted message: RongCloud's limit.
 pub const TARGETS_MAX: usize = 300;
 
 /// Longest body of a signal in bytes. With its names, it fits in one datagram on most paths.
 pub const SIGNAL_BODY_BYTES_MAX: usize = 1_024;
 
-/// Most entries in the range of one request for changes: one page.
+/// Maximum number of entries in the range of one request for changes: one page.
 pub const CHANGES_RANGE_MAX: u64 = 300;
 
 /// Largest backlog that a returning client receives in full; beyond it, the client skips to the head. This is
 /// one page: after a longer absence, users want the newest messages first and may never read the rest.
 pub const ABSENCE_ENTRIES_MAX: u64 = PAGE_ENTRIES_MAX as u64;
 
-/// Most mentions in one response: RongCloud's limit.
+/// Maximum number of mentions in one response: RongCloud's limit.
 pub const MENTIONS_PAGE_MAX: u32 = 50;
 
 /// Longest mention cursor in bytes: enough for a group with channels on about 500 shards.
@@ -110,35 +110,35 @@ pub const MENTIONS_CURSOR_BYTES_MAX: usize = 16 * 1024;
 /// Entries per block, the unit of change tracking. One request for changes covers a whole block.
 pub const BLOCK_ENTRIES: u64 = CHANGES_RANGE_MAX;
 
-/// Most blocks in one response, which thus covers at least 300,000 entries in at most 16 KiB.
+/// Maximum number of blocks in one response, which thus covers at least 300,000 entries in at most 16 KiB.
 pub const VERSIONS_MAX: usize = 1_000;
 
-/// Most hidden messages in one request or response: one page.
+/// Maximum number of hidden messages in one request or response: one page.
 pub const HIDDEN_SEQS_MAX: usize = PAGE_ENTRIES_MAX as usize;
 
-/// Most channels in one response: about 10 KiB with the longest names.
+/// Maximum number of channels in one response: about 10 KiB with the longest names.
 pub const CHANNELS_LISTED_MAX: usize = 100;
 
-/// Most groups in one response: about 6 KiB with the longest names.
+/// Maximum number of groups in one response: about 6 KiB with the longest names.
 pub const GROUPS_LISTED_MAX: usize = 100;
 
-/// Most rows in one channel list response: ten times the channels of the busiest users. At about twenty bytes
+/// Maximum number of rows in one channel list response: ten times the channels of the busiest users. At about twenty bytes
 /// each they fit in a frame.
 pub const LIST_ROWS_MAX: usize = 10_000;
 
-/// Most groups in one channel list response, bounded by the verifier's table limit.
+/// Maximum number of groups in one channel list response, bounded by the verifier's table limit.
 pub const LIST_GROUPS_MAX: usize = 1_000;
 
 /// The intervals between a group's list updates that an app can set, in seconds. The shortest is the default.
 pub const LIST_INTERVALS_S: std::ops::RangeInclusive<u8> = 1..=60;
 
-/// Most channels that a `ReadList` or a `ListChanged` names: as many rows as a response has last messages for.
+/// Maximum number of channels that a `ReadList` or a `ListChanged` names: as many rows as a response has last messages for.
 pub const LIST_NAMED_MAX: usize = 50;
 
-/// Most shards in the `news` of a `MarkAllRead`: the maximum number of message shards in a cluster.
+/// Maximum number of shards in the `news` of a `MarkAllRead`: the maximum number of message shards in a cluster.
 pub const LIST_NEWS_SHARDS_MAX: usize = 1_024;
 
-/// Most messages and removals per channel in a list update: about 6 bytes each, and more than a channel
+/// Maximum number of messages and removals per channel in a list update: about 6 bytes each, and more than a channel
 /// receives in a second. A client that has missed more requests the list.
 pub const NEWS_ITEMS_MAX: usize = 1_000;
 
@@ -152,14 +152,14 @@ pub const LIST_BODY_BYTES_MAX: usize = 200;
 /// Longest draft in bytes: more than two pages of text.
 pub const DRAFT_BYTES_MAX: usize = 4 * 1024;
 
-/// Most prefetch hints (groups and channels) in `Authenticate`: more than a user sees at first, and few
+/// Maximum number of prefetch hints (groups and channels) in `Authenticate`: more than a user sees at first, and few
 /// enough to resolve before the first request arrives.
 pub const INTENTS_MAX: usize = 16;
 
-/// Most request types in `Capabilities`: one per frame type.
+/// Maximum number of request types in `Capabilities`: one per frame type.
 pub const CAPABILITIES_MAX: usize = 256;
 
-/// Most members in one response, and most users in one lookup: several screens of a member list.
+/// Maximum number of members in one response, and of users in one lookup: several screens of a member list.
 pub const MEMBERS_MAX: usize = 100;
 
 /// Longest cursor of a member page in bytes: room for a few names in a text encoding.
@@ -171,7 +171,7 @@ pub const DISPLAY_NAME_BYTES_MAX: usize = 256;
 /// Longest avatar URL in bytes: enough for a signed URL of an object store.
 pub const AVATAR_URL_BYTES_MAX: usize = 1_024;
 
-/// Most bytes of application-defined data in a user's profile: a small JSON object.
+/// Maximum number of bytes of application-defined data in a user's profile: a small JSON object.
 pub const PROFILE_DATA_BYTES_MAX: usize = 1_024;
 
 /// Longest title of a group or channel in bytes, the same as for a display name.
@@ -180,52 +180,52 @@ pub const TITLE_BYTES_MAX: usize = 256;
 /// Longest topic of a group or channel in bytes: a paragraph.
 pub const TOPIC_BYTES_MAX: usize = 1_024;
 
-/// Most users in one request for profiles. The largest profiles then take 152 KiB, which fits in a frame.
+/// Maximum number of users in one request for profiles. The largest profiles then take 152 KiB, which fits in a frame.
 pub const PROFILES_MAX: usize = 64;
 
-/// Most channels in one request for titles and topics. The largest ones then take 136 KiB, which fits in a frame.
+/// Maximum number of channels in one request for titles and topics. The largest ones then take 136 KiB, which fits in a frame.
 pub const CHANNEL_PROFILES_MAX: usize = 100;
 
-/// Most users, and most groups, in one `ProfilesChanged`: about 14 KiB with the longest names.
+/// Maximum number of users, and of groups, in one `ProfilesChanged`: about 14 KiB with the longest names.
 pub const PROFILES_CHANGED_MAX: usize = 100;
 
-/// Most profile watches of a session: nearly twice the entries of an SDK's cache. The oldest is dropped.
+/// Maximum number of profile watches of a session: nearly twice the entries of an SDK's cache. The oldest is dropped.
 pub const PROFILE_WATCHES_MAX: usize = 2_000;
 
-/// Most changed messages that a `Skipped` names: 512 bytes. With more, the client revalidates its cache.
+/// Maximum number of changed messages that a `Skipped` names: 512 bytes. With more, the client revalidates its cache.
 pub const SKIPPED_CHANGES_MAX: usize = 64;
 
-/// Most typists that an `Audience` names: as many as fit in one line of a screen.
+/// Maximum number of typists that an `Audience` names: as many as fit in one line of a screen.
 pub const TYPISTS_NAMED_MAX: usize = 3;
 
 /// How long a user counts as typing after a signal: clients repeat it every 3 s.
 pub const TYPING_TTL_MS: u64 = 5_000;
 
-/// Least time between two `Audience` frames of a subscription: the time to read a line of names.
+/// Minimum time between two `Audience` frames of a subscription: the time to read a line of names.
 pub const AUDIENCE_INTERVAL_MS: u64 = 2_000;
 
-/// Most bytes of an `Audience` frame: three names as long as a UUID fit.
+/// Maximum number of bytes of an `Audience` frame: three names as long as a UUID fit.
 pub const AUDIENCE_BYTES_MAX: usize = 300;
 
-/// Most users in one presence request: a page of members.
+/// Maximum number of users in one presence request: a page of members.
 pub const ONLINE_USERS_MAX: usize = 100;
 
-/// Most items in an `Inbox` or `InboxNews`: about 44 KiB with the longest names.
+/// Maximum number of items in an `Inbox` or `InboxNews`: about 44 KiB with the longest names.
 pub const INBOX_ITEMS_MAX: usize = 200;
 
-/// Most entries in all those items. Each has up to three tables, which keeps the frame within [`VERIFIER_TABLES_MAX`].
+/// Maximum number of entries in all those items. Each has up to three tables, which keeps the frame within [`VERIFIER_TABLES_MAX`].
 pub const INBOX_ENTRIES_MAX: usize = 256;
 
 /// Longest inbox cursor in bytes: over twenty bytes for each of 1,024 message shards.
 pub const INBOX_CURSOR_BYTES_MAX: usize = 24 * 1024;
 
-/// Most users in a `Blocks`: about 75 KiB with the longest names.
+/// Maximum number of users in a `Blocks`: about 75 KiB with the longest names.
 pub const BLOCKS_LISTED_MAX: usize = 1_000;
 
 /// FlatBuffers verifier: nesting of tables. The schema's deepest is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 
-/// FlatBuffers verifier: most tables in one payload. It covers a full page whose entries all have options and quotes, with some slack.
+/// FlatBuffers verifier: maximum number of tables in one payload. It covers a full page whose entries all have options and quotes.
 pub const VERIFIER_TABLES_MAX: usize = 1_024;
 
 /// The default lifetime of a grant, in seconds: long enough to repair the management plane while members keep sending.

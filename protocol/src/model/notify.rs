@@ -1,6 +1,8 @@
 //! Notification levels and the decision function (SPEC §5.11).
 //!
 //! Clients, edges and the Server API all use [`Preferences::decide`], so a list row, a badge and a push agree.
+//! Users' settings are stored by `core/state/src/session/notifications.rs`, and the defaults of groups and channels by
+//! `core/state/src/management/notifications.rs`.
 
 mod quiet;
 

@@ -7,7 +7,7 @@ pub struct Permissions(pub u32);
 impl Permissions {
     /// The empty set.
     pub const NONE: Self = Self(0);
-    /// All permissions, which a group's creator has.
+    /// All permissions.
     pub const ALL: Self = Self(u32::MAX);
     /// Edit other users' messages.
     pub const MODIFY_OTHERS: Self = Self(1);
@@ -15,19 +15,20 @@ impl Permissions {
     pub const RECALL_OTHERS: Self = Self(1 << 1);
     /// Delete messages for everyone.
     pub const DELETE: Self = Self(1 << 2);
-    /// Send messages and edit one's own.
+    /// Send messages and signals, and edit one's own messages.
     pub const SEND: Self = Self(1 << 3);
     /// Set and remove key-value extensions.
     pub const EXPAND: Self = Self(1 << 4);
     /// Create channels.
     pub const CREATE_CHANNELS: Self = Self(1 << 5);
-    /// Kick members who do not have this permission themselves.
+    /// Kick members other than the group's creator. Only the creator can kick a member who also has this permission.
     pub const KICK: Self = Self(1 << 6);
-    /// Mute members who do not have this permission themselves.
+    /// Mute members other than the group's creator. Only the creator can mute a member who also has this permission.
     pub const MUTE: Self = Self(1 << 7);
     /// Mention everyone, roles and user groups.
     pub const MENTION_ALL: Self = Self(1 << 8);
-    /// Manage channels through the app's back end: their access lists, archiving, retention and deletion.
+    /// Set titles, topics and notification defaults, and bypass slow mode. Through the app's back end, also manage channels: their access
+    /// lists, archiving, retention and deletion.
     pub const MANAGE: Self = Self(1 << 9);
     /// List, count and look up the group's members.
     pub const LIST_MEMBERS: Self = Self(1 << 10);

@@ -17,7 +17,7 @@ pub use templates::{
     LANGUAGES_MAX, PLACEHOLDERS, TEMPLATE_BYTES_MAX, TemplatePart, Templates, template_parts,
 };
 
-/// The most users in one page of a round.
+/// The maximum number of users in one page of a round.
 pub const PAGE_USERS_MAX: usize = 500;
 
 /// A message older than this is not pushed.
@@ -26,7 +26,7 @@ pub const MESSAGE_AGE_MS_MAX: u64 = 6 * 60 * 60 * 1_000;
 /// The longest push text that a sender may set, and the longest preview of a body.
 pub const PUSH_TEXT_BYTES_MAX: usize = 1_024;
 
-/// The most providers of an app that can be paused by name.
+/// The maximum number of providers of an app that can be paused by name.
 pub const PAUSED_PROVIDERS_MAX: usize = 64;
 
 /// Whether rounds may be stored under this name: a provider's name, and for one Web Push origin also `@` and a hash of the origin.

@@ -2,6 +2,8 @@
 //!
 //! A [`Policy`] holds the configured limits of one app. A [`Limiter`] holds the token buckets of one process and enforces the
 //! policies. Core nodes limit writes, and edges limit reads. `docs/operate/rate-limits.md` describes the behaviour.
+//! The enforcement is in `core/src/dispatch/admission.rs` and `core/src/cluster/rate_limits.rs` on core nodes, and in
+//! `gateway/src/cache/rate_limits.rs` on edges.
 
 mod bucket;
 mod limiter;

@@ -103,7 +103,7 @@ pub fn news(from: u64, head: u64, items: Vec<NewsItem>, last: Option<LastMessage
     news_of("hall", from, head, items, last)
 }
 
-/// Moves an update's rows to `epoch`, as for a recreated channel; `gone` marks the channel as deleted.
+/// Sets the epoch of an update's rows, as for a recreated channel; `gone` marks the channel as deleted.
 pub fn of_epoch(epoch: u32, message: Message, gone: bool) -> Message {
     match message {
         Message::ListNews(mut news) => {

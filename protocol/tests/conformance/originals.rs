@@ -16,7 +16,7 @@ use super::support::at;
 const OWN: ChannelNumber = ChannelNumber(7);
 const OTHER: ChannelNumber = ChannelNumber(8);
 
-/// A frame and, for a page, the index of the step whose first pending read it answers.
+/// A frame and, if it is a page, the index of an earlier step: the page answers the first read that was pending after that step.
 pub struct Step(Message, Option<usize>);
 
 /// A named sequence of steps.

@@ -76,14 +76,14 @@ use subscriptions::Subscriptions;
 /// The timeout from connecting to `Welcome`: twice the time that the server allows a client to authenticate.
 pub const HANDSHAKE_TIMEOUT_MS: u64 = 10_000;
 
-/// How long a gap may last before the missing entries are fetched. Telegram uses the same 0.5 s for this race.
+/// How long a gap can last before the missing entries are fetched; they may only be late on another stream. Telegram also waits 0.5 s.
 pub const GAP_WAIT_MS: u64 = 500;
 
-/// How long to wait without progress for the last entries of an ended membership. They can no longer be fetched, and a slow network needs
-/// this long for the largest frame.
+/// How long to wait without progress for a subscription's last entries after the user has lost access. They can no longer be fetched,
+/// and a slow network needs this long for the largest frame.
 pub const LAST_ENTRIES_WAIT_MS: u64 = 30_000;
 
-/// The most entries of a channel that arrive before a cumulative ack is sent. It bounds the entries that an edge counts as undelivered.
+/// The maximum number of a channel's entries that arrive before a cumulative ack is sent.
 pub const ACK_ENTRIES: u32 = 64;
 
 /// The longest delay of a cumulative ack. Nothing waits for acks, and each costs a packet in both directions and keeps a phone's radio
@@ -125,7 +125,7 @@ pub struct ClientMachineConfig {
     pub seed: u64,
     /// The time after which an unanswered command fails, including all retries.
     pub request_deadline_ms: u64,
-    /// The most pending commands; further ones fail with [`CommandError::QueueFull`].
+    /// The maximum number of pending commands; further ones fail with [`CommandError::QueueFull`].
     pub operations_max: usize,
 }
 
@@ -209,7 +209,7 @@ pub struct ClientMachine {
     welcome: Option<(Welcome, u64)>,
     /// The edge's name from `HelloOk`; `None` until that arrives on this connection.
     edge: Option<String>,
-    /// Those of this connection's edge; empty if it is too old to send any.
+    /// The capabilities of this connection's edge; empty if the edge is too old to send any.
     capabilities: Capabilities,
     sends_wait_ms: u64,
     /// Make-before-break: the shell establishes the next link before it leaves this one.
@@ -274,7 +274,7 @@ impl ClientMachine {
         self.transmit(hello);
     }
 
-    /// Handles the loss of the connection. Commands in flight, except signals, are resent on the next one.
+    /// Handles the loss of the connection. Pending commands are resent on the next one, except signals in flight, which fail.
     pub fn handle_disconnected(&mut self, now_ms: u64) {
         self.enter(Phase::Disconnected, now_ms);
         self.transmit.0.clear();

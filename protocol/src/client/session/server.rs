@@ -37,7 +37,7 @@ use crate::model::limits::{
 
 pub use event::{Reason, ServerEvent, ServerRequest};
 
-/// The most `Resume` requests in flight: just enough to cover a session's maximum number of subscriptions.
+/// The maximum number of `Resume` requests in flight: just enough to cover a session's maximum number of subscriptions.
 const RESUMES_IN_FLIGHT_MAX: usize = SUBSCRIPTIONS_MAX.div_ceil(RESUME_POSITIONS_MAX);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ enum Phase {
 enum InFlight {
     /// The first response or error.
     One,
-    /// `Done`: a `Resume` has any number of responses and errors before it.
+    /// Only `Done` completes it: a `Resume` gets any number of responses and errors before that.
     UntilDone,
 }
 
@@ -99,7 +99,7 @@ pub struct ServerSession {
     frame_by_ms: u64,
     token_expires_ms: u64,
     in_flight: BTreeMap<RequestId, InFlight>,
-    /// The availability last reported to the client, which initially assumes true.
+    /// The edge's availability as last reported to the client. It starts as true, which a new client assumes.
     serves: bool,
     /// Whether `Authenticate` has requested `Capabilities`.
     sends_capabilities: bool,

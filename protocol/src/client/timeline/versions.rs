@@ -32,7 +32,7 @@ impl Timeline {
         self.kept_from(found.epoch, found.oldest);
         let through = found.through.min(asked.to);
         for stale in self.stale(found.head) {
-            // A range loaded since the request may be older than `asked.since`, and the response omits the blocks that changed before that.
+            // Skip a range loaded since the request whose `since` is below `asked.since`: the response omits changes that old.
             if stale.since >= asked.since {
                 let (from, to) = (stale.from.max(asked.from), stale.to.min(through));
                 for (from, to) in unchanged(from, to, stale.since, found) {

@@ -8,7 +8,7 @@ use crate::model::ids::{ChannelId, ChannelNumber, Epoch, Position, Seq, Ts, User
 
 const SHARDS: [ShardId; 3] = [ShardId(101), ShardId(102), ShardId(201)];
 
-/// The most records that a shard scans per response.
+/// The maximum number of records that a shard scans per response.
 const LOOKED_MAX: usize = 4;
 
 /// The shards' records by log index, each with the number of its mention if it mentions the reader.

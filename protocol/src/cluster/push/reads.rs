@@ -24,7 +24,7 @@ pub enum MessageSelection {
         through: Seq,
         /// The range ends at the first entry before this time, in Unix milliseconds.
         since_ms: u64,
-        /// The most messages.
+        /// The maximum number of messages.
         limit: u32,
     },
     /// The messages at these positions, in descending order, including excluded ones. Other entries are omitted.

@@ -1,4 +1,4 @@
-//! The enums inside requests whose variants share the row of their request.
+//! The enums nested in requests. Their variants have no rows in `table.rs`: they share the wire version and peers of their request.
 //!
 //! A new variant does not compile until it is listed here. Older nodes cannot decode it, so first give it a row of its own in
 //! `table.rs`, and in the `spec` of each command of `throng-state` that carries it.

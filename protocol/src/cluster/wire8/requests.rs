@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::super::{ClusterDecodeError, Request};
 use super::{decode, encode};
 
-/// The index in that flat list of each variant of today's enums, in their order. Later variants have none.
+/// These tables map each variant of today's request enums, by position, to its index in the flat list. Newer variants have no entry.
 const META: &[u8] = &[0, 1, 2, 18, 19, 25];
 const GROUP: &[u8] = &[4, 5, 6, 7, 8, 9, 21, 22, 23, 24, 36, 39, 42, 47, 48, 49];
 const FENCE: &[u8] = &[16, 17, 32, 33, 34, 35, 38, 41, 46];
@@ -18,7 +18,7 @@ const SHARD: &[u8] = &[10, 20, 27, 37, 40];
 const USER: &[u8] = &[3, 26, 44, 45];
 const NODE: &[u8] = &[12, 13, 14, 15];
 
-/// Splits a request into its flat index, its encoded address, and its encoded inner enum.
+/// Splits a request into its index in the flat list (if any), its encoded address (such as app and group), and its encoded inner enum.
 fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
     let (places, first, request) = match request {
         Request::Meta(request) => (META, Bytes::new(), encode(request)),

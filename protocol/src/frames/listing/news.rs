@@ -10,7 +10,7 @@ use crate::model::limits::{LIST_ROWS_MAX, NEWS_ITEMS_MAX};
 const REMOVES: u64 = 1;
 const MENTIONS_ALL: u64 = 1 << 1;
 const UNCOUNTED: u64 = 1 << 2;
-/// Above the flags stands the sender, or in a personal update `2 × more + named`.
+/// The bits above the flags hold the sender, or in a personal update `2 × more + named`.
 const SENDER_SHIFT: u32 = 3;
 
 const LAST: u64 = 1;

@@ -202,7 +202,7 @@ pub struct MarkAllRead {
     pub request: RequestId,
     /// The version of the list that the user saw.
     pub version: Bytes,
-    /// The log index of the last [`ListNews`] that the list has applied since, for each shard.
+    /// For each shard, the log index of the last [`ListNews`] that the list has applied since `version`.
     pub news: Vec<(ShardId, u64)>,
 }
 
@@ -215,7 +215,7 @@ pub struct ListNews {
     pub now_s: u64,
     /// The message shard that holds the channels.
     pub shard: ShardId,
-    /// The shard's log index through which the update goes.
+    /// The shard's log index up to which the update reports changes.
     pub index: u64,
     /// The updated channels, ascending by the bytes of their names.
     pub rows: Vec<NewsRow>,

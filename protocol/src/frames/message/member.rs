@@ -92,7 +92,7 @@ impl Element for Member {
     }
 
     fn build<'b>(&self, b: &mut Builder<'b>) -> WIPOffset<Self::Wire<'b>> {
-        // Each role's name is stored once. Repeated, the most roles of a full page would exceed the frame limit.
+        // Each role's name is stored once. If it were repeated per member, a full page could exceed the frame limit.
         let roles = self
             .roles
             .iter()

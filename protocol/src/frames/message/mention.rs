@@ -31,7 +31,7 @@ tables! {
         pub group: GroupId,
         /// The `next` cursor of an earlier response; empty to start at the newest mention.
         pub since: String = Text(MENTIONS_CURSOR_BYTES_MAX),
-        /// Whether to skip the remaining older mentions of `since`, and return only new ones.
+        /// Whether to skip the older mentions that the cursor `since` has not returned yet, and return only new ones.
         pub newer: bool,
         /// The page size; 0 for the server's default.
         pub limit: u32,

@@ -82,9 +82,9 @@ tables! {
         pub ping_interval_ms: u32,
         /// The largest allowed message body.
         pub body_bytes_max: u32,
-        /// The most requests that the session may have in flight.
+        /// The maximum number of requests that the session may have in flight.
         pub requests_in_flight_max: u32,
-        /// The most subscriptions that the session may have.
+        /// The maximum number of subscriptions that the session may have.
         pub subscriptions_max: u32,
     }
 }

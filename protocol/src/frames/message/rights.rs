@@ -28,7 +28,7 @@ macro_rules! rights {
     };
 }
 
-/// The most permissions in a [`Rights`]: one per bit of the permission mask.
+/// The maximum number of permissions in a [`Rights`]: one per bit of the permission mask.
 const PERMISSIONS_MAX: usize = 32;
 
 const PENDING: Bounded = list(PENDING_CHANNELS_MAX).of("channels");

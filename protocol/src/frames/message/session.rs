@@ -73,7 +73,7 @@ pub struct Error {
     pub class: Class,
     /// A human-readable description.
     pub message: String,
-    /// The least wait before a retry; 0 leaves the backoff to the client.
+    /// The minimum wait before a retry; 0 leaves the backoff to the client.
     pub retry_after_ms: u32,
     /// With [`Code::RateLimited`]: the limit, if this build knows its scope and kind.
     pub limit: Option<Exceeded>,

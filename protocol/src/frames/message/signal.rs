@@ -28,7 +28,8 @@ tables! {
         pub request: RequestId,
         /// The group's name.
         pub group: GroupId,
-        /// The channel whose subscribers receive the signal; `None` for the subscribers of all of the group's channels.
+        /// The channel whose subscribers receive the signal. `None` addresses the subscribers of all of the group's channels or, if
+        /// `users` is set, all sessions of those members regardless of subscriptions.
         pub channel: Option<ChannelId>,
         /// Restricts the recipients to these users, at most `TARGETS_MAX`; empty for everyone.
         pub users: Vec<UserId> = names(TARGETS_MAX),

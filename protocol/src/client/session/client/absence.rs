@@ -22,7 +22,7 @@ pub(super) enum Absence {
 }
 
 impl Subscription {
-    /// Whether the subscription would start too far behind the head. If so, it switches to [`Absence::ToHead`].
+    /// Whether a newest-first subscription would start too far behind the head. If so, it switches to [`Absence::ToHead`].
     pub(super) fn is_too_far(&mut self, subscribed: &Subscribed) -> bool {
         let too_far =
             self.absence == Absence::NewestFirst && begins_at_head(subscribed.position.seq, subscribed.head);

@@ -196,7 +196,7 @@ impl ClientMachine {
         self.ask(now_ms, Sync::after(group, channel, from, limit))
     }
 
-    /// Sends a signal to the online users of a channel, or of the whole group if `channel` is `None`. It is never retried.
+    /// Sends a signal to a channel's subscribers, or to the group if `channel` is `None`; see [`message::Signal`]. It is never retried.
     pub fn signal(
         &mut self,
         now_ms: u64,
@@ -237,7 +237,7 @@ impl ClientMachine {
     }
 
     /// Fetches the user's mentions in a group, newest first. `since` is empty for the first page, or the `next` of an earlier response to
-    /// continue from there. With `newer`, it returns only the mentions that arrived after the first of those responses.
+    /// continue from there. With `newer`, the remaining older mentions are skipped and only new ones are returned.
     pub fn mentions(
         &mut self,
         now_ms: u64,

@@ -11,7 +11,7 @@ use crate::model::limits::{
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
 use crate::model::{KeepChange, Qualities, check_expansion};
 
-/// An upper bound for the rest of a `Send`: two names, the numeric fields and the FlatBuffers table overhead.
+/// An upper bound for the size of a `Send` without its content: two names, the numeric fields and the FlatBuffers table overhead.
 const ADDRESS_BYTES_MAX: usize = 512;
 
 /// Validates a request and normalizes it for the wire.

@@ -53,7 +53,7 @@ impl Subscription {
         out
     }
 
-    /// The last seq that may be emitted: entries after `Ended` are dropped, on whichever stream they arrive.
+    /// The last seq that can be emitted: entries beyond the position in `Ended` are dropped, on whichever stream they arrive.
     pub(super) fn last_allowed(&self) -> Seq {
         self.end.as_ref().map_or(Seq(u64::MAX), |end| end.position.seq)
     }
@@ -109,7 +109,7 @@ impl ClientMachine {
         if let Some(subscription) = self.subscriptions.all.get_mut(key) {
             subscription.must_reach = subscription.must_reach.max(lost);
         }
-        // Apply the end first: a misbehaving edge may have sent entries beyond it, and they would be among the buffered frames.
+        // Apply `Ended` first: the buffered frames may hold entries that a misbehaving edge has sent beyond its position.
         if let Some(ended) = ended {
             self.take_end(now_ms, key, ended);
         }
@@ -228,7 +228,7 @@ impl ClientMachine {
         });
     }
 
-    /// Starts the gap timeout if there is a gap, restarts it if the position has `moved`, and clears it otherwise.
+    /// Clears the gap timeout if there is no gap. Otherwise starts it, or restarts it if the position has `moved`.
     pub(super) fn watch_gap(&mut self, now_ms: u64, key: &Key, moved: bool) {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
@@ -322,7 +322,7 @@ impl ClientMachine {
             return;
         }
         if error.is_rate_limited() && subscription.edge_state == EdgeState::Active {
-            // The wait for a gap is part of the limit's.
+            // `watch_gap` adds `GAP_WAIT_MS`, so subtract that from the rate limit's wait.
             let from_ms = now_ms + error.wait_ms().saturating_sub(GAP_WAIT_MS);
             let refusal = Refusal { error, at_ms: now_ms };
             self.subscriptions.refused.insert(key.clone(), refusal);

@@ -41,7 +41,7 @@ pub enum ClientEvent {
     },
     /// New entries of a subscription: in order, without gaps or duplicates.
     Entries(Entries),
-    /// The subscription has jumped to another position: the log was rebuilt, or entries are left out after a fence or a long absence.
+    /// The subscription has jumped to another position: the log was rebuilt, or entries were skipped after lost access or a long absence.
     Reset {
         /// The channel's group.
         group: GroupId,
@@ -69,7 +69,7 @@ pub enum ClientEvent {
         group: GroupId,
         /// The subscribed channel.
         channel: ChannelId,
-        /// The range, from the position held until now.
+        /// The skipped range, which starts after the subscription's previous position.
         skip: Skip,
     },
     /// The typists and viewers of a channel, which hold until the next such event.
@@ -78,11 +78,11 @@ pub enum ClientEvent {
         group: GroupId,
         /// The subscribed channel.
         channel: ChannelId,
-        /// The default once the subscription or the connection has ended.
+        /// The current state; the default value once the subscription or the connection has ended.
         audience: Audience,
     },
-    /// A subscription has ended because the user lost access or the channel was deleted. All entries up to its end have been emitted,
-    /// unless some were missing and could no longer be fetched.
+    /// A subscription has ended with a permanent error, typically because the user lost access or the channel was deleted. All entries up
+    /// to its end have been emitted, unless some were missing and could no longer be fetched.
     SubscriptionEnded {
         /// The channel's group.
         group: GroupId,
@@ -104,11 +104,11 @@ pub enum ClientEvent {
     Signalled(message::Signalled),
     /// The user's channel list has changed and should be synced.
     ListChanged,
-    /// Only these rows of it have changed. It requires a `ReadList` with `personal`.
+    /// Only these rows of the channel list have changed. Sent only after a `ReadList` with `personal`.
     ListRowsChanged(Vec<message::ChannelName>),
     /// Live updates to rows of the channel list.
     ListNews(message::ListNews),
-    /// Another of the user's devices has moved its read position in a listed channel.
+    /// A device of the user has reported a read position in a listed channel.
     ListRead(message::ListRead),
     /// Watched profiles have changed, and their watches are disarmed.
     ProfilesChanged(message::ProfilesChanged),
@@ -236,13 +236,13 @@ pub struct SubscribedAt {
 /// Why a command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// The request was refused permanently, or a rate limit does not admit it before its deadline.
+    /// The request was refused and is not retried: the error is permanent, a rate limit outlasts the deadline, or it is a signal.
     #[error("{} ({})", .0.message, .0.code)]
     Refused(message::Error),
-    /// A retry was refused permanently. An earlier attempt, whose response was lost or was a retryable error, may still have taken effect.
+    /// Like `Refused`, but for a retry. An earlier attempt, whose response was lost or was a retryable error, may have taken effect.
     #[error("{} ({}); an earlier attempt may have taken effect", .0.message, .0.code)]
     RefusedLater(message::Error),
-    /// The deadline has passed without a result. A send that was attempted may have been stored.
+    /// The deadline has passed without a result, or a signal's connection was lost. A send that was attempted may have been stored.
     #[error("no response within the deadline{}", if *.attempted { "; the request may have taken effect" } else { "" })]
     Deadline {
         /// Whether an attempt may have taken effect. One that a rate limit refused had none.
@@ -300,7 +300,7 @@ pub enum CommandError {
     Field {
         /// The field's name.
         field: &'static str,
-        /// The requirement that it misses.
+        /// The requirement that the field violates.
         problem: &'static str,
     },
     /// The client already has a subscription to this channel.
@@ -352,7 +352,7 @@ pub enum DisconnectReason {
 /// Why the machine needs its next wake-up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// The handshake is late or times out.
+    /// The handshake becomes late or times out.
     Handshake,
     /// The wait for a draining connection ends.
     Leave,

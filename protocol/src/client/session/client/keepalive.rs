@@ -20,10 +20,10 @@ use crate::frames::message::{Message, Ping};
 /// Milliseconds after a ping without any frame or packet until a connection is dead: Centrifugo's 8 s.
 pub const PONG_WAIT_MS: u64 = 8_000;
 
-/// The same while packets arrive and no frame does: the largest frame in each direction at 64 kbit/s.
+/// The timeout instead of [`PONG_WAIT_MS`] while packets but no frames arrive: the largest frame in each direction at 64 kbit/s.
 pub const PONG_WAIT_BUSY_MS: u64 = 60_000;
 
-/// The longest that a request waits without any incoming frame before a ping probes the edge.
+/// The maximum time that a request waits without any incoming frame before a ping probes the edge.
 pub const PROBE_AFTER_MS: u64 = 2_000;
 
 /// The bounds for the time after which a response is late. The lower one exceeds the pauses of a busy edge; the upper one leaves time for a
@@ -121,8 +121,8 @@ impl ClientMachine {
                 .is_some_and(|pending_ping| pending_ping.late)
     }
 
-    /// Reports that packets, though perhaps no complete frame, have arrived since the last ping. This restarts the timeout for a late pong
-    /// and `PONG_WAIT_MS`. The connection still ends after `PONG_WAIT_BUSY_MS` without a frame.
+    /// Reports that packets, though perhaps no complete frame, have arrived since the last ping. This restarts both the time until the pong
+    /// is late and the `PONG_WAIT_MS` timeout. The connection still ends after `PONG_WAIT_BUSY_MS` without a frame.
     pub fn link_heard(&mut self, now_ms: u64) {
         let late_at_ms = now_ms + self.pong_late_ms();
         if let Some(pending_ping) = &mut self.keepalive.pending_ping {

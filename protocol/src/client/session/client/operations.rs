@@ -115,7 +115,7 @@ impl Operations {
         self.all.get(first)?.last.as_ref()
     }
 
-    /// Whether the command is a request at the front of all its queues.
+    /// Whether the command is a [`Task::Ask`] and is at the front of the queues of all its ordering keys.
     fn is_first_in_queues(&self, op: OpId) -> bool {
         let is_first = |ordering_key| self.queues.get(ordering_key).and_then(VecDeque::front) == Some(&op);
         self.all.get(&op).is_some_and(|operation| {
@@ -213,7 +213,7 @@ impl ClientMachine {
         Ok(self.begin(now_ms, op))
     }
 
-    /// Sets the deadline for later sends, overriding `request_deadline_ms`.
+    /// Sets the timeout of sends that are issued from now on, overriding `request_deadline_ms`.
     pub fn let_sends_wait(&mut self, wait_ms: u64) {
         self.sends_wait_ms = wait_ms;
     }

@@ -8,8 +8,8 @@ use crate::frames::message::{self, Change, CreateGroup, Join, Leave, MarkRead, R
 use crate::model::KeepChange;
 use crate::model::ids::{ChannelId, Epoch, GroupId, UserId};
 
-/// The most channels whose marks as unread are remembered. A caller learns the new generation from the result or from its list, so
-/// only the latest marks matter.
+/// The maximum number of channels whose marks as unread are remembered. A caller learns the new generation from the result or from its
+/// list, so only the latest marks matter.
 const OWN_MARKS_MAX: usize = 64;
 
 /// The generations of a channel's read position that this client has ended itself, by consecutive marks as unread.
@@ -101,8 +101,8 @@ impl Operations {
         }]
     }
 
-    /// Positions that move forward commute, and an edge may take a second for each: they wait only for a mark as unread. One
-    /// that is always current would undo a later mark as unread if that overtook it, so it is ordered like such a mark.
+    /// Read positions that move forward commute, and an edge may take a second for each, so they wait only for a mark as unread. A position
+    /// with the wildcard generation would undo a later mark as unread that overtook it, so it is ordered like such a mark.
     fn ordering_keys_for_mark(&self, mark: &MarkRead) -> Vec<OrderingKey> {
         let ordering_key = OrderingKey::Unread((mark.group.clone(), mark.channel.clone()));
         if mark.back || mark.read.is_always_current() {
@@ -182,8 +182,8 @@ impl Operations {
 }
 
 impl ClientMachine {
-    /// The last error of the oldest command that is being retried, or else of such a subscription; `None` if there is none. It lets an
-    /// application show why it is waiting. Rate limits are in [`Self::rate_limits`] instead.
+    /// The last error of the oldest command that is being retried, or else of a subscription that is being retried; `None` if there is
+    /// none. It lets an application show why it is waiting. Rate limits are in [`Self::rate_limits`] instead.
     pub fn refusal(&self) -> Option<&message::Error> {
         self.refusal_of(|_| true)
     }

@@ -33,7 +33,7 @@ impl Live {
         }
     }
 
-    /// Its weight against [`REORDER_ENTRIES_MAX`].
+    /// How many entries the frame counts as against [`REORDER_ENTRIES_MAX`].
     fn weight(&self) -> usize {
         match self {
             Self::Deliver(deliver) => deliver.entries.len(),
@@ -93,7 +93,7 @@ impl Orphans {
         (taken, self.lost.remove(&channel).unwrap_or_default())
     }
 
-    /// One for each channel, and no more channels than a session may have subscribed to.
+    /// Buffers an `Ended`: one per channel, for at most [`SUBSCRIPTIONS_MAX`] channels.
     pub(super) fn push_end(&mut self, ended: Ended) {
         if self.ended.len() < SUBSCRIPTIONS_MAX || self.ended.contains_key(&ended.channel) {
             self.ended.insert(ended.channel, ended);

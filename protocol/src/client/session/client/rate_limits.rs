@@ -14,7 +14,7 @@ use crate::model::rate_limit::{Kind, Scope};
 /// The longest wait between two attempts under a rate limit, so that a lifted limit is noticed.
 pub const LIMITED_WAIT_MS_MAX: u32 = 10_000;
 
-/// The most entries of [`ClientMachine::rate_limits`]; more than an application can display.
+/// The maximum number of entries of [`ClientMachine::rate_limits`]; more than an application can display.
 const LIMITED_WAITS_MAX: usize = 64;
 
 /// The time that an attempt needs for its response. One in flight at the deadline would have an unknown outcome.
@@ -48,7 +48,7 @@ impl message::Error {
         self.code == Code::RateLimited.number()
     }
 
-    /// The least wait before the next attempt.
+    /// The minimum wait before the next attempt.
     pub fn wait_ms(&self) -> u64 {
         u64::from(match self.is_rate_limited() {
             true => self.retry_after_ms.min(LIMITED_WAIT_MS_MAX),
@@ -92,7 +92,7 @@ impl Refusal {
 }
 
 impl ClientMachine {
-    /// The limits that commands, subscriptions and gap repairs are waiting for: one entry for each limit and place, oldest command first.
+    /// The limits that commands, subscriptions and gap repairs are waiting for: one per limit and group or channel, oldest command first.
     pub fn rate_limits(&self) -> Vec<LimitedWait> {
         let mut waits: Vec<LimitedWait> = Vec::new();
         let mut add = |refusal: &Refusal, place: &dyn Fn() -> Option<Intent>| {

@@ -49,8 +49,8 @@ impl ClientMachine {
         });
     }
 
-    /// Handles an error for a `Resume`. It normally concerns one unnamed channel, so the channels left at the end are subscribed
-    /// individually. Two codes, and any error on a draining connection, fail the whole request.
+    /// Handles an error for a `Resume`. It normally concerns one channel, which it does not name, so the channels still unanswered at
+    /// `Done` are subscribed individually. `too_many_requests`, `invalid_field` and any error while draining fail the whole request.
     pub(super) fn resume_error(&mut self, now_ms: u64, error: &message::Error) {
         let whole = matches!(
             error.known_code(),

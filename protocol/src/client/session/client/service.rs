@@ -6,8 +6,8 @@
 use super::{ClientEvent, ClientMachine, Timer};
 use crate::frames::message::Service;
 
-/// The jitter of retries when an edge becomes available. It prevents a burst from clients that are notified at the same moment; clients
-/// that move here from another edge already arrive staggered.
+/// The maximum jitter of retries when an edge becomes available. It prevents a burst from clients that are notified at the same moment;
+/// clients that migrate from another edge already arrive staggered.
 const RETRY_SPREAD_MS: u64 = 100;
 
 impl ClientMachine {

@@ -74,7 +74,7 @@ pub(super) struct Subscription {
     successor: Option<PendingSubscription>,
     /// The reorder buffer: entries after a gap, each with its predecessor's seq.
     pub(super) held: VecMap<Seq, (Seq, Entry)>,
-    /// Entries up to here are known to exist, such as those evicted from `held`. A lower position is a gap.
+    /// Entries up to here are known to exist, such as those evicted from `held`. While `position` is below it, there is a gap.
     pub(super) must_reach: Seq,
     /// The oldest retained seq, as last reported on this connection.
     pub(super) oldest: Seq,
@@ -294,8 +294,8 @@ impl ClientMachine {
             .collect()
     }
 
-    /// Cancels a subscription whose command has timed out. If it is a queued successor, it must not start later, because the application
-    /// has already seen it fail.
+    /// Cancels a subscription whose command has timed out. If it is still queued behind a closing subscription to the same channel, it
+    /// must not start later, because the application has already seen it fail.
     pub(super) fn withdraw(&mut self, key: &Key, op: OpId) {
         match self.subscriptions.all.get_mut(key) {
             Some(closing) if closing.successor.as_ref().is_some_and(|next| next.op == op) => {

@@ -435,7 +435,7 @@ fn a_message_whose_valid_parts_together_exceed_a_frame_is_rejected() {
 fn entries_are_acked_every_sixty_four_or_after_a_delay() {
     let mut machine = subscribed_machine(0);
     feed(&mut machine, 0, deliver(1, 0, &[1]));
-    // Session 1's thresholds are one below the maximums.
+    // The ack thresholds of session 1 are one below the maximums; see `AckPace::of`.
     let delay_ms = ACK_DELAY_MS - 1;
     assert_eq!(machine.poll_timeout(), Some((delay_ms, Reason::Ack)));
     machine.handle_timeout(delay_ms);

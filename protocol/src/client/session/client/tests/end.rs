@@ -390,7 +390,7 @@ fn timestamp_0_means_the_start_of_the_log_and_not_the_head() {
     }
 }
 
-/// The frames of a log, each as its number of entries and one of three streams.
+/// Generates a log's `Deliver` frames, each as its number of entries and the index of the stream that carries it.
 fn frames() -> impl Strategy<Value = Vec<(u64, usize)>> {
     proptest::collection::vec((1u64..5, 0usize..3), 1..12)
 }

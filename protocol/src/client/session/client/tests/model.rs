@@ -63,7 +63,7 @@ type Log = Vec<u64>;
 #[derive(Default)]
 struct Server {
     logs: [Log; CHANNELS],
-    /// The last seq that retention has removed; the next field is the edge's lagging view of it.
+    /// The last seq that retention has removed from each channel. The edge's view, `gone_at_edge`, may lag behind it.
     gone: [u64; CHANNELS],
     gone_at_edge: [u64; CHANNELS],
     /// The number of `Sync` requests served.
