@@ -45,7 +45,7 @@ pub struct Cluster {
     temp: TempDir,
 }
 
-/// The server processes of a system. This excludes the idle supervisor of throng's nodes.
+/// The process ids of a system's servers. For throng, they exclude the idle `throng up` process that supervises the nodes.
 #[derive(Debug)]
 pub struct Pids {
     pub edges: Vec<u32>,

@@ -1,8 +1,8 @@
 //! `throng-bench fanout`: the cost of delivering a message to N subscribers, for throng and its peers in interleaved runs.
 //!
 //! Servers and load are separate processes, pinned to separate cores. The load is an open loop. throng runs as shipped: with tokens, client
-//! acks and three replicas that fsync. Subscribers do not allow skipping. [`verdict`] has the thresholds. A run is void and repeated if
-//! other processes use too much CPU time.
+//! acks and three replicas that fsync. Subscribers do not allow skipping. [`verdict`] has the thresholds. If other processes use too much
+//! CPU time during a run, the run is *void*: it is discarded and repeated.
 
 pub mod bare;
 pub mod load;
@@ -32,7 +32,7 @@ use self::systems::{Kind, Server};
 use crate::cluster::Program;
 use crate::report::{Findings, Outcome};
 
-/// Void runs that are repeated before the benchmark gives up.
+/// The maximum number of void runs in one benchmark. One more makes it fail.
 const VOID_MAX: usize = 5;
 
 /// Far longer than the timeouts of the load itself.

@@ -27,7 +27,7 @@ use crate::fanout::load::throng::Factory;
 use crate::fanout::{machine, round_order};
 use crate::report::{Findings, Outcome};
 
-/// The thresholds for the four ratios of [`Report`].
+/// This and the next three constants are the thresholds for the fields of [`Report`] from `edge_bytes_ratio` on, in the same order.
 const EDGE_BYTES_MIN: f64 = 0.9;
 const CORE_READS_MAX: f64 = 2.0;
 const DISK_MIN: f64 = 0.8;

@@ -1,7 +1,7 @@
 //! Benchmarks of one hot channel: a firehose of messages, and mass typing.
 //!
-//! The load shares all cores with the servers, so its clients are those of [`wire`] on one thread. They record the frames that arrive, and
-//! pure functions check the records afterwards.
+//! The load shares all cores with the servers, so it uses the lightweight [`wire`] clients, on one thread. They record the frames that
+//! arrive, and pure functions check the records afterwards.
 
 pub mod firehose;
 pub mod typing;

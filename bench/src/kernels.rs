@@ -22,7 +22,7 @@ use throng_state::outbox::Delivery;
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply};
 
-/// A body of the size that the other benchmarks use.
+/// A body of 256 bytes, the default size in `commit` and `fanout`.
 const BODY: &[u8] = &[b'x'; 256];
 /// Subscribers of the channel in the fan-out kernel.
 const SESSIONS: u64 = 100;

@@ -1,7 +1,7 @@
-//! `throng-bench`: benchmarks that measure throng against a baseline in the same run.
+//! `throng-bench`: throng's benchmarks. Many measure it against a baseline in the same run.
 //!
-//! Results are compared as ratios, because absolute figures mean little on shared machines. A run fails unless every counted message was
-//! really stored or delivered.
+//! Speeds are mostly compared as ratios, because absolute figures mean little on shared machines. A run fails unless every counted
+//! message was really stored or delivered.
 //!
 //! Exit codes: 0 all thresholds are met, 1 a threshold is missed, 2 usage error, 3 could not run.
 
@@ -33,7 +33,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-// The edge's allocator, so that the bare quinn server uses it too.
+// The same allocator as an edge's, so that the comparison with the bare quinn server is fair.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

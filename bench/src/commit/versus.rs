@@ -69,9 +69,11 @@ struct Sample {
     acked_per_s: f64,
     p50_ms: f64,
     p99_ms: f64,
-    /// CPU time per message, as are the next two.
+    /// CPU time per message of all servers together.
     servers_us: f64,
+    /// The edge's part of `servers_us`.
     edge_us: f64,
+    /// CPU time per message of the load generator.
     load_us: f64,
 }
 

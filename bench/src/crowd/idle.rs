@@ -12,7 +12,7 @@ use crate::cluster::{Pids, Program};
 use crate::fanout::machine;
 use crate::report::{Findings, Outcome};
 
-/// The idle time before memory is read, so that handshake keys are discarded and the allocator returns the memory of handshakes.
+/// The idle time before memory is read, so that handshake keys are discarded and the allocator releases the memory that handshakes used.
 const REST: Duration = Duration::from_secs(10);
 
 /// Resident bytes of the edge per connection.

@@ -35,7 +35,7 @@ pub struct Stats {
     pub repeated: AtomicU64,
     /// Deliveries whose predecessor is not the last entry received.
     pub gaps: AtomicU64,
-    /// The members that owe an ack: since when, and the member's number.
+    /// The members that have deliveries to ack: the arrival time of the first such delivery, and the member's number.
     pub unacked: Mutex<Vec<(Instant, usize)>>,
     /// Delivery latency, measured from the time when the message was due.
     pub late_us: Mutex<Histogram<u64>>,

@@ -1,5 +1,5 @@
 //! A minimal fan-out server on quinn, as a lower bound for any such server. It has one stream per publisher and subscriber, shares each
-//! message's bytes among the subscribers, and uses the same runtime as an edge.
+//! message's bytes among the subscribers, and runs on tokio's multi-threaded runtime.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -34,7 +34,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(300);
 /// The silence before the probe.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// Concurrent handshakes: as many as a server accepts without a QUIC Retry.
+/// The maximum number of concurrent handshakes: below the number at which an edge, by default, starts to answer with a QUIC Retry.
 pub const CONNECTING_MAX: usize = 32;
 
 /// The topic, subject or channel on peers, and the prefix of group names on throng.

@@ -31,7 +31,7 @@ pub struct Seen {
     pub p50_ms: f64,
     pub p99_ms: f64,
     pub max_ms: f64,
-    /// The median over the messages of the latency to their last subscriber.
+    /// The latency until a message reaches its last subscriber; the median over all messages.
     pub last_ms: f64,
     /// Seconds until the last message was published, and with throng acked.
     pub sent_s: f64,

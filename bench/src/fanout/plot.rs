@@ -5,8 +5,9 @@ use std::fmt::Write as _;
 use super::report::{Report, Sample};
 use crate::report::spread;
 
-/// The widths of the longest bar and of the labels, in pixels.
+/// The width of the longest bar, in pixels.
 const BAR: f64 = 520.0;
+/// The width of the labels, in pixels.
 const NAMES: f64 = 150.0;
 
 /// The height of a row, in pixels.

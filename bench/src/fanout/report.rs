@@ -39,7 +39,7 @@ pub struct Sample {
 pub struct Delivery {
     pub p50: f64,
     pub p99: f64,
-    /// The median over the messages of the latency to their last subscriber.
+    /// The latency until a message reaches its last subscriber; the median over all messages.
     pub last: f64,
 }
 

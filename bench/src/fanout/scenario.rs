@@ -62,7 +62,7 @@ impl Scenario {
         number % self.groups.max(1)
     }
 
-    /// A message's send time from the start. The load is an open loop, so it does not depend on earlier acks.
+    /// When a message is to be sent, relative to the start. The load is an open loop, so this time does not depend on earlier acks.
     pub fn due(&self, message: u32) -> Duration {
         Duration::from_secs(1) * message / self.rate.max(1)
     }

@@ -120,7 +120,7 @@ fn solve(
     for step in 0..COEFFICIENTS {
         let size = |line: &usize| lines[*line][step].abs();
         let best = (step..COEFFICIENTS).max_by(|one, other| size(one).total_cmp(&size(other)))?;
-        // A pivot that is tiny relative to its column is only a rounding residue.
+        // A pivot that is tiny relative to its column is only rounding error, so the system counts as singular.
         let most = lines.iter().map(|line| line[step].abs()).fold(0.0, f64::max);
         if lines[best][step].abs() <= 1e-12 * most.max(1e-12) {
             return None;

@@ -4,9 +4,11 @@ use std::fmt::Write as _;
 
 use super::{Growth, Measured};
 
-/// The size of a plot and of its left margin, in pixels.
+/// The width of a plot, in pixels.
 const WIDTH: f64 = 560.0;
+/// The height of a plot, in pixels.
 const HEIGHT: f64 = 240.0;
+/// The left margin of a plot, in pixels.
 const MARGIN: f64 = 60.0;
 
 /// Extracts the plotted value from a point.

@@ -12,7 +12,7 @@ use throng_protocol::limits::BODY_BYTES_MAX;
 
 /// The number of synthetic channels, as in a real community.
 const CHANNELS: usize = 35;
-/// The mean size of synthetic messages, as of real ones.
+/// The mean size of a synthetic message, which matches that of real messages.
 const BYTES: usize = 235;
 /// Sampling always keeps this many of a channel's first messages.
 const LEAST: usize = 10;

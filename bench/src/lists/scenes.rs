@@ -31,7 +31,7 @@ const MENTIONS: u32 = 10;
 const DELETIONS: u32 = 10;
 const WRITERS: usize = 50;
 
-/// The writers send the messages that are due at this interval.
+/// The interval at which the writers wake up and send the messages that have become due.
 const WRITE_TICK: Duration = Duration::from_millis(10);
 
 /// Unacknowledged messages of all writers. A slower cluster lowers the rate instead of growing a backlog.

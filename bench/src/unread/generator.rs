@@ -24,7 +24,7 @@ const STEP_MS: u64 = 10;
 const OWN: u32 = 20;
 /// One in this many messages is targeted: visible only to some members.
 const FOR_SOME: u32 = 20;
-/// Recipients of a targeted message. Half of the time the reader is put first among them.
+/// The number of recipients of a targeted message. With a probability of one half, the reader is forced to be one of them.
 const TARGETS: usize = 3;
 /// One in this many messages is flagged not to count as unread.
 const UNCOUNTED: u32 = 20;

@@ -3,8 +3,8 @@
 //! A message shard stores no members; it sees only the sender's grant. So the members exist only on the management shard, which both groups
 //! share. Both channels get the same messages, on separate message shards because records contain their entry's Raft log index.
 //!
-//! Only the group version differs, which each join raises. It appears in grants, and thus in logged commands, and in @all mentions. Its
-//! varint takes one byte in a small group and three in a group of a million.
+//! Only the group version differs, because each join raises it. It appears in grants, and thus in logged commands, and in @all mentions.
+//! Its varint takes one byte in a small group and three in a group of a million.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -21,11 +21,11 @@ use super::replica::{LEVEL, Replica};
 
 /// Members of the small group.
 const FEW: u64 = 2;
-/// Messages of each kind. The first ones write more, because they initialize the shard's clock and the channel's log.
+/// The number of messages of each kind to average over. The first ones write more: they initialize the shard's clock and the channel's log.
 const MESSAGES: u64 = 1_000;
 /// The time between two messages.
 const STEP_MS: u64 = 1_000;
-/// A body of the size that the other benchmarks use.
+/// A body of 256 bytes, the default size in `commit` and `fanout`.
 const BODY: &[u8] = &[b'x'; 256];
 
 /// The mean writes of one message on each replica.
@@ -59,7 +59,7 @@ pub struct GroupSize {
 }
 
 impl GroupSize {
-    /// Whether both groups write the same number of state records and, for plain messages, bytes.
+    /// Whether a message writes the same number of state records in both groups, and a plain message also the same number of bytes.
     pub fn is_equal(&self) -> bool {
         let Self {
             message, mention_all, ..

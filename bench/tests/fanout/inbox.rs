@@ -11,7 +11,8 @@ fn an_inbox_delivers_all_chats_without_a_feed_and_its_costs_are_counted() {
     let (code, report) = run(args, &[]);
     let broken = report["broken"].as_array().unwrap();
     assert_eq!(code, Some(i32::from(!broken.is_empty())), "{report}");
-    // A loaded machine spreads a burst, and a periodic task outweighs four messages. `.ci/release inbox` checks both.
+    // Tolerate two failures: a loaded machine spreads a burst over time, and a periodic task can write more records than the four
+    // messages do. `.ci/release inbox` checks both thresholds.
     for failure in broken.iter().map(|failure| failure.as_str().unwrap()) {
         assert!(
             failure.starts_with("burst:") || failure.starts_with("records:"),

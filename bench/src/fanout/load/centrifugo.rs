@@ -17,7 +17,7 @@ use crate::fanout::scenario::Scenario;
 /// The size limit of the HTTP upgrade response.
 const UPGRADED_MAX: usize = 4_096;
 
-/// WebSocket opcodes.
+/// The WebSocket opcode of a binary frame; those of ping and pong follow.
 const BINARY: u8 = 2;
 const PING: u8 = 9;
 const PONG: u8 = 10;

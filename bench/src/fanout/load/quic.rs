@@ -13,8 +13,9 @@ use super::throng::SOCKETS;
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
 
-/// The first byte of a client's stream, which declares its role.
+/// The first byte of a publisher's stream, which declares its role.
 pub const PUBLISHER: u8 = b'p';
+/// The first byte of a subscriber's stream.
 pub const SUBSCRIBER: u8 = b's';
 
 pub struct Publisher {

@@ -24,7 +24,7 @@ use crate::fanout::scenario::Scenario;
 /// The minimum number of UDP sockets that the clients share. Bare quinn's clients use exactly this many.
 pub const SOCKETS: usize = 16;
 
-/// The most clients per socket: below the burst of handshakes that an edge accepts from one subnet.
+/// The maximum number of clients per socket: below the burst of handshakes that an edge accepts from one subnet.
 const SOCKET_CLIENTS: usize = 900;
 
 /// Messages/s of one publishing session in a channel that coalesces. The SDK has one send per channel in flight, so a single session
