@@ -42,7 +42,7 @@ struct Call {
     detached: bool,
 }
 
-/// A waiting caller's guard for its queue entry. Dropping it detaches the call.
+/// A waiting caller's guard for its queue entry. Dropping it detaches a call that is still queued, or discards it at [`DETACHED_MAX`].
 #[derive(Debug)]
 pub(crate) struct CallSlot {
     queue: CallQueue,

@@ -91,7 +91,7 @@ pub(crate) enum Command {
         asked: Asked,
         reply: Answered<Answer>,
     },
-    /// A request that expires after `span`, by the cluster's clock.
+    /// A request for a mute or a notification level that expires after `span`, by the cluster's clock.
     Expiring {
         request: Expiring,
         span: Duration,
@@ -262,7 +262,7 @@ pub(crate) struct Driver {
     ever_welcomed: bool,
     /// Why there is no session, once an attempt has failed or a session has ended.
     failure: Option<String>,
-    /// The last error of a request that timed out. Cleared by the next response, delivery or session.
+    /// The last error of an application's request that timed out. Cleared by the next response to the application, delivery or session.
     last_timeout: Option<String>,
     /// Failures since the last welcome.
     attempts: u32,
@@ -375,7 +375,7 @@ impl Driver {
         }
     }
 
-    /// Waits briefly for the queued connection close to be transmitted, unless other clients share the endpoint.
+    /// Waits briefly for the queued connection close to be sent. Skipped if the application supplied the endpoint, which may be shared.
     async fn linger(&mut self) {
         if self.config.endpoint.is_none() {
             let _ = tokio::time::timeout(CLOSE_LINGER, self.endpoint.wait_idle()).await;

@@ -218,9 +218,9 @@ pub(crate) enum Reader {
 /// The application's progress in a subscription.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Places {
-    /// The position of the last event that it has received.
+    /// The position of the last event that the application has received.
     pub(crate) taken: Position,
-    /// The position of the last event that it has processed: it has confirmed the event, or polled for the next.
+    /// The position of the last event that the application has processed, which it shows by confirming it or by polling for the next.
     pub(crate) handled: Position,
     /// Manual confirmation: only `confirm` advances `handled`.
     pub(crate) by_hand: bool,

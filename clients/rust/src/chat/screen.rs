@@ -27,7 +27,7 @@ use crate::error::RequestError;
 use crate::presence;
 use crate::subscription::{Event, Reader, SubscribeOptions, Subscription, Update};
 
-/// The maximum number of already queued updates that are applied with the awaited one, before a single redraw.
+/// The maximum number of queued updates that are applied in one batch after the first, so that they share a single redraw.
 const BATCH_MAX: usize = 300;
 
 /// The pause after a retryable error. Most attempts have already waited for the request deadline.
@@ -177,7 +177,7 @@ impl Screen {
         let mut hiding = pin!(
             async {
                 hidden.as_mut().await;
-                // Apply them again: the timeline and the store may have held another epoch when the responses arrived.
+                // Remove the hidden messages again: the timeline and the store may have held another epoch when the responses arrived.
                 for (epoch, seqs) in hidden.as_mut().take_output().unwrap_or_default() {
                     self.client
                         .remove_hidden(&self.group, &self.channel, epoch, &seqs);

@@ -313,7 +313,7 @@ impl Driver {
         }
     }
 
-    /// Returns `places(&self.shared)`; the injected bug substitutes the positions that were merely received.
+    /// Returns `places(&self.shared)`. The injected bug substitutes the received positions, which may be ahead of the processed ones.
     pub(super) fn positions_to_save(
         &self,
         places: fn(&Shared) -> Vec<message::Place>,

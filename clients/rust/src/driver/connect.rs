@@ -83,7 +83,7 @@ impl Driver {
         }
         self.last_race_took = began.elapsed();
         self.rate_limits.connection = None;
-        // Later attempts fetch a token only once a link is up: the network may be down for hours.
+        // Discard the token. Later attempts fetch one only once a link is up, because the network may be down for hours.
         self.token = Token::None;
         self.untrusted = match finish.untrusted == finish.entrants {
             true => self.untrusted + finish.entrants,

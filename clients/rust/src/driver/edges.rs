@@ -16,10 +16,10 @@ const RACE_SIZE_MAX: usize = 8;
 const UNSTAGGERED: usize = 3;
 /// The stagger between the further edges: long enough for an edge on another continent to respond.
 const STAGGER: Duration = Duration::from_millis(250);
-/// The maximum random delay of a handshake. It exceeds the latency differences within a region, so clients spread over a region's
-/// edges, but not those between continents.
+/// The maximum random delay before a handshake, which can give another edge a head start. It is larger than the latency differences
+/// within a region, so clients spread over a region's edges, but smaller than those between continents.
 pub(super) const HEAD_START: Duration = Duration::from_millis(20);
-/// The extra delay per position in the list: a slight preference, which still leaves clients for the last of eight edges.
+/// The extra delay per position in the list of edges. It favours earlier edges so slightly that the last of eight still gets clients.
 const POSITION_DELAY: Duration = Duration::from_micros(250);
 /// The maximum delay of a distant edge in favour of a nearer one, which may be down.
 const FAR_MAX: Duration = Duration::from_millis(250);
@@ -166,7 +166,7 @@ impl Edges {
         edge != self.at && self.latency(edge).unwrap_or_default() < worth
     }
 
-    /// The latency below which an edge is clearly faster than the current one; zero if that one is within [`HEAD_START`].
+    /// The latency below which an edge is clearly faster than the current one: the current one's minus [`HEAD_START`], or zero.
     fn worth_a_move(&self) -> Duration {
         let current = self.took.get(&self.at).copied().unwrap_or(RETRANSMITTED);
         current.saturating_sub(HEAD_START)
@@ -189,7 +189,7 @@ impl Edges {
         candidates.collect()
     }
 
-    /// Samples the nearest measured edges for half of the slots, and random unmeasured ones for the rest, so that all are tried in time.
+    /// Fills up to half of a race with the nearest measured edges, then prefers random unmeasured ones, so that all are tried eventually.
     fn sample<'a>(&self, mut edges: Vec<&'a str>, random: &mut StdRng) -> Vec<&'a str> {
         edges.shuffle(random);
         let is_known = |edge: &&str| self.latency(edge).is_some();

@@ -19,7 +19,7 @@ use super::{DIAL_MAX, DIAL_MIN, Driver, Leave};
 /// The range of the random interval between probes for a faster edge: soon enough for a user who was moved to a distant one, and
 /// rarer than the session's pings, which wake a phone's radio anyway.
 const RETURN_AFTER: std::ops::Range<Duration> = Duration::from_secs(60)..Duration::from_secs(120);
-/// The maximum doublings of that interval while the faster edge accepts links but opens no session: each try interrupts service.
+/// The maximum number of doublings of [`RETURN_AFTER`]. It doubles after each move that opens no session, since a move interrupts service.
 const DOUBLED_MAX: u32 = 5;
 /// The initial backoff after a failed race; doubles up to [`PAUSE_MAX`]. The upper half of each delay is jitter.
 const PAUSE_MIN: Duration = Duration::from_secs(1);

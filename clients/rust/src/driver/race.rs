@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep_until};
 use super::connect::{Failure, dial};
 use super::edges::{Candidate, HEAD_START};
 
-/// The timeout of a redial. It ends before QUIC's first retransmission at 1 s, whose job the later redials do. An edge that needs
-/// longer can still answer the original attempt.
+/// The timeout of a redial. It ends before QUIC's first retransmission at 1 s, because later redials serve as the retransmissions. An
+/// edge that needs longer can still answer the original attempt.
 const REDIAL_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// The link that won a race.
@@ -30,8 +30,9 @@ pub(super) struct RaceResult {
     pub(super) won: Option<Winner>,
     /// The durations of the completed handshakes, by edge.
     pub(super) took: Vec<(String, Duration)>,
-    /// The number of candidates; `untrusted` counts their failures of certificate or protocol checks.
+    /// The number of candidates.
     pub(super) entrants: usize,
+    /// The number of attempts that failed the certificate or protocol check.
     pub(super) untrusted: usize,
     /// The last error, or the timeout message. Meaningful only without a winner.
     pub(super) failure: String,

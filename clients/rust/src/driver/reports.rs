@@ -15,8 +15,8 @@ use super::{Driver, Key, Reply};
 
 /// The minimum interval between reports while the user keeps reading a channel.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// The maximum age at which a call without a generation still overrides a mark as unread that its response reveals: time to connect
-/// plus a round trip. An older call, as after time offline, may well have preceded the mark.
+/// The response to a report can reveal that another device has marked messages as unread. A read call without a generation overrides that
+/// mark if the call is at most this old: time to connect plus a round trip. An older call may well have preceded the mark.
 const RECENT: Duration = Duration::from_secs(3);
 /// The maximum number of reports in flight: a quarter of an edge's limit on requests, so that sends never wait for them.
 const REPORTS_MAX: usize = 16;
@@ -32,7 +32,7 @@ fn later(one: ReadUpTo, other: ReadUpTo) -> ReadUpTo {
 /// The application's calls for one channel that the driver has not yet taken over.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct ReadCalls {
-    /// The generation that this client's mark as unread starts. The mark precedes `read`.
+    /// The generation that begins with this client's mark as unread, if it has made one. That mark precedes `read`.
     marked: Option<u32>,
     read: Option<ReadUpTo>,
     /// The position of the last call.
@@ -80,7 +80,7 @@ struct ChannelReport {
     /// The time and position of the last call without a known generation, unless the rate limit has delayed it: a mark as unread may
     /// have come during that delay.
     called: Option<(Instant, Position)>,
-    /// The last value of `effective` for which a repeated position has bypassed the rate limit.
+    /// The value of `effective` when a repeated position last bypassed the report interval. That is allowed only once per value.
     rechecked: ReadUpTo,
     /// A call without a generation has repeated the position in flight, whose response may predate that call.
     repeats_sent: bool,
@@ -103,8 +103,9 @@ impl ChannelReport {
         }
     }
 
-    /// Like [`Self::read`], for a caller that does not track generations. A position is reported even if it was before: only the response
-    /// shows whether another device has moved it back. The first repetition skips the interval, so that call and mark can be ordered.
+    /// Like [`Self::read`], for a caller that does not track generations. A position is reported even if it was reported before: only the
+    /// response shows whether another device has since marked messages as unread. The first repetition skips the report interval, so that
+    /// the response arrives within [`RECENT`] of the call.
     fn read_in_any_generation(&mut self, mut read: ReadUpTo) {
         read.generation = read.generation.max(self.effective.generation);
         let is_repeated = self.waiting.is_none() && later(self.effective, read) == self.effective;
@@ -242,7 +243,7 @@ impl Reports {
         }
     }
 
-    /// Completes the report of `read`. `effective` is the stored position, the default after a final refusal, or `None` to retry.
+    /// Completes the report of `read`. `effective` is the stored position, `ReadUpTo::default()` after a fatal refusal, or `None` to retry.
     fn answered(&mut self, key: &Key, read: ReadUpTo, effective: Option<ReadUpTo>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let Some(place) = self.places.get_mut(key) else {

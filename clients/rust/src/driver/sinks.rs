@@ -102,7 +102,7 @@ impl Driver {
         }
     }
 
-    /// Removes a dropped subscription's sink, saves its position and unsubscribes. `id` protects a newer subscription to the channel.
+    /// Removes a dropped subscription's sink, saves its position and unsubscribes. Does nothing if the channel's sink has a different `id`.
     pub(super) fn drop_sink(&mut self, key: &Key, id: u64) {
         if self.sinks.get(key).is_none_or(|sink| sink.id != id) {
             return;

@@ -71,7 +71,7 @@ impl TestEdge {
         *self.carries.lock().unwrap() = Some((now, now + span));
     }
 
-    /// Simulated bytes of transport acks: one per elapsed millisecond of the slow upload.
+    /// The simulated byte count of transport acks: one byte per elapsed millisecond of the slow upload.
     fn acknowledged(&self) -> u64 {
         let carried = self
             .carries
