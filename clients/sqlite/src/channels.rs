@@ -293,7 +293,7 @@ fn save_page(
         let sql = "UPDATE channels SET oldest = ?2 WHERE id = ?1";
         run(connection, sql, [channel.id, number(page.oldest)])?;
     }
-    // Counting the entries is expensive, so their seqs determine when it is done.
+    // Counting the entries is expensive, so it is done only if the page has a seq that is a multiple of `TRIM_EVERY`.
     let is_time = |entry: &Entry| entry.seq.0.is_multiple_of(TRIM_EVERY);
     let excess = after.iter().count().saturating_sub(STRETCHES_MAX);
     let mut kept = after
@@ -312,7 +312,7 @@ fn save_page(
     save_stretches(connection, channel.id, &before, &after)
 }
 
-/// Upserts an entry. Pages may arrive out of order, so an older version never replaces a newer one, nor content a tombstone.
+/// Upserts an entry. Pages may arrive out of order, so an older version never replaces a newer one, and content never replaces a tombstone.
 fn save_entry(connection: &Connection, channel: i64, entry: &Entry) -> Result<(), StoreError> {
     let sql = "INSERT INTO entries VALUES (?1, ?2, ?3, ?4, ?5)
                ON CONFLICT (channel, seq) DO UPDATE SET version = excluded.version, gone = excluded.gone, frame = excluded.frame
@@ -388,7 +388,7 @@ pub fn fill(
         return Ok(());
     };
     if timeline.epoch() != channel.epoch && timeline.last().is_some() {
-        // The timeline holds another epoch than the cache.
+        // The timeline and the cache hold different epochs.
         return Ok(());
     }
     let entries = last_entries(connection, channel.id, before)?;
@@ -403,7 +403,7 @@ pub fn fill(
             true => held.from.max(first),
             false => held.from,
         };
-        // Changes later in the range are not loaded, so these messages may lack them.
+        // Entries later in the range are not loaded and may change these messages, which are thus current only up to the last seq.
         let since = match part.last() {
             Some(last) if last.seq < held.to && before != Seq(0) => last.seq,
             _ => held.since,

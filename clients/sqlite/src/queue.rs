@@ -12,7 +12,7 @@ use throng_client::{ChannelId, ChannelList, Epoch, GroupId, Page, Place, Seq, St
 
 use crate::{channels, failed, schema};
 
-/// How long the writer collects jobs into a batch, so that a busy channel is written ten times a second.
+/// How long the writer waits to collect jobs before it writes them, so that it wakes at most ten times a second for a busy channel.
 const BATCH_DELAY: Duration = Duration::from_millis(100);
 
 /// The capacity of the queue. If the disk is too slow, further jobs are dropped, and their entries are fetched again when needed.

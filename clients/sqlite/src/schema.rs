@@ -128,6 +128,6 @@ pub fn list(connection: &Connection) -> Result<ChannelList, StoreError> {
     let Some(list) = about(connection, "list")? else {
         return Ok(ChannelList::default());
     };
-    // Another release may have used another encoding. With an empty list, the client fetches it in full.
+    // Another release may have used a different encoding. An undecodable list counts as empty, so the client fetches it in full.
     Ok(postcard::from_bytes(&list).unwrap_or_default())
 }

@@ -146,7 +146,7 @@ fn all(store: &SqliteStore) -> Timeline {
     }
 }
 
-/// Asserts that the stored timeline has the messages and gaps of the shown one, and only states that the messages really had.
+/// Asserts that the stored timeline has the same messages and gaps as the shown one, and that each message is in a state that it once had.
 fn compare(kept: &Timeline, shown: &Timeline, log: &Log, at: &str) {
     let head = log.head().0;
     let places = |timeline: &Timeline| timeline.messages().map(|held| held.seq).collect::<Vec<_>>();
