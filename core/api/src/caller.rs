@@ -68,8 +68,8 @@ fn bearer_key(headers: &HeaderMap) -> Result<Key, ApiError> {
         .ok_or_else(|| ApiError::unauthorized("expected the header `Authorization: Bearer KEY`"))
 }
 
-/// Reads an app's keys from a quorum. `is_refresh` bypasses the cache, since a key that is missing from it may have
-/// just been created.
+/// Reads an app's keys from a quorum, unless a read that started after this call has already cached them. `is_refresh` means that the
+/// cached keys lack the caller's key, which may have just been created; such reads run one at a time.
 async fn fetch_keys(api: &Api, app: &AppId, is_refresh: bool) -> Result<Vec<ApiKey>, ApiError> {
     let arrived = Instant::now();
     // Single flight: concurrent requests with wrong keys share one quorum read.

@@ -227,7 +227,7 @@ mod tests {
         for code in Code::ALL {
             let status = status(*code);
             assert!(status.is_client_error() || status.is_server_error(), "{code:?}");
-            // The status must imply a retry exactly if the code's class does.
+            // Except for `Timeout`, the status must imply a retry exactly if the code's class does.
             let is_retryable = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
             assert!(
                 is_retryable == (code.class() != Class::Fatal) || *code == Code::Timeout,

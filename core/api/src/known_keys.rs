@@ -43,7 +43,7 @@ impl KnownKeys {
         self.refresh.lock().await
     }
 
-    /// Caches the result of a query that started at `queried`.
+    /// Caches the result of a query that started at `queried`. If the cache is full and the app is new to it, it is cleared first.
     pub fn put(&self, app: AppId, queried: Instant, keys: Vec<ApiKey>) {
         let mut known = self.apps.lock();
         if known.len() >= APPS_MAX && !known.contains_key(&app) {

@@ -32,8 +32,8 @@ pub const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout from request head to response. A cluster without a leader returns an error within 10 s.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a signal for several shards waits for one of them to charge the rate limits before it hedges to the next. A shard with
-/// a leader responds far sooner.
+/// A signal for several shards first goes to one of them, which charges the rate limits. If that shard has not responded after this
+/// delay, the next one is tried too (a hedged request). A shard with a leader responds far sooner.
 pub const SIGNAL_HEDGE_DELAY: Duration = Duration::from_secs(1);
 
 /// Grace period for in-flight requests at shutdown. The node drains concurrently, within three seconds.

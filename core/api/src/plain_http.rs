@@ -35,7 +35,7 @@ pub async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 async fn refused(request: hyper::Request<hyper::body::Incoming>) -> Result<Response, Infallible> {
-    // Drain the body: closing while the client sends could lose the response. With `Expect`, reading would solicit the body.
+    // Drain the body: closing while the client sends could lose the response. Not with `Expect`, where reading would solicit the body.
     if !request.headers().contains_key(header::EXPECT) {
         let _ = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
     }

@@ -76,7 +76,7 @@ async fn accept(
             // The client disconnected before the accept. This needs no backoff.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
-                // Such as running out of file descriptors, which may be temporary: back off.
+                // Other errors, such as running out of file descriptors, may be temporary: back off and retry.
                 tracing::warn!(%error, "cannot accept a Server API connection");
                 tokio::select! {
                     () = sleep(Duration::from_secs(RETRY_AFTER_S)) => {}

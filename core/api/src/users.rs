@@ -60,7 +60,7 @@ pub async fn make_token(
         return Err(ApiError::invalid(text).in_fields(&["seconds"]));
     }
     let app = caller.app;
-    // The reserved name stays valid if it was registered before its reservation.
+    // The reserved name stays valid for a user who was registered under it before it became reserved.
     if user.as_str() == ERASED_NAME && number_or_zero(&api, &app, &user).await? == UserNumber::default() {
         let text = format!("the name {ERASED_NAME} is reserved; choose another");
         return Err(ApiError::invalid(text));

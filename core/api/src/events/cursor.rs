@@ -19,7 +19,7 @@ use super::ReadError;
 /// The start of the text form, with the version of its encoding.
 const PREFIX: &str = "c1_";
 
-/// The most management and message shards of a cluster.
+/// The maximum number of positions in a cursor: one for each management and message shard that a cluster can have.
 const POSITIONS_MAX: usize = 2 * SHARDS_PER_PLANE_MAX as usize;
 
 /// The error text for a cursor that lies in this cluster's future.

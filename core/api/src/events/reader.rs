@@ -93,7 +93,7 @@ impl Reader {
                 }
             }
             "now" => {
-                // The time is the fallback for a shard that does not respond. Its clock may be behind.
+                // A shard that does not respond starts at this time instead. It is set back, because that shard's clock may be behind.
                 let mut cursor = at_time(overview.now_ms.saturating_sub(SKEW_MS_MAX));
                 let queries = overview
                     .shards
