@@ -51,7 +51,8 @@ impl Client {
         response.await.unwrap_or(Err(Error::Timeout(limits.timeout)))
     }
 
-    /// Sends a request and returns the response head, even if reading the body fails. An error does not name the proxy.
+    /// Sends a request and returns the response head, even if reading the body fails. Unlike [`Self::send`], it does not add the origins of
+    /// the server and the proxy to a connection error.
     pub async fn send_for_head(
         &self,
         request: Request<Bytes>,
