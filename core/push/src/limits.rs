@@ -11,29 +11,30 @@ pub const PAGE_AGE_MAX: Duration = Duration::from_secs(3);
 /// The first page of a round uses the messages of its load if that began at most this long ago.
 pub const LOAD_AGE_MAX: Duration = Duration::from_millis(500);
 
-/// The most messages that a round counts for one subject in one channel. A notification then shows "99+ more".
+/// The maximum number of messages that a round counts for one subject (such as a mentioned user or role) in one channel. A notification
+/// then shows "99+ more".
 pub const SUBJECT_MESSAGES_MAX: usize = 100;
 
 /// The size of a round's messages from which it is split: about 40,000 short messages that each mention another user.
 pub const ROUND_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The most channels of a round. One with more is split.
+/// The maximum number of channels of a round. One with more is split.
 pub const ROUND_CHANNELS_MAX: usize = 1_000;
 
-/// The most channels in one request for messages.
+/// The maximum number of channels in one request for messages.
 pub const REQUEST_CHANNELS_MAX: usize = 100;
 
-/// The most messages of one channel in one reply. It exceeds [`SUBJECT_MESSAGES_MAX`], so that one reply usually suffices.
+/// The maximum number of messages of one channel in one reply. It exceeds [`SUBJECT_MESSAGES_MAX`], so that one reply usually suffices.
 pub const RANGE_MESSAGES_MAX: u32 = 128;
 
-/// The most pairs of a user and a channel in one page, as in the walks of a management shard. A round of more than 100 channels has
-/// shorter pages.
+/// The maximum number of pairs of a user and a channel in one page, as in the walks of a management shard. A round of more than 100
+/// channels has shorter pages.
 pub const PAGE_POSITIONS_MAX: usize = 50_000;
 
-/// The most pairs of a user and a message that are decided before other rounds may run: a few milliseconds.
+/// The maximum number of pairs of a user and a message that are decided before other rounds may run: a few milliseconds.
 pub const DECISIONS_PER_YIELD: usize = 100_000;
 
-/// The most badges that one page reads at a time. Each takes a request to every shard of the user.
+/// The maximum number of badges that one page reads at a time. Each takes a request to every shard of the user.
 pub const BADGE_READS_MAX: usize = 8;
 
 /// The same for all pages of a node. Without it, badges delay the reads of many concurrent pages until all of them are stale.
@@ -48,10 +49,10 @@ pub const LINE_BYTES_MAX: usize = 256;
 /// The longest body before that line: the longest preview, and room for a name.
 pub const BODY_BYTES_MAX: usize = 1_280;
 
-/// The most pushes of a node that are in flight or not yet covered by stored progress: the most that a crash repeats.
+/// The maximum number of pushes of a node that are in flight or not yet covered by stored progress. A crash repeats at most this many.
 pub const UNSAVED_PUSHES_MAX: usize = 2_000;
 
-/// The most pushes in one call of a provider.
+/// The maximum number of pushes in one call of a provider.
 pub const BATCH_PUSHES_MAX: usize = 500;
 
 /// A batch waits until the budget has room for this many pushes, or for all that are left.
@@ -60,23 +61,23 @@ pub const BATCH_PUSHES_MIN: usize = 20;
 /// The delay of a re-check. It exceeds both a client's idle time and an edge's timeout, each 60 s.
 pub const RECHECK_AFTER_MS: u64 = 75_000;
 
-/// The most attempts after the first, for a push that its provider cannot take.
+/// The maximum number of attempts after the first, for a push that its provider cannot take.
 pub const RECHECK_ATTEMPTS_MAX: u8 = 3;
 
-/// The most targets and spans in one provider's re-checks, per worker: about 20 MB. Further re-checks are dropped.
+/// The maximum number of targets and spans in one provider's re-checks, per worker: about 20 MB. Further re-checks are dropped.
 pub const RECHECKS_MAX: usize = 100_000;
 
-/// The most groups with rounds, per provider, kind and worker: about 50 MB. At this bound, windows end early and polls wait for a
-/// healthy provider, while a failed or paused one loses the rounds of further groups.
+/// The maximum number of groups with rounds, per provider, kind and worker: about 50 MB. At this bound, windows end early and polls wait
+/// for a healthy provider, while a failed or paused one loses the rounds of further groups.
 pub const ROUNDS_MAX: usize = 100_000;
 
 /// A provider whose full queue lags by this much loses rounds too, so that it does not hold back the other providers and apps.
 pub const BACKLOG_WAIT_MS_MAX: u64 = 5 * 60 * 1_000;
 
-/// The most concurrent turns per provider, kind and worker. Each holds one page.
+/// The maximum number of concurrent turns per provider, kind and worker. Each holds one page.
 pub const TURNS_MAX: usize = 64;
 
-/// The most pages in one turn, after which a long round lets others run.
+/// The maximum number of pages in one turn, after which a long round lets others run.
 pub const TURN_PAGES_MAX: usize = 20;
 
 /// The delay after a first failure. It doubles with each further one.
@@ -107,7 +108,7 @@ pub const PAGES_PER_POLL: usize = 2;
 /// A cursor that has only passed entries without work is stored at this interval.
 pub const IDLE_SAVE_EVERY: Duration = Duration::from_secs(30);
 
-/// The most spans in one progress update, apart from its last record; a record counts as [`RECORD_SPANS`] more. About 256 KB.
+/// The maximum number of spans in one progress update, apart from its last record; a record counts as [`RECORD_SPANS`] more. About 256 KB.
 pub const SAVE_SPANS_MAX: usize = 8_000;
 
 /// The size of a record's key and fixed fields, in spans.
@@ -125,19 +126,19 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// A new worker waits this long for its predecessor's last save, so that a leader transfer repeats no push.
 pub const HANDOVER_DELAY: Duration = Duration::from_millis(1_500);
 
-/// The most concurrent removals of unregistered devices, per batch.
+/// The maximum number of concurrent removals of unregistered devices, per batch.
 pub const REMOVALS_MAX: usize = 16;
 
 /// The timeout of a test notification: less than that of the request, whose retry would send it again.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The most waiting rounds per second whose windows a worker reads again.
+/// The maximum number of waiting rounds per second whose windows a worker reads again.
 pub const WINDOW_READS_MAX: usize = 20;
 
-/// The most notifications that a worker remembers for withdrawal, per kind of round: about 15 MB. The oldest are forgotten.
+/// The maximum number of notifications that a worker remembers for withdrawal, per kind of round: about 15 MB. The oldest are forgotten.
 pub const SHOWN_MAX: usize = 20_000;
 
-/// The most repeats of a failed withdrawal. Their interval doubles from 4 s, so they span over two hours.
+/// The maximum number of repeats of a failed withdrawal. Their interval doubles from 4 s, so they span over two hours.
 pub const WITHDRAWAL_RETRIES_MAX: u8 = 11;
 
 /// The time for which a notification can be withdrawn.
@@ -152,19 +153,19 @@ pub const SHOWN_INTERVAL_MS_MIN: u64 = 2_000;
 /// The interval between the checks of an old notification.
 pub const SHOWN_INTERVAL_MS_MAX: u64 = 60_000;
 
-/// The most notifications that a worker checks per [`TICK`] and kind of round. Their users fit in one page.
+/// The maximum number of notifications that a worker checks per [`TICK`] and kind of round. Their users fit in one page.
 pub const SHOWN_CHECKS_PER_TICK: usize = throng_protocol::push::PAGE_USERS_MAX;
 
-/// The most channels of those notifications.
+/// The maximum number of channels of those notifications.
 pub const SHOWN_CHANNELS_PER_TICK: usize = 100;
 
-/// The most channels in one page of checks, which reads each of its users' positions in all of them.
+/// The maximum number of channels in one page of checks, which reads each of its users' positions in all of them.
 pub const SHOWN_PAGE_CHANNELS_MAX: usize = 10;
 
-/// The most withdrawals in one call of a provider. Newer pushes for their targets wait for that call.
+/// The maximum number of withdrawals in one call of a provider. Newer pushes for their targets wait for that call.
 pub const WITHDRAWAL_BATCH_MAX: usize = 100;
 
-/// The most badges that a worker reads for withdrawals, per [`TICK`] and provider.
+/// The maximum number of badges that a worker reads for withdrawals, per [`TICK`] and provider.
 pub const WITHDRAWAL_BADGES_MAX: usize = 20;
 
 /// The longest wait for those badges. The remaining withdrawals leave without one.
@@ -176,10 +177,10 @@ pub const REJECTIONS_MAX: u64 = 5;
 /// The least interval between log lines about a provider's rejections.
 pub const REJECTION_LOG_EVERY: Duration = Duration::from_secs(60);
 
-/// The most pushes in one call of a built-in service, unless one of its requests holds more.
+/// The maximum number of pushes in one call of a built-in service, unless one of its requests holds more.
 pub const SERVICE_PUSHES_MAX: usize = 200;
 
-/// The most pushes in one call of a provider with a rate limit that has accepted none for [`WARM_MS`], or has failed.
+/// The maximum number of pushes in one call of a provider with a rate limit that has accepted none for [`WARM_MS`], or has failed.
 pub const PROBE_PUSHES_MAX: usize = 100;
 
 /// See [`PROBE_PUSHES_MAX`].
@@ -188,7 +189,7 @@ pub const WARM_MS: u64 = 60_000;
 /// A provider is congested once a turn has waited this long for its rate limit, and until none has had to wait for as long.
 pub const CONGESTION_MS: u64 = 1_000;
 
-/// The most concurrent turns of a kind for a congested provider.
+/// The maximum number of concurrent turns of a kind for a congested provider.
 pub const CONGESTED_TURNS_MAX: usize = 4;
 
 /// A worker uses its share of a rate only this long after it has announced its need, when the others have lowered theirs.
@@ -212,7 +213,7 @@ pub const GATHER_PUSHES_MAX: usize = 10_000;
 /// A full request waits this long for room in the budget, unless another batch has held its room for as long.
 pub const FULL_REQUEST_WAIT: Duration = Duration::from_secs(1);
 
-/// The most tokens per provider that a service has called invalid while it accepted no other.
+/// The maximum number of tokens per provider that a service has called invalid while it accepted no other.
 pub const SUSPECTS_MAX: usize = 10_000;
 
 /// An older refusal of a token does not confirm a new one.

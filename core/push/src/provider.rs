@@ -28,7 +28,7 @@ pub trait Provider: fmt::Debug + Send + Sync + 'static {
         self.send(std::slice::from_ref(push))
     }
 
-    /// The most devices in one request; `None` if the engine need not consider that. It gathers pages to fill such requests.
+    /// The maximum number of devices in one request; `None` if the engine need not consider that. It gathers pages to fill such requests.
     fn request_size(&self) -> Option<usize> {
         None
     }
@@ -232,7 +232,7 @@ pub struct Notification {
 pub struct PushedMessage {
     pub group: GroupId,
     pub channel: ChannelId,
-    /// The number of `channel`.
+    /// The numeric id of `channel`.
     pub channel_number: ChannelNumber,
     /// The message shard of `channel`.
     pub shard: ShardId,

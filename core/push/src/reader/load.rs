@@ -141,7 +141,7 @@ impl Reader {
         preferences.level(0, None).level
     }
 
-    /// Those senders of some messages that are members.
+    /// The senders of the messages in `batch` who are members of the group.
     async fn senders(
         &self,
         group: &GroupId,

@@ -69,8 +69,8 @@ impl Usage {
         (self.others, self.peers) = (sent, (count, self.own));
     }
 
-    /// The part of the remaining quota that this worker may use before it reads the others' counts again. Meanwhile each of them may
-    /// use two such parts.
+    /// How many more pushes this worker may send before it must read the other workers' counts again. The remaining quota is divided into
+    /// one part for this worker and two for each other worker, which can use up to two parts in the meantime.
     pub fn share(&self, kind: RoundKind) -> u64 {
         let (count, own_before) = self.peers;
         let (left, used) = (self.left(kind), self.own.saturating_sub(own_before));

@@ -201,7 +201,7 @@ impl<'a> Delivery<'a> {
         self.pushes
             .extract_if(failed_at..end, |_| !later.next().is_some_and(is_failed))
             .for_each(drop);
-        // A batch that waits for permits requests another save, which now frees these.
+        // Wake the batches that wait for permits, so that they request another save of the progress, which releases this batch's permits.
         self.worker.shared.budget.wake_waiters();
     }
 

@@ -48,7 +48,7 @@ pub struct Script {
     pub has_second_message: bool,
     /// If set, the first message is recalled.
     pub is_recalled: bool,
-    /// The readers of the first message.
+    /// The users who have read the first message.
     pub readers: BTreeSet<u64>,
     /// The time that a withdrawal takes to reach the provider.
     pub withdrawal_delay: Duration,
