@@ -48,7 +48,8 @@ impl ClockSkew {
     }
 }
 
-/// Periodically compares this node's clock with its peers', until dropped.
+/// Periodically compares this node's clock with its peers', until dropped. While the clock is skewed against a majority, the node
+/// transfers the shards that it leads, and stands for election only in a shard that stays leaderless.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
     let mut ticks = interval(CLOCK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -137,8 +138,8 @@ fn ahead_by(sent_ms: u64, round_trip: Duration, theirs_ms: u64) -> i64 {
     ahead - ahead.clamp(-uncertainty, uncertainty)
 }
 
-/// How far this clock is ahead of all clocks of a majority of `nodes`; negative if it is behind them. This node and unresponsive
-/// peers count with an offset of 0, so a skew is reported only if a majority confirms it.
+/// The largest offset by which this clock is ahead of every clock in some majority of `nodes`; negative if it is behind. This node and
+/// unresponsive peers count with an offset of 0, so a skew is reported only if a majority confirms it.
 fn ahead_of_majority(nodes: usize, ahead: &[(NodeId, i64)]) -> i64 {
     let mut offsets: Vec<i64> = ahead.iter().map(|(_, ms)| *ms).collect();
     offsets.resize(nodes, 0);

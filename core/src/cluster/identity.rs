@@ -283,7 +283,8 @@ async fn save(cluster: &Cluster) {
     loop {
         cluster.identity.changed.notified().await;
         let claim = match cluster.identity.pool.claim() {
-            // A foreign store is checked again at each start: it may be back in its own cluster.
+            // A store that was halted for belonging to another cluster is saved as a member, so that the next start checks it again: by
+            // then it may be back in its own cluster.
             Claim::Halted {
                 store,
                 successor: None,

@@ -214,7 +214,7 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member, state: &str)
         };
         wait(replica, format!("{state}: {reason}")).await;
         if cluster.is_removed() {
-            // The local map may be outdated, so keep trying, but slowly: if it is right, the peers refuse for ever.
+            // The local map may be outdated, so keep trying, but slowly: if this node really was removed, the peers refuse for ever.
             let _ = timeout(REMOVAL_CHECK_INTERVAL, cluster.metadata.subscribe().changed()).await;
         }
     }

@@ -27,7 +27,7 @@ pub struct Leaders {
     pub prefer: Vec<Preferred>,
     /// The region of each core node that has one.
     pub regions: BTreeMap<NodeId, Region>,
-    /// How long a shard and its next leader must have been stable before a transfer, in milliseconds. Only tests change the 30 s.
+    /// How long a shard and its next leader must have been stable before a transfer, in milliseconds. Only tests change the 30 s default.
     pub quiet_ms: u64,
 }
 

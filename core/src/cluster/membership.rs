@@ -4,6 +4,9 @@
 //! preconditions hold (`plan`). Everything else is reconciled from the map: the replicas of a new node request a vote (`join`),
 //! and shard leaders remove the voters that the map no longer has (`reconcile`). An interrupted change therefore leaves nothing
 //! half done. Removing a node that is still joining cancels its change, and the node that it was to replace stays (`regain`).
+//!
+//! Related files: `core/src/cluster/planner.rs` assigns replicas and leaders to nodes, and `core/src/node/hosting.rs` starts and deletes
+//! this node's replicas to match the map.
 
 mod leader_call;
 mod local;

@@ -66,7 +66,7 @@ const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 /// The known addresses of one peer.
 #[derive(Debug, Default)]
 struct NodeAddress {
-    /// From this node's configuration; for other nodes, from the map or from their first connection.
+    /// The configured address or, without one, the address from the map or the source of the peer's first connection.
     address: String,
     /// Whether `address` is from the configuration. That overrides the map, which keeps the addresses from the time of bootstrap.
     configured: bool,
@@ -84,7 +84,8 @@ impl NodeAddress {
         self.sources.last().copied().filter(|_| self.moved)
     }
 
-    /// Handles a failed dial: switches to the source address if the node is alive and that differs. Returns it at the switch.
+    /// Handles a failed dial. If the node is alive and connects from an address other than `tried`, switches to it and returns it.
+    /// Returns `None` otherwise, or if the switch was already made.
     fn on_unreachable(&mut self, tried: Option<SocketAddr>, alive: bool) -> Option<SocketAddr> {
         let elsewhere = self
             .sources
@@ -159,7 +160,7 @@ impl Peers {
         self.update(stored);
     }
 
-    /// Adopts a map's members, and its addresses for the nodes that have no configured address.
+    /// Adopts a map's members unless a newer map is known, and its addresses for the nodes that have no configured address.
     pub fn update(&self, map: &ClusterMap) {
         {
             // Keep the newest map: a meta replica that is catching up replays older ones.

@@ -39,7 +39,7 @@ pub(super) async fn read(ctx: &Context, app: &AppId, group: &GroupId, question: 
     }
 }
 
-/// Filters `channels` to those that a member may access.
+/// Filters `channels` to those that a member may access. Only the first [`MENTIONS_PAGE_MAX`] are considered.
 pub(super) async fn accessible(
     ctx: &Context,
     of: GroupRef<'_>,
@@ -53,8 +53,8 @@ pub(super) async fn accessible(
     Ok(Reply::Accessible(found))
 }
 
-/// A page of the channels that a member may access. The scan skips any number of inaccessible ones, because a page that ended at
-/// one would reveal its name.
+/// A page of the channels that a member may access. The scan skips any number of inaccessible channels, because a page that ended at
+/// such a channel would reveal its name in the cursor.
 pub(super) async fn member_channels(
     ctx: &Context,
     of: GroupRef<'_>,

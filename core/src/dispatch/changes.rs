@@ -12,8 +12,8 @@ use super::authorization::writer;
 use super::message::{inboxes, redact_refusal};
 use crate::refusal::{refused, unexpected};
 
-/// Appends a change to the channel's log. The change's limits and the grant's seal and age are checked here; `apply` checks the
-/// rest.
+/// Appends a change to the channel's log. The change's size limits, the grant's seal and age, and the rate limits are checked before the
+/// proposal; `apply` checks the rest.
 pub(super) async fn append(ctx: &Context, shard: ShardId, append: AppendChange) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;

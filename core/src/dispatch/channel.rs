@@ -69,7 +69,7 @@ pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelReques
     }
 }
 
-/// Reads a history page. Fences are returned only without a grant, since they reveal who was removed.
+/// Reads a history page. A request for fences is refused if it has a member's grant, since fences reveal who was removed.
 async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option<&Grant>) -> Answer {
     if grant.is_some() && wanted.fences {
         let text = "fences cannot be requested on behalf of a user";

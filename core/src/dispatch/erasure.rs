@@ -117,7 +117,7 @@ async fn step(ctx: &Context, shard: ShardId, command: &Bytes) -> Result<ErasureR
     };
     let replica = ctx.cluster.replica(shard)?;
     replica.linearize().await?;
-    // It advances the timestamps of this shard's logs, so it must come from this leader's clock.
+    // `proposed_ms` advances the timestamps of this shard's logs, so it must come from this leader's clock.
     step.proposed_ms = ctx.cluster.now_ms();
     match propose_unless_idle(&replica, Command::Erase(step)).await? {
         StateReply::Erased { next } => Ok(ErasureReply::Step(next)),

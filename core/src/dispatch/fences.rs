@@ -3,6 +3,9 @@
 //! A change applies to new grants from its commit, and on a message shard from the moment that shard applies the fence. The reply
 //! waits for all shards that are not down, up to a timeout. It then names the channels of the late shards, to which the outbox keeps
 //! resending the fence.
+//!
+//! Related files: `core/src/shard/outbox.rs` sends the fences, `core/state/src/message/fence.rs` stores them on a message shard, and
+//! `gateway/fanout/src/fences.rs` checks grants against them at an edge.
 
 use throng_planted::planted;
 use throng_protocol::cluster::{AccessChange, Answer, FenceRequest, PENDING_CHANNELS_MAX, Refusal, Reply};
@@ -264,8 +267,8 @@ fn late_channels(
     Ok(named(&channels, of_member))
 }
 
-/// The channel names that the reply may show, and the number of the others. A deleted channel has no name, so the number is at
-/// least 1 if no name is shown: the change must not look complete.
+/// The names of the late shards' channels that the reply may show, and the number of the other channels. A deleted channel is not in
+/// `channels`, so that number is at least 1 if no name is shown: the change must not look complete.
 fn named(channels: &[(ChannelId, bool)], of_member: bool) -> (Vec<ChannelId>, u32) {
     let shown = channels.iter().filter(|(_, private)| !private || !of_member);
     let pending: Vec<ChannelId> = shown

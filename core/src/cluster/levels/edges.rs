@@ -84,7 +84,7 @@ impl Edges {
         edges.collect()
     }
 
-    /// Closes the connections whose wire version is not in the list.
+    /// Closes the incoming connections of edges and core nodes whose wire version is not in `supported`.
     pub fn close_others(&self, supported: &[u16]) {
         let (known, cores) = (self.known.lock(), self.cores.lock());
         for connection in known.values().flat_map(|edge| &edge.open).chain(cores.iter()) {
@@ -93,7 +93,7 @@ impl Edges {
     }
 }
 
-/// Closes a connection if its wire version is not in the list.
+/// Closes a connection if its wire version is not in `supported`.
 pub(super) fn close_other(connection: &ClusterConnection, supported: &[u16]) {
     if !supported.contains(&connection.version()) {
         let reason = "the cluster upgrade is finalized: start this node with the newer release";

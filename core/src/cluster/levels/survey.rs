@@ -172,7 +172,7 @@ pub(crate) async fn finish(
     seen.give_up(cores);
     let level = meta.level()?;
     if level >= Level::NEWEST || seen.holding_back().next().is_some() {
-        // The survey's level may be slightly older than the linearized one.
+        // Report the cluster version from the linearizable read: the survey's may be slightly older.
         return Ok(ClusterVersions {
             level: level.number(),
             ..seen

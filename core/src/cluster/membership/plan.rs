@@ -59,7 +59,8 @@ fn failures_tolerated(nodes: usize) -> usize {
 }
 
 impl Survey {
-    /// The membership of each shard's Raft group, as its leader reports it.
+    /// The membership of each shard's Raft group, as its leader reports it. A shard is omitted if no surveyed node leads it or, once a
+    /// replication factor is set, if its leader has lost its quorum.
     pub(super) fn groups(&self) -> BTreeMap<ShardId, &GroupMembers> {
         let mut groups: BTreeMap<ShardId, &GroupMembers> = BTreeMap::new();
         let reported = self.nodes.values().flatten().flat_map(|node| &node.groups);

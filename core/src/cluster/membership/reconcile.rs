@@ -85,8 +85,8 @@ async fn transfer_to_any(cluster: &Cluster, replica: &Replica, nodes: Vec<NodeId
     result
 }
 
-/// Detects that this node was removed. If that happened while it was down, its meta replica never receives the change, so it also
-/// polls its peers for their map.
+/// Detects that this node was removed. A node that was down at the time never receives the change through its meta replica, so this
+/// task also polls the peers for their map.
 pub(crate) async fn watch(cluster: Arc<Cluster>) {
     let (mut metadata, mut logged) = (cluster.metadata.subscribe(), false);
     // After a start, the local map may predate this node's re-addition. Give the meta replica time to catch up.
