@@ -5,6 +5,8 @@
 //! buffered in memory. Only committed entries are applied, so a feed never shows an entry that a crash could undo. Signals travel
 //! beside the entries; they alone are queued in memory, briefly, and are dropped under pressure. Of a channel's typists and
 //! viewers a feed sends only the newest state.
+//!
+//! The edge's side is `gateway/src/live/channels.rs`, which shares one feed per channel among its sessions.
 
 pub(crate) mod audience;
 mod lane;

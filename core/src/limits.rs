@@ -41,7 +41,7 @@ pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
 /// not in the stream. Beyond it the lane is not read, which is backpressure.
 pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = RPC_IN_FLIGHT_MAX;
 
-/// Raft RPCs of one lane that are handled concurrently: one per shard, with a margin.
+/// The maximum number of Raft RPCs of one lane that are handled concurrently: one per shard, with a margin.
 pub const RAFT_REQUESTS_IN_FLIGHT_PER_LANE: usize = 256;
 
 /// Node heartbeats of one peer that are handled concurrently: the current one and a few delayed ones.
@@ -100,8 +100,8 @@ pub const LEASE_RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// retransmissions.
 pub const APPEND_TIMEOUT: Duration = Duration::from_millis(5_000);
 
-/// A follower's minimum timeout for handling a Raft heartbeat; it is extended to the leader's timeout if that is longer. In this
-/// time, thirteen shards of two leaders fill a tenth of a lane.
+/// A follower's minimum timeout for handling a Raft heartbeat; it is extended to the leader's timeout if that is longer. It is short, so
+/// that heartbeats that wait for a stalled disk do not use up [`RAFT_REQUESTS_IN_FLIGHT_PER_LANE`].
 pub const HEARTBEAT_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The first wire version whose nodes reorder snapshot chunks, send keepalives and detect a stalled install.
@@ -152,8 +152,8 @@ pub const SWEEP_ROUND_MAX: Duration = Duration::from_secs(5 * 60);
 /// Milliseconds by which the wall clock may differ from the elapsed monotonic time; a larger difference is a step, not drift.
 pub const CLOCK_STEP_MS: u64 = 60 * 1_000;
 
-/// How far a grant's issue time may be ahead of the verifying node's clock, in milliseconds. Leaders may differ by 5.5 s: one
-/// 0.5 s ahead of the majority, and the other 5 s behind.
+/// How far a grant's issue time may be ahead of the verifying node's clock, in milliseconds. The clocks of two leaders can differ by
+/// 5.5 s: one 0.5 s ahead of the majority, and the other 5 s behind.
 pub const GRANT_SKEW_MS: u64 = 10_000;
 
 /// User numbers per lease from the meta shard, so that only one registration in 10,000 needs that shard.
@@ -181,10 +181,11 @@ pub const PREFETCH_TIMEOUT: Duration = Duration::from_millis(200);
 /// The pause between two attempts to find a leader: a tenth of the shortest default election timeout.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
 
-/// The most pairs of a listed member and a channel in a page of a push round: a reply of under 4 MB.
+/// The maximum number of pairs of a listed member and a channel in a page of a push round: a reply of under 4 MB.
 pub const PUSH_LISTED_ACCESSES_MAX: usize = 500_000;
 
-/// The most audiences in a walk of a push round. Each costs a read, and messages may mention roles and user groups that were deleted since.
+/// The maximum number of audiences in a walk of a push round. Each costs a read, and messages may mention roles and user groups that were
+/// deleted since.
 pub const PUSH_AUDIENCES_MAX: usize = 50_000;
 
 /// The largest update of push progress. Workers stay far below it; it keeps the log entry within a Raft message.
@@ -207,13 +208,14 @@ pub const TOKEN_CLAIM_PAUSE_MIN: Duration = Duration::from_millis(1);
 /// The longest pause, which bounds both the added latency and the reads of thousands of waiting registrations.
 pub const TOKEN_CLAIM_PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// Most sign-outs that are looked up in one read, during which the shard applies nothing, or sent in one frame of 16 KB.
+/// The maximum number of sign-outs that are looked up in one read, during which the shard applies nothing, or sent in one frame of 16 KB.
 pub const SIGN_OUTS_BATCH: usize = 1_000;
 
 /// Outbox records read at a time, and sent in one request. Half of the smallest commit queue, which the target's messages share.
 pub const OUTBOX_BATCH: usize = 128;
 
-/// Most bytes of outbox records in one request, unless it has only one record. Far below the frame limit of the cluster wire.
+/// The maximum number of bytes of outbox records in one request, unless it has only one record. Far below the frame limit of the cluster
+/// wire.
 pub const OUTBOX_BATCH_BYTES_MAX: usize = 128 * 1024;
 
 /// Outbox records sent per acknowledgement below cluster version 3, where each takes a round trip.
@@ -231,7 +233,7 @@ pub const REFERENCE_RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Delay before sent journal records are trimmed, so that many share one command.
 pub const JOURNAL_TRIM_DELAY: Duration = Duration::from_secs(1);
 
-/// The pause before outbox records are resent, as when the target has no leader or is overloaded.
+/// The pause before outbox records are resent after a failure, for example because the target shard has no leader or is overloaded.
 pub const OUTBOX_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Bytes of inbox updates that wait for one presence lane: some ten full batches. Beyond them, its users get hints.
@@ -253,7 +255,7 @@ pub const LOG_AGE_SAMPLES_MAX: u32 = 1_000;
 /// How long a log compaction waits for its snapshot, which takes one checkpoint. The next compaction requests another.
 pub const COMPACTION_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Most users whose erasures share one scan. Their names take at most 10 KiB of each step.
+/// The maximum number of users whose erasures share one scan. Their names take at most 10 KiB of each step.
 pub const ERASURE_BATCH_MAX: usize = 64;
 
 /// How long an erased user's name stays blocked after the notice to edges: three of their polls. It also exceeds the resolution of a
@@ -272,13 +274,13 @@ pub const ERASURE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the log reports a step that keeps failing: longer than several elections.
 pub const ERASURE_WARN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Channels that one feed lane may follow, at about 100 bytes each. Further follow requests are refused.
+/// The maximum number of channels that one feed lane follows, at about 100 bytes each. Further follow requests are refused.
 pub const FOLLOWED_PER_LANE_MAX: usize = 100_000;
 
 /// How long opening a feed may wait for a quorum, in addition to the round trips. After that the edge retries.
 pub const FOLLOW_LINEARIZE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Signals queued for one lane: at most 1.5 MB. A full queue drops its oldest low-priority signal, or else its oldest.
+/// The maximum number of signals queued for one lane: 1.5 MB. A full queue drops its oldest low-priority signal, or else its oldest.
 pub const SIGNALS_PER_LANE_MAX: usize = 1_024;
 
 /// Typists that are counted in one channel: 8 MB, and a millisecond per publication. The count saturates there.
@@ -290,7 +292,7 @@ pub const AUDIENCE_PUBLISH_INTERVAL_MS: u64 = 200;
 /// Subscribers without `audience` get at most three typing signals in this time: the pace of `Audience` frames.
 pub const TYPING_SIGNAL_INTERVAL_MS: u64 = throng_protocol::limits::AUDIENCE_INTERVAL_MS;
 
-/// How long a signal may wait for its lane. An older typing signal would arrive after its message.
+/// How long a signal can be queued for a lane before it is dropped. A later typing signal would arrive after the message that was typed.
 pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Entries and mention marks in one reply to an edge's poll for list updates: under 4 MB. Beyond it, a channel's update has only its
@@ -305,27 +307,27 @@ pub const CHANGE_LOG_MAX: usize = 65_536;
 /// polling.
 pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 
-/// Online users of one session shard at one edge: five times an edge's default connection limit. Each costs about 16 bytes, or twice
-/// that if active. Users beyond the limit receive no signals until the edge reports them again.
+/// The maximum number of online users of one session shard at one edge: five times an edge's default connection limit. Each costs about
+/// 16 bytes, or twice that if active. Users beyond the limit receive no signals until the edge reports them again.
 pub const ONLINE_PER_LANE_MAX: usize = 500_000;
 
 /// How long after its election a session shard's leader may still lack an edge's users. An edge abandons a silent leader after at most
 /// 3 s, of which the election has taken a part, and pauses for at most 1 s between attempts to reach the new one.
 pub const PRESENCE_GRACE: Duration = Duration::from_secs(4);
 
-/// Presence lanes of a node. Each edge opens one per session shard that the node leads.
+/// The maximum number of presence lanes of a node. Each edge opens one per session shard that the node leads.
 pub const PRESENCE_LANES_MAX: usize = 4_096;
 
 /// Feed lanes of a node. An edge opens one, so this bounds the number of edges.
 pub const FEED_LANES_MAX: usize = 1_024;
 
-/// Connection and lane tasks of a node, of which each peer needs a few. At this limit, new connections are refused.
+/// The maximum number of connection and lane tasks of a node; each peer needs a few. At this limit, new connections are refused.
 pub const CONNECTIONS_MAX: usize = 16 * 1_024;
 
 /// Peers with traffic metrics of their own, three series each: several times the size of a cluster. Further ones are aggregated.
 pub const TRAFFIC_PEERS_MAX: usize = 512;
 
-/// Edges whose versions a node records: several times the size of a cluster. At this limit, disconnected ones are evicted.
+/// The maximum number of edges whose versions a node records: far more than a cluster has. At the limit, disconnected ones are evicted.
 pub const EDGES_KNOWN_MAX: usize = 4_096;
 
 /// How long the receiver of a backup may take over one chunk. The store's file grows meanwhile, since pages that the backup needs
@@ -335,7 +337,7 @@ pub const BACKUP_CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a gathered backup may keep erasure jobs from finishing, in case the command hangs.
 pub const BACKUP_HOLD_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// The pause before a failed raise of a shard's level or of the data directory's format is retried: about an election timeout.
+/// The pause before retrying to raise a shard's cluster version or the data directory's format: about an election timeout.
 pub const RAISE_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Milliseconds by which a leader's clock may be ahead of the majority's before it steps down.
@@ -357,8 +359,8 @@ pub const CLOCK_ROUND_TRIP_MAX: Duration = Duration::from_millis(1_000);
 /// and is subtracted from the measured skew.
 pub const CLOCK_UNCERTAINTY_MAX: Duration = Duration::from_millis(125);
 
-/// Leader leases without a known leader after which a node reports not ready: 3 s with the default lease of 600 ms. An election
-/// takes 1.2 s, or twice that after a split vote.
+/// How long a shard can have no known leader before the node reports not ready, in leader leases: 3 s with the default lease of 600 ms.
+/// An election takes 1.2 s, or twice that after a split vote.
 pub const LEASES_WITHOUT_LEADER: u32 = 5;
 
 /// Leases without heartbeats from a majority of its nodes after which a shard counts as down: six seconds, which outlasts a restart.
@@ -387,11 +389,11 @@ pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long that target may then take to win its election, which needs two fsyncs. After that the transfer counts as failed.
 pub const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The cap on the round-trip time by which timeouts are extended. No two places on Earth are farther apart; the rest is queuing.
+/// The cap on the round-trip time by which timeouts are extended. No path on Earth takes longer, so any excess is queuing delay.
 pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 
-/// The interval of retention passes and of checks for deleted data. A pass uses a timestamp of this age, so five clock comparisons
-/// can detect a forward step before it causes a removal.
+/// The interval of retention passes and of checks for deleted data. A pass uses a timestamp that is one interval old. The five clock
+/// comparisons in that time can detect a clock that has jumped forward, before it causes entries to be removed early.
 pub const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Channels examined in one read of a retention pass; each takes a few lookups.
@@ -413,7 +415,8 @@ pub const STALL_TIMEOUT_MIN: Duration = Duration::from_secs(6);
 /// they were removed.
 pub const DEPARTED_EDGE_KEPT: Duration = Duration::from_secs(600);
 
-/// How long a leader may address only a later incarnation of a node's disk before this replica counts as replaced: several heartbeats.
+/// A replica counts as replaced if a leader addresses a later incarnation of this node's disk, and the replica itself has accepted no
+/// message from a leader for this long: several heartbeats.
 pub const SUPERSEDED_AFTER: Duration = Duration::from_secs(5);
 
 /// How long a Raft lane waits for the comparison of the two nodes' stores: many heartbeat exchanges, also between continents.
@@ -431,7 +434,8 @@ pub const REPLICAS_MIN: u32 = 3;
 /// Voters of the meta shard once shards are placed. The other nodes are learners, so its quorum does not grow with the cluster.
 pub const META_VOTERS_MAX: usize = 5;
 
-/// Most apps and groups that are assigned to pools. They are part of the placement record, which every change of shards rewrites.
+/// The maximum number of apps and groups that are assigned to pools. They are part of the placement record, which every change of shards
+/// rewrites.
 pub(crate) const POOL_TENANTS_MAX: usize = 1_000;
 
 /// How long a move waits for its planned leader once the voters are in place: time for several transfers. That node may be drained.
@@ -477,7 +481,7 @@ pub const DEBITS_MISSED_HEARTBEATS: u32 = 8;
 /// Charged messages whose retry is free: those with an unknown outcome, and refused ones. Beyond it, the oldest is charged again.
 pub const UNRESOLVED_ATTEMPTS_MAX: usize = 16_384;
 
-/// How long the payment for a refused message covers its repeat. It exceeds an edge's deadline, and bounds the tokens that a user can save up.
+/// How long the payment for a refused message covers its retry. It exceeds an edge's deadline, and bounds the tokens a user can save up.
 pub const REFUSED_PAYMENT_TTL: Duration = Duration::from_secs(30);
 
 /// Apps with their own label in the metrics of rate limits.

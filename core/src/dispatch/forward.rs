@@ -42,7 +42,7 @@ impl Caller {
             }
         );
         match self {
-            // Signals get the shorter timeout: a late one is useless, and edges would no longer deduplicate it.
+            // Signals get the shorter timeout: a late signal is useless, and edges would no longer deduplicate a late retry.
             Self::BackEnd if !signals => BACK_END_TIMEOUT,
             Self::Node | Self::BackEnd => CALL_TIMEOUT,
         }
@@ -137,7 +137,7 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
         match attempt.await.unwrap_or_else(|_| Err(timed_out(ctx, node))) {
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
-                // Follow the first redirects at once. Later ones pause, since they may form a loop.
+                // Follow the first redirects at once. Pause before later ones, which may form a loop, and if there is no redirect.
                 hint = leader.filter(|leader| *leader != node);
                 if hint.is_none() || turn > 2 {
                     sleep(CALL_RETRY_PAUSE).await;

@@ -59,8 +59,8 @@ pub(super) async fn read(
     Ok(Reply::Hidden { seqs, more })
 }
 
-/// The session replica of the grant's holder, and the verified claims. A session shard has no fences, so this relies on the
-/// channel's message shard having authorized the user.
+/// This node's replica of the session shard of the grant's holder, and the verified claims. Refuses an erased user. A session shard
+/// has no fences and cannot detect a revoked grant, so the channel's message shard must already have authorized the user.
 pub(super) fn session_of(ctx: &Context, grant: &Grant) -> Result<(Arc<Replica>, GrantClaims), Refusal> {
     let claims = claims(ctx, grant, ctx.cluster.now_ms())?;
     let shard = ctx

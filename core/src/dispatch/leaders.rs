@@ -10,7 +10,7 @@ use super::Context;
 use crate::cluster::leader_placement::transfer_leadership;
 use crate::cluster::rtt::millis;
 
-/// Transfers the `wanted` shards to the given node, if any, and then reports the leaders of all shards.
+/// If `wanted` is set, transfers the leadership of its shards to its node. Then reports the leaders of all shards.
 pub(super) async fn answer(ctx: &Context, wanted: Option<(Vec<ShardId>, NodeId)>) -> LeadersStatus {
     let kept = match wanted {
         Some((shards, to)) => transfer_all(ctx, &shards.into_iter().collect(), to).await,
@@ -35,7 +35,7 @@ pub(super) async fn answer(ctx: &Context, wanted: Option<(Vec<ShardId>, NodeId)>
     }
 }
 
-/// Transfers shards concurrently. Returns those whose transfer failed, with the reasons.
+/// Transfers the leadership of shards concurrently, and returns the failures with their reasons. Ignores shards without a replica here.
 async fn transfer_all(ctx: &Context, shards: &BTreeSet<ShardId>, to: NodeId) -> Vec<(ShardId, String)> {
     let replicas = ctx
         .cluster

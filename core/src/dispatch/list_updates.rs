@@ -18,7 +18,7 @@ use crate::limits::LIST_UPDATE_WEIGHT_MAX;
 use crate::shard::change_log::Scope;
 use crate::shard::replica::Replica;
 
-/// Changes that are looked up before other tasks run: about a millisecond.
+/// The number of changes that are looked up before yielding to other tasks: about a millisecond.
 const CHANNELS_AT_ONCE: usize = 500;
 
 /// Entries that are read before other tasks run: about two milliseconds.
@@ -27,7 +27,7 @@ const ENTRIES_AT_ONCE: usize = 1_000;
 /// The cost of opening a channel, in entries.
 const CHANNEL_COST: usize = 20;
 
-/// The marks of the groups that have changed on a shard after a log index.
+/// The marks (64-bit hashes) of the groups that have changed on a shard after a log index; `None` if the change log does not cover it.
 pub(super) async fn since(ctx: &Context, shard: ShardId, index: u64) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.check_lease().await?;
@@ -46,7 +46,7 @@ struct Changed {
     scopes: Vec<Scope>,
 }
 
-/// Sorts changes by the marks of their groups.
+/// Groups changes by the mark (hash) of their group.
 async fn by_group(replica: &Replica, changes: BTreeSet<Scope>) -> Result<BTreeMap<u64, Changed>, Refusal> {
     let (mut changes, mut groups) = (changes.into_iter(), BTreeMap::new());
     while changes.len() > 0 {
@@ -130,7 +130,7 @@ struct Reader<'a> {
     replica: &'a Replica,
     since: u64,
     until: u64,
-    /// Most entries of one channel.
+    /// The maximum number of entries per channel.
     per_channel: usize,
     /// The [weight](ChannelUpdate::weight) of the reply so far.
     weight: usize,
@@ -284,7 +284,7 @@ mod tests {
 
     use super::*;
 
-    /// The `gone` field for a wire 10 edge, if a channel's update starts after `from` on a shard with a floor and no older fence.
+    /// The `gone` field that an edge of wire version 10 gets for a channel update that starts after `from`, in a group with a fence floor.
     fn gone(from: u64, scopes: &[Scope], recent: Vec<Loss>) -> Gone {
         let name = ChannelId::new("hall").unwrap();
         let channels = vec![ChannelUpdate::empty(name, ChannelNumber(1), Epoch(1), Seq(from))];

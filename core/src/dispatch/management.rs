@@ -148,7 +148,7 @@ pub(super) async fn group_info(ctx: &Context, app: &AppId, group: &GroupId) -> A
         .ok_or_else(|| group_unknown(group))
 }
 
-/// Checks which of `users` are members of a group.
+/// Checks which of the first `TARGETS_MAX` `users` are members of a group. Any further users are ignored.
 pub(super) async fn members_among(
     ctx: &Context,
     app: &AppId,
@@ -248,7 +248,7 @@ pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: Use
     }
 }
 
-/// Creates a channel. Replies only when its log is open, so that the caller can send at once.
+/// Creates a channel, or finds the existing one. Succeeds only once its log is open, so that the caller can send at once.
 pub(super) async fn create_channel(
     ctx: &Context,
     app: AppId,
@@ -309,7 +309,7 @@ pub(super) fn place_channel(
     Ok(available.unwrap_or(preferred))
 }
 
-/// Looks up a channel by name. Like [`create_channel`], replies only when its log is open.
+/// Looks up a channel by name. Like [`create_channel`], succeeds only once its log is open.
 pub(super) async fn channel_by_name(
     ctx: &Context,
     app: &AppId,
@@ -402,7 +402,7 @@ pub(super) async fn grant(
     )?))
 }
 
-/// Seals a grant from a user's standing in a group; refuses a non-member.
+/// Builds and seals a grant from a user's status in a group. Refuses a non-member and an unknown group.
 pub(super) fn issue_grant(
     ctx: &Context,
     replica: &Replica,
@@ -438,7 +438,7 @@ pub(super) fn issue_grant(
             permissions,
             roles,
             user_groups,
-            // Omit limits that equal the protocol's, because the grant travels with every message.
+            // Omit the limits if they equal the protocol's defaults, because the grant travels with every message.
             limits: Some(limits.or(&ctx.group_limits()))
                 .filter(|limits| limits.whole() != GroupLimits::default().whole()),
         },

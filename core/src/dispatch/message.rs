@@ -274,7 +274,7 @@ pub(super) async fn deliver(
         *epoch = incarnation.lift(*epoch);
     }
     if let Delivery::Quoted { at_ms, .. } = &mut delivery {
-        // It advances the timestamps of this shard's logs, so a source whose clock is ahead must not push them into the future.
+        // `at_ms` advances the timestamps of this shard's logs. Cap it, so that a source with a fast clock cannot push them ahead.
         *at_ms = ctx.cluster.now_ms().min(*at_ms);
     }
     let command = match replica.plane() {

@@ -24,7 +24,8 @@ pub(super) async fn edges(ctx: &Context, app: &AppId, user: &UserId, number: Use
     Ok(Reply::Online(Some(ctx.presence.edges_of(shard.id, number))))
 }
 
-/// Whether users of a session shard are online. A new leader omits users that seem offline, since edges may still be reconnecting.
+/// Whether users of a session shard are online. A recently elected leader omits the users that it does not find, instead of reporting
+/// them offline, because their edges may still be reconnecting.
 pub(super) async fn states(ctx: &Context, shard: ShardId, users: &[UserNumber]) -> Answer {
     check_count(users)?;
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;

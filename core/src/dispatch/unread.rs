@@ -21,11 +21,11 @@ use super::notifications::read_settings;
 use crate::refusal::{done, refused, unexpected};
 use crate::shard::replica::Replica;
 
-/// Channels whose read positions are looked up before other tasks run: less than a millisecond.
+/// The number of channels whose read positions are looked up before yielding to other tasks: less than a millisecond.
 const CHANNELS_AT_ONCE: usize = 100;
 
-/// Channels that are counted in one read, which blocks `apply`: about two milliseconds. The bound is a count instead of a time,
-/// to keep the simulation deterministic.
+/// The number of channels whose unread entries are counted in one read, which blocks `apply` for about two milliseconds. The bound is
+/// a count instead of a time, to keep the simulation deterministic.
 const COUNTED_AT_ONCE: usize = 50;
 
 /// Stores read positions.
@@ -217,7 +217,8 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) 
     Ok(Reply::Unread { index, counts })
 }
 
-/// Counts one channel, or returns the refusal if the grant is no longer valid.
+/// Counts the unread entries of one channel. Returns `Same` if it is unchanged since the caller's log index, `Closed` if it is deleted
+/// or inaccessible, and a refusal if the grant is not valid here.
 fn of_channel(
     view: &dyn View,
     ask: &UnreadAsk,

@@ -16,8 +16,8 @@ use crate::limits::NUMBERS_PER_LEASE;
 use crate::refusal::{done, refused, unexpected};
 use crate::shard::replica::Replica;
 
-/// Attempts of a registration, with a lease after each. The first may find the stock empty, and concurrent registrations may use up
-/// the new range before the retry, but hardly several ranges in a row.
+/// The maximum number of attempts to register users; a new range is leased whenever one finds too few free numbers. Concurrent
+/// registrations can use up that range before the retry, but hardly several ranges in a row.
 const ATTEMPTS_MAX: usize = 4;
 
 /// Concurrent requests of one [`gather`].
@@ -186,7 +186,7 @@ async fn require_current(ctx: &Context, replica: &Replica) -> Result<(), Refusal
 
 /// Adds a range to a shard's stock, unless it has `count` numbers by now.
 async fn lease(ctx: &Context, replica: &Replica, count: u64) -> Result<(), Refusal> {
-    // One lease at a time: the callers that wait here usually find the stock refilled.
+    // One lease at a time: callers that wait for the lock usually find that its holder has leased enough numbers.
     let _turn = replica.lock_number_lease().await;
     let stock = replica.read(query::number_stock)?;
     if stock.left >= count {

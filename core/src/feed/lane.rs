@@ -248,7 +248,7 @@ impl Lane<'_> {
         read()?.ok_or_else(|| unknown(channel))
     }
 
-    /// Returns a channel's next unsent event, and advances its cursor.
+    /// Returns a channel's next unsent event, and advances its cursor. If the read fails or the channel is deleted, ends the feed instead.
     fn advance(&mut self, followed: Followed) -> Option<FeedEvent> {
         let (_, channel) = followed;
         let feed = self.feeds.get_mut(&channel)?;
@@ -343,8 +343,8 @@ impl Lane<'_> {
         })
     }
 
-    /// The event for a dequeued signal. If a fence that precedes it is still unsent, requeues the signal instead, so that the fenced
-    /// user does not receive it.
+    /// The event for a dequeued signal; `None` if the lane no longer follows its channels. If a fence that precedes the signal is still
+    /// unsent, requeues the signal and returns `None`, so that the fenced user does not receive it.
     fn signal(&self, mut waiting: QueuedSignal<Vec<Followed>>) -> Option<FeedEvent> {
         waiting.to.retain(|(_, number)| self.feeds.contains_key(number));
         if waiting.to.is_empty() {
@@ -413,7 +413,7 @@ impl Lane<'_> {
     }
 }
 
-/// Moves a feed's start past the entries that retention has removed. The table includes the fences among them.
+/// Moves a feed's start past the entries that retention has removed. No fence is lost: `fences` includes those among these entries.
 fn skip_removed(from: Seq, fences: &FenceTable) -> Seq {
     from.max(Seq(fences.oldest.0.saturating_sub(1)))
 }

@@ -31,7 +31,7 @@ pub(crate) struct LaneWaker {
 struct Dirty {
     queued: HashSet<Followed>,
     order: VecDeque<Followed>,
-    /// The number of channels ever queued (`marked`) and dequeued (`taken`), which order signals among the channels.
+    /// Running totals of channels queued (`marked`) and dequeued (`taken`). They order signals relative to the queued channels.
     marked: u64,
     taken: u64,
     /// Each signal lists the lane's channels whose subscribers receive it.

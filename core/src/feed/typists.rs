@@ -35,7 +35,8 @@ pub(super) struct Typists {
     all: BTreeMap<UserNumber, Typist>,
     /// A name stays for as long as its user types.
     named: Vec<UserNumber>,
-    /// The times of recent messages, which overtake typing signals that wait at an edge. Empty unless a user has typed lately.
+    /// When each user last sent a message. A typing signal that was delayed at an edge can arrive after that message, and is then
+    /// ignored. Empty unless a user has typed recently.
     messages: BTreeMap<UserNumber, u64>,
     /// When the newest typing signal expires.
     active_until_ms: Option<u64>,

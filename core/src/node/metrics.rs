@@ -84,7 +84,7 @@ impl Metrics {
         }
     }
 
-    /// Updates the gauges of the replicas.
+    /// Updates the gauges of the replicas, and removes the series of replicas that no longer run.
     pub fn observe(&self, replicas: &[ReplicaGauges]) {
         let count = |of: fn(&ReplicaGauges) -> bool| {
             i64::try_from(replicas.iter().filter(|replica| of(replica)).count()).unwrap_or(i64::MAX)

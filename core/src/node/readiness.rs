@@ -25,7 +25,7 @@ pub(crate) struct Readiness {
     pub draining: bool,
     /// Whether an operator has removed the node from the cluster.
     pub removed: bool,
-    /// Whether the shards have followed, so that a removed node has no vote any more.
+    /// Whether the shards have completed that removal, so that none needs this node's vote any more.
     pub released: bool,
     /// Why the node's data must not be served.
     pub halted: Option<String>,

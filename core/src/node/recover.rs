@@ -21,7 +21,7 @@ pub struct LeftOver {
     pub nodes: Vec<NodeInfo>,
     /// The timestamp of the newest message, in Unix milliseconds; 0 if there is none.
     pub newest_ms: u64,
-    /// Outbox records (rights, access and mentions) that their source has as acknowledged, but that their target lacks in this store.
+    /// The number of outbox records (rights, access and mentions) that were acknowledged, but that their target shard lacks in this store.
     pub untold: u64,
 }
 

@@ -4,6 +4,9 @@
 //! while one is in flight therefore wait and share the next. Proposers that were answered together are likely to propose together
 //! again, so the next append waits for a batch of that size, at most as long as the last append took. A lone proposal does not
 //! wait, unless its proposer has marked it as deferrable.
+//!
+//! `core/src/shard/crowd.rs` decides which proposals are deferrable, and `raft-store/src/store/group_commit.rs` batches the disk writes of
+//! all shards into one fsync.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -417,7 +420,7 @@ mod tests {
         assert!(begun.elapsed() >= time, "eight are not");
         assert_eq!(lengths(proposals.take(0)), [[1, 1, 1]]);
         drop(answers);
-        // With lone proposals, the target size halves until the wait ends.
+        // With lone proposals, the target size halves each time, until the next append no longer waits.
         let begun = Instant::now();
         for waits in [true, true, false] {
             let before = begun.elapsed();

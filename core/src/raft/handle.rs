@@ -34,7 +34,7 @@ use crate::limits::{
     LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
 };
 
-/// Why a proposal or a read failed. After all variants but `NotLeader`, a proposal may still take effect.
+/// Why a proposal or a read failed. After any error except `NotLeader`, a proposal can still take effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ProposeError {
     /// This replica is not the leader; the request had no effect.
@@ -85,7 +85,7 @@ pub(crate) struct ShardHandle {
     wait_reason: Arc<Mutex<Option<String>>>,
     /// Whether elections are enabled. Stored here too, since it can be set before the group starts.
     may_stand: Arc<AtomicBool>,
-    /// When a leader's message was last accepted; initially the time of creation.
+    /// When this replica last accepted a message from a leader; initially the time at which the handle was created.
     accepted: Arc<Mutex<Instant>>,
     /// Whether a later incarnation of this node's disk has replaced this replica in the group.
     is_replaced: Arc<AtomicBool>,
@@ -243,7 +243,7 @@ impl ShardHandle {
         }
     }
 
-    /// How often ticks were re-enabled since the start, because the leader fell silent or this replica lost the leadership.
+    /// How often the group's election timer was re-enabled, because the leader fell silent or this replica lost the leadership.
     pub fn silences(&self) -> u64 {
         self.ticks.silences()
     }
@@ -328,7 +328,7 @@ impl ShardHandle {
         self.has_live_leader() && !self.stalled().is_some_and(|position| position.leads)
     }
 
-    /// Whether a leader with a quorum was known within the leaderless timeout.
+    /// Whether this replica has had evidence of a leader with a quorum, itself or another, within [`super::leaderless_timeout`].
     fn has_live_leader(&self) -> bool {
         if self.leadership().leads
             && let Some(group) = self.group.get()
@@ -468,7 +468,7 @@ impl ShardHandle {
     pub async fn propose(&self, command: Bytes, urgency: Urgency) -> Result<Bytes, ProposeError> {
         self.must_lead()?;
         let raft = &self.group().map_err(ProposeError::Stopped)?.raft;
-        // The future is passed to `timeout` directly: a separate variable would enlarge the future of every message.
+        // Pass the future to `timeout` directly: binding it to a variable would enlarge this function's future, which every message has.
         let proposed = timeout(PROPOSE_TIMEOUT, async {
             let mut pause = LEASE_RETRY_PAUSE;
             loop {
@@ -584,7 +584,7 @@ impl ShardHandle {
         }
     }
 
-    /// The member id of a node's voter in the group; the id of its first incarnation if it has none.
+    /// The Raft member id under which a node votes in this group. If it is not a voter, the id of its disk's first incarnation.
     fn id_of(&self, node: NodeId) -> u64 {
         let voter = self.group.get().and_then(|group| {
             let metrics = group.raft.metrics();

@@ -55,8 +55,9 @@ impl Liveness {
         (contact.last_message, contact.last_quorum, contact.unclaimed_term) = (now, now, None);
     }
 
-    /// The leader's node no longer claims the shard in `term`. The shard counts as leaderless after at most half the timeout, since
-    /// the leader has already waited for its quorum, but not at once: a restarted node claims nothing either, and an election follows.
+    /// Records that the leader's node heartbeat no longer claims the shard in `term`. The shard then counts as leaderless after at most
+    /// half of [`leaderless_timeout`], since the leader has already waited for its quorum. It does not count so at once, because a
+    /// restarted node claims nothing either, and an election then follows.
     pub fn on_unclaimed(&self, term: u64) {
         let mut contact = self.contact.lock();
         if contact.unclaimed_term != Some(term) {

@@ -139,8 +139,8 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let timeout = if self.append_lane == HEARTBEAT_LANE {
-            // The hard deadline instead of the soft one: the response waits for the follower's disk, and linearizable reads depend
-            // on it.
+            // Use openraft's hard deadline, which is longer than the soft one: the response waits for the follower's disk, and a timeout
+            // would delay the linearizable reads that depend on it.
             option.hard_ttl()
         } else {
             APPEND_TIMEOUT

@@ -45,7 +45,7 @@ impl Committed {
 struct Requests<S> {
     input: S,
     committed: Committed,
-    /// The last index of the previous request, if the next request may be delayed.
+    /// The index of the previous request's last entry; `None` if the next request must not be delayed.
     paced_after: Option<u64>,
     /// When entries were last sent, or the last pacing delay ended.
     sent: Option<Instant>,
@@ -224,8 +224,8 @@ mod tests {
         assert_eq!(output.collect::<Vec<_>>().await, [1, 1, 0]);
     }
 
-    /// The delay of a follower's next request after each response. Each request has one command of `bytes`; `committed_by_others` is
-    /// whether it commits before the follower responds.
+    /// Measures how long each next request to a follower is delayed after its response. Each request has one command of `bytes`, and
+    /// `committed_by_others` says for each whether it commits before the follower responds.
     async fn delays<const N: usize>(bytes: usize, committed_by_others: [bool; N]) -> Vec<Duration> {
         let committed = Committed::default();
         let requests = (1..).map(move |index| Request {

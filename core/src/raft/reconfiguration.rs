@@ -59,8 +59,8 @@ struct Members {
 }
 
 impl Group {
-    /// On the leader, takes the next step to make a new replica a member. Without a `life`, only returns the one that the replica
-    /// must use: 0 if the node is not in the group.
+    /// On the leader, takes the next step to make a new replica a member. If `life` (the incarnation of the node's disk) is `None`, it
+    /// changes nothing and returns the incarnation that the replica must use: 0 if the node is not in the group.
     pub(super) async fn admit(
         &self,
         node: NodeId,
@@ -105,7 +105,7 @@ impl Group {
             tracing::info!(%node, life, "promoting a replica that has caught up to voter");
             self.set_voters(voters, target).await?;
         } else if known.len() > 1 {
-            // Remove the node's earlier lives that are still learners.
+            // Remove the earlier incarnations of the node's disk that are still learners.
             let gone = known.into_iter().filter(|other| *other != id).collect();
             let removed = ChangeMembers::RemoveNodes(gone);
             self.within(self.raft.change_membership(removed, false)).await?;

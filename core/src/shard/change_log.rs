@@ -20,7 +20,7 @@ pub(crate) enum Scope {
     Channel(ChannelNumber),
     /// A group's set of channels or their access rules, for all members.
     Group(AppId, GroupId),
-    /// Like `Group`, but only for the members that this mark selects.
+    /// Like `Group`, but only for the members that match this mark: a hash that identifies a set of users, such as a role's holders.
     Marked(AppId, GroupId, u64),
     /// The deletion of a public channel, with the epoch of its log.
     Gone(AppId, GroupId, ChannelId, Epoch),
@@ -82,7 +82,7 @@ pub(crate) struct ChangeLog(Mutex<Recent>);
 
 #[derive(Debug, Default)]
 struct Recent {
-    /// Each with the log index at which it became visible, ascending.
+    /// The changes, each with the log index at which it became visible, ascending.
     changes: VecDeque<(u64, Change)>,
     /// Changes up to this index are no longer known; `None` before the first entry.
     truncated_at: Option<u64>,

@@ -3,6 +3,8 @@
 //! Each session shard has its own sender, so an unavailable one delays no other. A batch is a compare-and-set of the receiver's
 //! watermark. A new leader therefore starts at the beginning of the journal, and skips to the watermark in the first reply. The journal is
 //! trimmed up to the slowest sender. No ack waits for any of this.
+//!
+//! `core/state/src/session/inbox.rs` stores the references in users' inboxes, and `gateway/src/requests/inbox.rs` reads them for clients.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

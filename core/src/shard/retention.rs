@@ -58,7 +58,8 @@ impl PassStart {
     }
 }
 
-/// Proposes one removal for every channel with expired entries. Returns whether more may be left.
+/// Proposes the removal of a bounded number of expired entries from the channels that have any. If none has, advances the shard clock
+/// when that is due. Returns whether more may be left; false on failure.
 async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> bool {
     let (mut after, mut more) = (ChannelNumber(0), false);
     loop {
