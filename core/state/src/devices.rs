@@ -1,4 +1,6 @@
 //! A user's devices and sign-outs, on the user's session shard. [`ownership`] gives each push token one owner.
+//!
+//! An edge tracks the sign-outs of its online users in `gateway/src/live/presence/users.rs`.
 
 pub mod ownership;
 

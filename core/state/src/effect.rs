@@ -55,7 +55,7 @@ pub enum Effect {
 /// A change of members' channel lists, other than new entries in their channels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListChange {
-    /// Affects the users who match one of these [marks](throng_protocol::cluster::Whom::mark).
+    /// Affects the users who match one of these [marks](throng_protocol::cluster::Whom::mark): hashes that each identify a set of users.
     For(Vec<u64>),
     /// May affect every member, each in a different way.
     ForAll,

@@ -15,6 +15,8 @@
 //!
 //! The name can be registered again only after every shard has the tombstone and the session shard is cleared. Data under the name
 //! that is newer than the tombstone therefore never belongs to the erased user.
+//!
+//! `core/src/dispatch/erasure/coordinator.rs` drives the jobs, and `gateway/src/live/erasures.rs` ends an erased user's sessions.
 
 mod batch;
 

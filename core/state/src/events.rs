@@ -2,6 +2,9 @@
 //!
 //! A command writes one [`EventRecord`] per app, under its log index, so a reference commits atomically with its cause. A refused or
 //! repeated command writes nothing and has no events. References hold no message content.
+//!
+//! `core/src/shard/events.rs` selects the commands that record events and trims old references, and `core/api/src/events.rs` serves the
+//! stream.
 
 mod management;
 mod webhook;

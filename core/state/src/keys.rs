@@ -252,7 +252,7 @@ pub(crate) const FORGOTTEN_CHANNEL: u8 = 0x8d;
 const FORGETTING: u8 = 0x8e;
 const LEVEL: u8 = 0xf0;
 
-/// The key of a record. Those that a plain send writes are stored inline, so comparing them needs no pointer chasing.
+/// The key of a record. The keys that a plain message writes fit inline, so comparing them needs no pointer chasing.
 pub type Key = SmallVec<[u8; 36]>;
 
 /// A key under construction.

@@ -4,11 +4,12 @@
 pub use throng_protocol::cluster::LEADERS_APART_MS;
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 
-/// Most pending records in the outbox to one shard. Beyond it, commands that need the outbox are refused as unavailable, so that a long
-/// outage of the target cannot grow the backlog without bound.
+/// The maximum number of pending records in the outbox to one shard. Beyond it, commands that need the outbox are refused as unavailable,
+/// so that a long outage of the target cannot grow the backlog without bound.
 pub const OUTBOX_PENDING_MAX: u64 = 10_000;
 
-/// Most records of one group in an outbox of a management shard: half, so that one group cannot block the changes of others.
+/// The maximum number of records of one group in an outbox of a management shard: half, so that one group cannot block the changes of
+/// others.
 pub const OUTBOX_GROUP_MAX: u64 = OUTBOX_PENDING_MAX / 2;
 
 /// The part of [`OUTBOX_GROUP_MAX`] that only group deletion and user erasure may use.
@@ -18,29 +19,29 @@ pub const OUTBOX_GROUP_RESERVE: u64 = 100;
 /// of changed originals, but does not block the messages that quote them.
 pub const QUOTES_PENDING_MAX: u64 = 100_000;
 
-/// Most quoting channels that are notified when a message changes; each notice costs an entry there. Other channels see the change only
-/// when they read the original.
+/// The maximum number of quoting channels that are notified when a message changes; each notice costs an entry there. Other channels see
+/// the change only when they read the original.
 pub const QUOTED_CHANNELS_MAX: usize = 100;
 
-/// Most outbox records one acknowledgement deletes; bounds the work of one command.
+/// The maximum number of outbox records one acknowledgement deletes; bounds the work of one command.
 pub const OUTBOX_ACKED_MAX: u64 = 1_000;
 
-/// Most user numbers in one lease; a mistaken lease wastes at most this many.
+/// The maximum number of user numbers in one lease; a mistaken lease wastes at most this many.
 pub const LEASE_NUMBERS_MAX: u32 = 1_000_000;
 
-/// Most leased ranges that a management shard holds at once.
+/// The maximum number of leased ranges that a management shard holds at once.
 pub const NUMBER_RANGES_MAX: usize = 16;
 
-/// Most token keys of an app: the current, the next, and slack for rotation.
+/// The maximum number of token keys of an app: the current, the next, and slack for rotation.
 pub const APP_KEYS_MAX: usize = 16;
 
-/// Most ids of present and former core nodes that are remembered: decades of replacements in one small record.
+/// The maximum number of ids of present and former core nodes that are remembered: decades of replacements in one small record.
 pub const PAST_NODES_MAX: usize = 1_024;
 
 /// Ids of removed keys that an app remembers, of each kind: years of weekly rotations.
 pub const REMOVED_KEYS_MAX: usize = 256;
 
-/// Most Server API keys of an app: one per back end, and two during its rotation.
+/// The maximum number of Server API keys of an app: one per back end, and two during its rotation.
 pub const API_KEYS_MAX: usize = 64;
 
 /// Shortest secret of an HS256 key in bytes: as long as its hash (RFC 7518 §3.2).
@@ -50,68 +51,72 @@ pub const HS256_SECRET_BYTES_MIN: usize = 32;
 pub const KEY_BYTES_MAX: usize = 1_024;
 
 /// How far a sender's estimate of the server's clock may be ahead of the log's time, in milliseconds. A first attempt further ahead is
-/// refused. Idempotency records outlive the window by this much, so a retry within the window always finds its record.
+/// refused. Idempotency records outlive the idempotency window by this much, so a retry within the window always finds its record.
 pub const CLOCK_SLACK_MS: u64 = 10 * 60 * 1_000;
 
 /// The lifetime of an idempotency record at cluster version 1, in milliseconds.
 pub const SENT_VALID_MS: u64 = IDEMPOTENCY_WINDOW_MS + CLOCK_SLACK_MS;
 
-/// The most that one forward step of a leader's clock advances the shard clock, in milliseconds. It is small compared with the idempotency
-/// window, and longer than the interval at which a leader reports the time to an idle shard.
+/// The maximum by which one forward step of a leader's clock advances the shard clock, in milliseconds. It is small compared with the
+/// idempotency window, and longer than the interval at which a leader reports the time to an idle shard.
 pub const LEAP_MS: u64 = 60 * 60 * 1_000;
 
-/// The lifetime of an idempotency record on the shard clock, from cluster version 2 on. The window survives four clock jumps.
+/// The lifetime of an idempotency record on the shard clock, from cluster version 2 on. It allows for four forward clock jumps within the
+/// idempotency window.
 pub const KEY_VALID_MS: u64 = SENT_VALID_MS + 4 * LEAP_MS;
 
 /// The interval at which the shard clock is stored, in milliseconds: one extra write per minute instead of one per message.
 pub const CLOCK_STORED_MS: u64 = 60 * 1_000;
 
-/// Most expired idempotency records that one append removes. An append adds only one, so any backlog shrinks, with bounded work.
+/// The maximum number of expired idempotency records that one append removes. An append adds only one, so any backlog shrinks, with bounded
+/// work.
 pub const EXPIRED_PER_APPEND_MAX: u32 = 2;
 
-/// Most entries that one retention pass removes, or whose idempotency records it expires. Each is read with its body.
+/// The maximum number of entries that one retention pass removes, or whose idempotency records it expires. Each is read with its body.
 pub const SWEPT_ENTRIES_MAX: u32 = 256;
 
-/// Most records that one retention pass scans in each side table of a channel. A single message has fewer, so every pass makes progress.
+/// The maximum number of records that one retention pass scans in each side table of a channel. A single message has fewer, so every pass
+/// makes progress.
 pub const SWEPT_RECORDS_MAX: usize = 1_000;
 
-/// Most channels in one retention pass. They are batched because a quiet channel has only a few expired entries.
+/// The maximum number of channels in one retention pass. They are batched because a quiet channel has only a few expired entries.
 pub const SWEPT_CHANNELS_MAX: usize = 16;
 
-/// Most fences that a message shard keeps per group. Older ones are folded into the floor, below which grants must be renewed. A feed
-/// starts with the fence table, so this bounds its first event, and an edge's memory per channel, to about 300 KiB.
+/// The maximum number of fences that a message shard keeps per group. Older ones are folded into the floor, below which grants must be
+/// renewed. A feed starts with the fence table, so this bounds its first event, and an edge's memory per channel, to about 300 KiB.
 pub const FENCES_PER_GROUP_MAX: u64 = 10_000;
 
-/// Most old fences that a new one folds into the floor, so that an oversized table shrinks with bounded work per command.
+/// The maximum number of old fences that a new one folds into the floor, so that an oversized table shrinks with bounded work per command.
 pub const FENCES_FOLDED_MAX: usize = 2;
 
-/// Most mentions by name that are kept per user and group; the oldest are evicted. It matches the inbox sizes of Matrix and RongCloud, and
-/// is far more than a user reads.
+/// The maximum number of mentions by name that are kept per user and group; the oldest are evicted. It matches the inbox sizes of Matrix
+/// and RongCloud, and is far more than a user reads.
 pub const MENTIONS_KEPT_MAX: u64 = 10_000;
 
-/// Most old mentions that a new one evicts, so that an oversized inbox shrinks with bounded work per command.
+/// The maximum number of old mentions that a new one evicts, so that an oversized inbox shrinks with bounded work per command.
 pub const MENTIONS_DROPPED_MAX: usize = 2;
 
-/// The outbox bound for removing a mention from inboxes. Beyond it a recall still succeeds, but the mention stays and points to the
-/// message's hole.
+/// The outbox bound for records that remove a mention from inboxes. Beyond it a recall still succeeds, but the mention stays and refers to
+/// the recalled message.
 pub const UNMENTIONS_PENDING_MAX: u64 = 100_000;
 
-/// Most changes that one query for block versions examines, plus the rest of a block: about 10 ms. It is reached only if thousands of
-/// changes are targeted at other users, and the reader then requests the next page.
+/// The maximum number of changes that one query for block versions examines, plus the rest of a block: about 10 ms. It is reached only if
+/// thousands of changes are targeted at other users, and the reader then requests the next page.
 pub const VERSIONS_LOOKED_MAX: usize = 10_000;
 
-/// Most records examined for one page of mentions. If few of them apply to the member, the page is short and has a continuation.
+/// The maximum number of records examined for one page of mentions. If few of them apply to the member, the page is short and has a
+/// continuation.
 pub const MENTIONS_LOOKED_MAX: usize = 1_000;
 
-/// Most index entries that a mention count scans per user, role or user group: about 10 ms. The count saturates there.
+/// The maximum number of index entries that a mention count scans per user, role or user group: about 10 ms. The count saturates there.
 pub const MENTIONS_COUNTED_MAX: usize = 10_000;
 
-/// The most unread messages of a channel that are read because they mention both everybody and users by name: a few milliseconds. Older
-/// ones count as mentions of everybody only.
+/// The maximum number of unread messages of a channel that are read because they mention both everybody and users by name: a few
+/// milliseconds. Older ones count as mentions of everybody only.
 pub const MIXED_MENTIONS_COUNTED_MAX: usize = 1_000;
 
-/// Most changes of one message that a query or an erasure follows back, for example to find an earlier recall. Reactions cluster around the
-/// time of sending, and a removal rarely follows many of them.
+/// The maximum number of changes of one message that a query or an erasure follows back, for example to find an earlier recall. Reactions
+/// cluster around the time of sending, and a removal rarely follows many of them.
 pub const CHANGES_LOOKED_MAX: usize = 100;
 
 /// Fences read in one scan for a list update.
@@ -125,8 +130,8 @@ pub const LAST_LOOKED_MAX: usize = 100;
 /// 2 KB each. A whole access list fits. Access that depends on an evicted interval counts as interrupted at its end.
 pub const ACCESS_SPANS_MAX: usize = 128;
 
-/// Most channels that one query for a member's channels examines, during which the shard applies nothing. A group may have 10,000 that the
-/// member cannot access.
+/// The maximum number of channels that one query for a member's channels examines, during which the shard applies nothing. A group may have
+/// 10,000 that the member cannot access.
 pub const CHANNELS_LOOKED_MAX: usize = 500;
 
 /// Index entries after which a page of members ends, full or not: a few milliseconds. Entries of former members, and of members with
@@ -136,8 +141,8 @@ pub const MEMBER_INDEX_READS_MAX: usize = 1_000;
 /// The same for a page of a push round, which has more members.
 pub const PUSH_INDEX_READS_MAX: usize = 5_000;
 
-/// The most pairs of a member and a channel in a page of a push round's walk. Rounds of more than 100 channels get shorter pages, because
-/// `apply` waits for the read.
+/// The maximum number of pairs of a member and a channel in a page of a push round's walk. Rounds of more than 100 channels get shorter
+/// pages, because `apply` waits for the read.
 pub const PUSH_WALK_ACCESSES_MAX: usize = 50_000;
 
 /// Bytes after which a page of stored push rounds ends.
@@ -158,7 +163,7 @@ pub const INBOX_GROUP_ROWS_MAX: usize = 1_000;
 /// Batches whose inbox tombstones one command purges. Most have a single one.
 pub const INBOX_EXPIRY_RECORDS_MAX: usize = 32;
 
-/// Most records in one scan of a log's purge: about 13 MiB with the largest bodies.
+/// The maximum number of records in one scan of a log's purge: about 13 MiB with the largest bodies.
 pub const PURGED_MAX: usize = 100;
 
 /// Scans of [`PURGED_MAX`] records in one purge from cluster version 3 on: 1,000 records, or 500 messages with their idempotency
@@ -168,67 +173,69 @@ pub const PURGED_SCANS_MAX: usize = 10;
 /// Bytes after which such a purge begins no further scan, so that large bodies do not lengthen it.
 pub const PURGED_BYTES_MAX: usize = 1024 * 1024;
 
-/// Most deleted channels that such a purge works on; each costs a dozen lookups even if it is empty.
+/// The maximum number of deleted channels that such a purge works on; each costs a dozen lookups even if it is empty.
 pub const PURGED_LOGS_MAX: usize = 32;
 
-/// Most drafts that one command removes or indexes: with the largest drafts it reads 4 MiB.
+/// The maximum number of drafts that one command removes or indexes: with the largest drafts it reads 4 MiB.
 pub const FORGOTTEN_RECORDS_MAX: usize = 1_000;
 
 /// Deleted channels after which no more are added to one such command; each costs two lookups.
 pub const FORGOTTEN_CHANNELS_MAX: usize = 500;
 
-/// Most unfinished deletions that are searched for those of one group: a few milliseconds.
+/// The maximum number of unfinished deletions that are searched for those of one group: a few milliseconds.
 pub const DELETIONS_LOOKED_MAX: usize = 1_000;
 
-/// Most messages that one command backfills into the unread index. As in a purge, they are read with their bodies.
+/// The maximum number of messages that one command backfills into the unread index. As in a purge, they are read with their bodies.
 pub const RECOUNTED_MAX: usize = 100;
 
-/// Most log tails that one backfill command scans. Tails are small, and most logs need no backfill.
+/// The maximum number of log tails that one backfill command scans. Tails are small, and most logs need no backfill.
 pub const RECOUNTED_LOGS_MAX: usize = 500;
 
-/// Most marks that a message keeps of the audiences that its earlier versions mentioned. Beyond it, one mark stands for everybody.
+/// The maximum number of marks (hashes of users, roles and user groups) that a message keeps for the mentions of its earlier versions.
+/// Beyond it, they are replaced by the one mark that matches everybody.
 pub const MENTIONED_BEFORE_MAX: usize = 64;
 
 /// The directory records that one step of a search by number reads: a few milliseconds, during which the shard applies nothing.
 pub const DIRECTORY_SEARCH_RECORDS: usize = 10_000;
 
-/// The most removed mentions that a message remembers: twice as many as it can have. From then on, its edits notify nobody.
+/// The maximum number of removed mentions that a message remembers: twice as many as it can have. From then on, its edits notify nobody.
 pub const FORMER_MENTIONS_MAX: usize = 2 * throng_protocol::limits::MENTIONS_MAX;
 
-/// Most records of a deleted group that one command purges, about 100 bytes each. Ten million members take 5,000 steps of about 20 ms, and
-/// a group of hundreds takes one.
+/// The maximum number of records of a deleted group that one command purges, about 100 bytes each. Ten million members take 5,000 steps of
+/// about 20 ms, and a group of hundreds takes one.
 pub const PURGED_SMALL_MAX: usize = 2_000;
 
-/// Memberships that one command backfills into the index by user, about 50 bytes each. Ten million take 5,000 steps of about 20 ms.
+/// The number of memberships that one command backfills into the index by user, about 50 bytes each. Ten million take 5,000 steps of about
+/// 20 ms.
 pub const MEMBERSHIPS_PER_STEP: usize = 2_000;
 
 /// Log positions per bitmap of hidden messages. A record then has at most about 150 bytes, and hiding one screen of messages writes one or
 /// two.
 pub const HIDDEN_BLOCK_SEQS: u64 = 1_024;
 
-/// Most bitmaps of hidden messages per user and channel. The oldest are evicted, and their messages become visible again. A user who fills
-/// a new block every day reaches it after 27 years, and a bot that hides everything stores 1.5 MB per channel.
+/// The maximum number of bitmaps of hidden messages per user and channel. The oldest are evicted, and their messages become visible again.
+/// A user who fills a new block every day reaches it after 27 years, and a bot that hides everything stores 1.5 MB per channel.
 pub const HIDDEN_BLOCKS_MAX: u64 = 10_000;
 
-/// Most unfinished erasures. The coordinator reads them all to choose its next batch.
+/// The maximum number of unfinished erasures. The coordinator reads them all to choose its next batch.
 pub const ERASURE_JOBS_MAX: usize = 1_000;
 
-/// Most records that one step of an erasure scans: a few milliseconds, during which the shard applies nothing else.
+/// The maximum number of records that one step of an erasure scans: a few milliseconds, during which the shard applies nothing else.
 pub const ERASURE_SCAN_MAX: usize = 2_000;
 
 /// Bytes of records after which such a step ends.
 pub const ERASURE_SCAN_BYTES_MAX: usize = 1024 * 1024;
 
-/// Most rewrites, message deletions and kicks of one step. Each costs about as much as an append.
+/// The maximum number of rewrites, message deletions and kicks of one step. Each costs about as much as an append.
 pub const ERASURE_WRITES_MAX: usize = 128;
 
 /// Notices of erasures that the meta shard keeps, of about 50 bytes each. An edge that starts needs those of the last day.
 pub const ERASURE_NOTICES_MAX: u64 = 200_000;
 
-/// Most notices in one reply to an edge: about 30 KiB.
+/// The maximum number of notices in one reply to an edge: about 30 KiB.
 pub const ERASURE_NOTICES_PAGE: usize = 1_000;
 
-/// Most outboxes that an erasure waits for on one shard: more than a cluster has shards.
+/// The maximum number of outboxes that an erasure waits for on one shard: more than a cluster has shards.
 pub const FLUSHED_OUTBOXES_MAX: usize = 1_024;
 
 /// Profile changes that a management shard logs for edges, which poll every second; all of them make a reply of 160 KB. An edge that falls

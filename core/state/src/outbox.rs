@@ -287,8 +287,8 @@ pub(crate) struct Slot {
     share: Option<(keys::Key, OutboxShareRecord)>,
 }
 
-/// Reserves the next slot in the outbox to `target`; `None` if the outbox is full. Call it at most once per target and view: a second call
-/// would return the same slot.
+/// Reserves the next slot in the outbox to `target`; `None` if the outbox is full. Call it at most once per target in a command: the view
+/// lacks the command's own writes, so a second call would return the same slot.
 pub(crate) fn reserve(view: &dyn View, target: ShardId) -> Result<Option<Slot>, ApplyError> {
     reserve_within(view, target, OUTBOX_PENDING_MAX)
 }

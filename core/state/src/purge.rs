@@ -104,7 +104,7 @@ pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
     if at.level.scrubs_channels() {
         (budget.records, budget.bytes) = (PURGED_SCANS_MAX * PURGED_MAX, PURGED_BYTES_MAX);
         let [_, (from, to)] = keys::all_doomed();
-        // Queue records for fences sort first. They are processed one at a time, because their ranges overlap.
+        // Take several queue records only if they are of channels. Those of fences sort first and overlap, so they are taken one by one.
         if queued[0].0 >= from {
             queued = view.scan(&from, &to, PURGED_LOGS_MAX)?;
         }

@@ -412,7 +412,7 @@ impl Rebuild {
                     put.delete(key);
                 }
             }
-            // Otherwise a shard could reuse a request id, and get a range that it has already issued.
+            // Forget each shard's last lease. Otherwise a shard could reuse its request id, and get a range that it has already issued.
             keys::LEASE => put.delete(key),
             // Push restarts at the head: its positions belong to the old logs, and a backup's messages were pushed long ago.
             keys::PUSH_PROGRESS | keys::PUSH_ROUNDS => put.delete(key),
@@ -538,7 +538,7 @@ impl Rebuild {
         true
     }
 
-    /// Fence bounds that void all earlier grants. A user whose removal was lost may still hold one.
+    /// Fence bounds that void all earlier grants, because a user whose removal was lost may still hold one.
     fn void_all_grants(&self) -> FencesRecord {
         FencesRecord {
             floor: self.version,

@@ -115,7 +115,7 @@ impl ListedRecord {
 pub struct DoomedRecord {
     /// The half-open key ranges that are left.
     pub ranges: Vec<(Bytes, Bytes)>,
-    /// The group, if the ranges hold entries or fences. Their mention records and per-user fence records are keyed by it.
+    /// The group, if the ranges hold entries or fences. It is needed to delete their mention records and per-user fence records too.
     pub group: Option<(AppId, GroupId)>,
 }
 

@@ -22,7 +22,7 @@ pub trait View {
     }
 
     /// [`Self::get`] for a key that ends in a big-endian `u64`, is rarely read twice, and is usually above all stored keys with its prefix.
-    /// A store can then answer from the cached last key.
+    /// A store that caches the highest key of the prefix can then report a miss without a lookup.
     fn get_growing(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         self.get(key)
     }
@@ -33,8 +33,8 @@ pub trait View {
     /// At most `limit` records with `from <= key < to`, descending.
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError>;
 
-    /// Like [`Self::show`], for the last record whose key is `prefix` and a big-endian `u64`. A record with the number `u64::MAX` is not
-    /// found.
+    /// Like [`Self::show`], for the last record whose key is `prefix` followed by a big-endian `u64`. A record with the number `u64::MAX`
+    /// is not found.
     fn show_last_numbered(&self, prefix: &[u8], to: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), ViewError> {
         let [from, end] = [0, u64::MAX].map(|number| [prefix, &number.to_be_bytes()].concat());
         if let Some((key, value)) = self.scan_back(&from, &end, 1)?.pop() {

@@ -13,9 +13,9 @@ use crate::events::Stream;
 /// A command to a management or message shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventsCommand {
-    /// Applies another command and records its events. Reply: that of the cause.
+    /// Applies the wrapped command, and records its events. Reply: that of the wrapped command.
     Record(Box<RecordEvents>),
-    /// Removes the oldest references of a stream. Reply: [`Purged`](crate::reply::Reply::Purged).
+    /// Removes the oldest event records of a stream. Reply: [`Purged`](crate::reply::Reply::Purged).
     Trim {
         stream: Stream,
         /// References from this time on stay, Unix milliseconds.

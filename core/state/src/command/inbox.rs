@@ -10,7 +10,7 @@ pub type InboxKey = Option<(UserNumber, GroupId)>;
 /// A change of the inboxes on a session shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InboxCommand {
-    /// Stores references, unless the watermark is not the expected one. Reply: `Done` in both cases.
+    /// Stores a batch of references, as a compare-and-set of the sending shard's watermark. Reply: `Done`, also if the comparison fails.
     Store {
         /// The references.
         batch: ReferenceBatch,

@@ -35,7 +35,8 @@ pub enum ManagementCommand {
         /// The creator's number.
         number: UserNumber,
     },
-    /// Creates a channel, or returns the existing one if the caller has access to it. Reply: [`Reply::Channel`].
+    /// Creates a channel, or returns the existing one. An existing one is refused if the member has no access to it, or if it is public
+    /// and the back end requests a private one. Reply: [`Reply::Channel`].
     CreateChannel {
         app: AppId,
         group: GroupId,
@@ -159,7 +160,7 @@ pub enum ManagementCommand {
     SetHeading(SetHeading),
     /// Sets or removes the default notification level of a group or a channel. Reply: `Done`.
     SetNotifyDefault(SetNotifyDefault),
-    /// Changes the progress of push, or a group's push policy. Reply: [`Reply::Push`].
+    /// Changes the progress of the push worker, or a group's push policy. Reply: [`Reply::Push`].
     Push(PushCommand),
     /// Sets the interval between a group's list updates. Reply: [`Reply::Fenced`].
     SetListInterval { app: AppId, group: GroupId, seconds: u8 },

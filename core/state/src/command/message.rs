@@ -43,7 +43,7 @@ pub enum MessageCommand {
     },
     /// Purges the next batch of deleted records, or else backfills the unread index. Reply: [`Reply::Purged`].
     Purge,
-    /// Removes the next journal records. Reply: [`Reply::Purged`].
+    /// Removes the oldest batch of journal records, up to `through`. Reply: [`Reply::Purged`].
     TrimJournal {
         /// All session shards have the references up to here.
         through: throng_protocol::cluster::inbox::JournalPosition,

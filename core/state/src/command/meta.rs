@@ -98,7 +98,7 @@ pub enum MetaCommand {
         /// The changes, applied in order.
         changes: Vec<RuleChange>,
     },
-    /// Changes an app's push policy or pauses. Reply: [`Reply::Push`].
+    /// Replaces an app's push policy, or pauses or resumes its pushes. Reply: [`Reply::Push`].
     ChangePush { app: AppId, change: AppPushChange },
     /// Like `PutMap`, and replaces the placement record too. Reply: `Done`.
     PutPlacement {
@@ -108,7 +108,7 @@ pub enum MetaCommand {
         /// Its placement record.
         placement: Box<Placement>,
     },
-    /// Issues the generation of a new replica's member id. Reply: `Generation`.
+    /// Issues the next generation: the counter from which a new replica derives its Raft member id. Reply: `Generation`.
     NextGeneration {
         /// The replica's shard.
         shard: ShardId,

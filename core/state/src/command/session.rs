@@ -106,7 +106,7 @@ pub enum ForgetStep {
         /// The message shard that lists them, and the position in its list that is reached once nothing of them is left.
         source: Option<(ShardId, u64)>,
     },
-    /// Indexes the next records from before cluster version 3.
+    /// Adds the next batch of drafts and pins from before cluster version 3 to the index by channel.
     Index,
     /// The leader has checked the channels of all indexed records, and removed the records of deleted ones.
     Checked,

@@ -13,8 +13,8 @@ use crate::devices::ownership::TokenStep;
 use crate::erasure::{JobCommand, Task};
 use crate::outbox::RosterChange;
 
-// The enums inside commands whose variants share the row of their command. Older replicas cannot decode a new variant, so give it a
-// row of its own before listing it. `throng_protocol::cluster::spec` lists the enums that requests carry too.
+// The nested enums whose variants all share the `Spec` of the enclosing command. Older replicas cannot decode a new variant, so give it
+// its own `Spec` before listing it here. `throng_protocol::cluster::spec` lists the enums that requests carry too.
 throng_protocol::declared_variants! {
     AppPushChange: SetPolicy, Pause;
     Cause: Management, Message, Erase;

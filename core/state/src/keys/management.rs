@@ -249,7 +249,7 @@ pub fn listed_number(key: &[u8]) -> Option<UserNumber> {
     }
 }
 
-/// The purge queue's record for the change that produced a group version.
+/// The purge queue's record for the deletion that produced the group version `version`.
 pub fn doomed(app: &AppId, group: &GroupId, version: u64) -> Key {
     Parts::of_group(DOOMED, app, group).u64(version).done()
 }

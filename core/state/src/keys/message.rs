@@ -68,7 +68,7 @@ pub fn fenced_user(app: &AppId, group: &GroupId, number: UserNumber) -> Key {
     Parts::of_group(FENCED_USER, app, group).u64(number.0).done()
 }
 
-/// The change state of a message: its version, hole and number of extensions.
+/// The change state of a message: its last change, whether it was recalled or deleted, and its number of extensions.
 pub fn changed(channel: ChannelNumber, seq: Seq) -> Key {
     Parts::new(CHANGED).u64(channel.0).u64(seq.0).done()
 }
@@ -146,12 +146,12 @@ pub fn retained_channel(key: &[u8]) -> Option<ChannelNumber> {
     }
 }
 
-/// A mention that is stored with the group's logs, by the log index that wrote it.
+/// A mention that is stored on the message shard instead of in inboxes, keyed by the log index that wrote it.
 pub fn mention(app: &AppId, group: &GroupId, index: u64) -> Key {
     Parts::of_group(MENTION, app, group).u64(index).done()
 }
 
-/// The side tables of messages. Their keys begin with the channel number and the seq.
+/// The tables that hold per-message records apart from the entry. Their keys begin with the channel number and the seq.
 pub(crate) const SIDE_TABLES: [u8; 3] = [CHANGED, EXPANSION, QUOTED_BY];
 
 /// The records of the messages `from..to` in one side table, as a range.
@@ -244,7 +244,7 @@ pub fn entry_seq(key: &[u8]) -> Option<Seq> {
     }
 }
 
-/// A message's correction of one user's unread count.
+/// An exception: the correction that one message makes to one user's unread count.
 pub fn exception(channel: ChannelNumber, user: UserNumber, seq: Seq) -> Key {
     Parts::new(EXCEPTION).u64(channel.0).u64(user.0).u64(seq.0).done()
 }

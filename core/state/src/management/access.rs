@@ -158,7 +158,7 @@ impl<'a> MemberAccess<'a> {
     }
 }
 
-/// A role or user group that a member holds or an access list names, with the group version and the time (Unix ms) since when.
+/// A role or user group that a member holds or an access list names, with the group version and the time (Unix ms) at which it was added.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HeldBadge {
     pub(super) badge: Badge,
@@ -561,7 +561,7 @@ impl Access<'_> {
     }
 
     /// Deletes a channel. Its name is free at once, and its shard purges the log incrementally. If no channel has this name and number, the
-    /// command counts as a retry.
+    /// command is taken for a retry, and succeeds without effects.
     fn delete_channel(&self, name: &ChannelId, number: ChannelNumber, effects: &mut Effects) -> Outcome {
         let mut group = self.group_record()?;
         let key = keys::channel(self.app, self.group, name);

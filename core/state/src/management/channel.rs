@@ -49,7 +49,7 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    /// Stops the command if it is refused, or if the channel already exists.
+    /// Stops the command with a refusal if it is not allowed, or with the existing channel as its reply.
     fn check(&self, view: &dyn View, record: &GroupRecord) -> Outcome<()> {
         let Self {
             app,

@@ -203,7 +203,7 @@ impl<'a> Change<'a> {
         )))
     }
 
-    /// Advances the group version for a change of the user's rights, with a fence of the kind `loses` if the user loses any. Returns
+    /// Advances the group version for a change of the user's rights. If the user loses any, `loses` is the kind of fence to create. Returns
     /// `None`, without effects, if an outbox is full.
     pub(super) fn rights(
         mut self,
@@ -360,7 +360,7 @@ pub(super) fn broadcast_loss(
     Ok(Some((version, slots.into_iter().map(fill).collect())))
 }
 
-/// The reply to a no-op or a retry. The caller then waits for the unacknowledged outbox records up to `version`.
+/// The reply to a no-op or a retry. It names no outbox records, so a request handler that waits looks up those up to `version` itself.
 pub(super) fn unchanged(version: u64) -> Reply {
     Reply::Fenced {
         version,

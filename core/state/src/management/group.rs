@@ -13,7 +13,7 @@ use crate::{Reply, View, keys};
 /// The initial version of a group whose name was never used before.
 const FIRST_VERSION: u64 = 1;
 
-/// The epoch of a group's logs until a channel is deleted.
+/// The initial epoch of a group whose name was never used before. New logs get it until a channel is deleted.
 const FIRST_EPOCH: Epoch = Epoch(1);
 
 /// Creates a group with its creator as the first member. A retry by the creator changes nothing, and does not restore a membership that has
@@ -70,7 +70,7 @@ pub(super) fn create_group(
     effects.put(key, &record);
     let (since, name) = (version, user.clone());
     effects.put(keys::member(app, group, number), &MemberRecord { since, name });
-    // No join time: no entry precedes the creator's membership.
+    // The join time is 0, because no message can precede the creator's membership.
     membership::begin(GroupRef { app, group }, kind, number, version, 0, effects);
     Ok(Reply::Group {
         version,

@@ -62,8 +62,8 @@ pub(super) fn delete(
     if effects.level().keeps_access_history() {
         ranges.push(keys::access_histories(app, name));
     }
-    // The ranges above cover the purges queued for deleted channels and user groups. Ranges are purged last to first, so these queue
-    // records go first.
+    // Also delete the purge queue's records for the group's deleted channels and user groups, whose data the ranges above cover. Ranges
+    // are purged last to first, so these records go first.
     ranges.push(keys::doomed_of(app, name));
     purge::remove(view, &mut ranges, PURGED_SMALL_MAX, effects)?;
     if !ranges.is_empty() {

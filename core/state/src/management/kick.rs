@@ -44,7 +44,7 @@ pub(super) fn kick(
     })
 }
 
-/// The reply if the membership does not exist: the kick that ended it, or else `NotMember`.
+/// The reply if the membership does not exist: that of a retry, with the kick's version, if a kick ended it, and otherwise `NotMember`.
 fn already_ended(view: &dyn View, target: &Target<'_>, since: Option<u64>) -> Outcome {
     let kicked = |ledger: &LedgerRecord| match since {
         Some(since) => ledger.kicked > since,

@@ -1,4 +1,4 @@
-//! The interval between a group's list updates. Edges read it with each list, so a change makes all live lists send a new request.
+//! The interval between a group's list updates. Edges read it with each channel list, so a change makes online members reload their lists.
 
 use throng_protocol::cluster::Affected;
 use throng_protocol::code::Code;

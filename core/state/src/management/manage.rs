@@ -70,7 +70,7 @@ pub(super) fn authorize_group(view: &dyn View, of: GroupRef<'_>, by: Option<User
     by.map_or(Ok(()), |number| Manager::of(view, of, number).map(drop))
 }
 
-/// Checks that `by` may make an access change. Also stops the command if it would clear a default channel that `by` cannot see.
+/// Checks that `by` may make an access change. Clearing a default channel that `by` cannot see ends here, as a successful no-op.
 pub(super) fn authorize_access(
     view: &dyn View,
     of: GroupRef<'_>,

@@ -46,7 +46,7 @@ pub(super) fn join(
     })
 }
 
-/// Adds many users. Each gets a separate group version, as if they had joined one by one.
+/// Adds many users, and skips existing members and erased users. Each gets its own group version, as if they had joined one by one.
 pub(super) fn join_all(
     view: &dyn View,
     of: GroupRef<'_>,

@@ -10,7 +10,8 @@ use crate::outcome::Outcome;
 use crate::record::{GroupRecord, MemberRecord, read};
 use crate::{Reply, View, keys};
 
-/// Mutes a member until `until_ms`; 0 unmutes. A no-op is answered with the version of the change that set the current value.
+/// Mutes a member until `until_ms`; 0 unmutes. A no-op is answered with the version of the change that set the current value, or with the
+/// group's version if the user was never muted.
 pub(super) fn mute(
     view: &dyn View,
     target: &Target<'_>,

@@ -93,7 +93,7 @@ impl Access<'_> {
         Ok(applied_locally(version))
     }
 
-    /// Deletes a user group. Its members' own records are not rewritten: they refer to its id, which is never reused.
+    /// Deletes a user group. It stays in its members' [`MemberUserGroupsRecord`]s, but is ignored there, because its id is never reused.
     pub(super) fn remove_user_group(&self, name: &UserGroupId, effects: &mut Effects) -> Outcome {
         let mut group = self.group_record()?;
         let key = keys::user_group(self.app, self.group, name);

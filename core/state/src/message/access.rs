@@ -33,7 +33,8 @@ pub(crate) fn check_access(
     if listed.is_some_and(|listed| is_of(listed.since)) {
         return Ok(Right::Held);
     }
-    // Lost roles cause no access fence while a group has no private channel, so a grant from before this one became private is stale.
+    // A grant from before the channel became private is stale. It may list a lost role or user group, because such a loss causes no access
+    // fence while the group has no private channel.
     let ends = fence::ends(view, claims.group_ref())?;
     if claims.version < log.private.max(ends.badges) {
         return Ok(Right::Stale);
@@ -188,7 +189,7 @@ fn delete(
     let TailRecord { head, .. } = read_present(at.view, &tail_key)?;
     effects.delete(key);
     effects.delete(tail_key);
-    // Retention passes expect every marked channel to exist.
+    // Retention passes fail on a `RetainedRecord` whose channel does not exist.
     effects.delete(keys::retained(channel));
     if at.view.get(&keys::rewritten(channel))?.is_some() {
         effects.delete(keys::rewritten(channel));

@@ -32,7 +32,7 @@ pub(super) struct EntryRequest<'a> {
     pub fields: Hashes,
     /// The permissions that the sender needs.
     pub permission: Permissions,
-    /// Whether a mute forbids it, as it does for messages, edits and extensions.
+    /// Whether a mute forbids the request, as it does for messages, edits and extensions.
     pub mute_applies: bool,
 }
 
@@ -98,7 +98,7 @@ impl EntryRequest<'_> {
             claims,
             self.permission,
             self.mute_applies,
-            // The log's time never decreases across leaders. It is capped in case a wrong clock once moved it far ahead.
+            // Mutes expire by the log's time, which never decreases across leaders. It is capped in case a wrong clock moved it far ahead.
             ts.millis().min(self.proposed_ms.saturating_add(LEADERS_APART_MS)),
         );
         match authorized {
@@ -126,11 +126,11 @@ impl EntryRequest<'_> {
     }
 
     /// Refuses a first attempt that is too old or in the future. Together with [`dedupe::lookup`], this guarantees that a retry is never
-    /// appended twice: a first attempt is at most the slack ahead of its entry's timestamp, and the record is valid for the window plus the
-    /// slack, so a retry within the window finds the record.
+    /// appended twice: a first attempt is at most [`CLOCK_SLACK_MS`] ahead of its entry's timestamp, and the idempotency record outlives
+    /// [`IDEMPOTENCY_WINDOW_MS`] by at least that much, so a retry within the window finds the record.
     ///
-    /// The age is measured against `now_ms`. That is normally the leader's clock, from which clients derive theirs. Where keys expired by
-    /// timestamps, as at cluster version 1, it is the log's time, which one wrong clock advances permanently.
+    /// The age is measured against `now_ms`. That is normally the leader's clock, from which clients derive theirs. If the key may have
+    /// expired by entry timestamps, as at cluster version 1, it is the log's time, which one wrong clock advances permanently.
     fn check_age(&self, now_ms: u64, ts: Ts) -> Outcome<()> {
         let (first, now) = (self.first_attempt_ms, ts.millis());
         if first.saturating_add(IDEMPOTENCY_WINDOW_MS) < now_ms {
@@ -221,7 +221,8 @@ impl NextEntry {
         self.tail.bytes = self.tail.bytes.saturating_sub(before).saturating_add(after);
     }
 
-    /// Appends the entry, and writes its idempotency record, unread corrections and journal record. Returns its seq.
+    /// Appends the entry with its idempotency record, its unread index records and, in a capped group, its journal record. Also deletes a
+    /// few expired idempotency records. Returns the entry's seq.
     pub fn write(
         mut self,
         at: &At<'_>,

@@ -123,7 +123,8 @@ fn repeated(view: &dyn View, log: &LogRecord, seq: Seq, ts: Ts) -> Outcome {
     })
 }
 
-/// Updates the mention records of the change's target. If an edit alters the mentions, returns the marks of the previous ones.
+/// Updates the mention records of the changed message. If an edit alters its mentions, returns the marks (hashes) of the previous ones, or
+/// only `ANYBODY` if the old or the new version mentions everyone. A message that does not count as unread has no marks.
 fn update_mentions(
     at: &At<'_>,
     place: &NextEntry,
@@ -179,7 +180,7 @@ fn writing(message: &ChangeMessage) -> EntryRequest<'_> {
         first_attempt_ms: message.first_attempt_ms,
         proposed_ms: message.proposed_ms,
         fields: dedupe::hash_change(message.target, &message.change.said).into(),
-        // Recalling one's own message needs no permission. `Changing::authorize` checks the remaining ones, which depend on the target.
+        // Recalling one's own message needs no permission. `Changing::authorize` checks the permissions that depend on the message.
         permission: match &message.change.said {
             Change::Modify {
                 mentions: Some(mentions),
@@ -231,7 +232,7 @@ fn changeable<'a>(
 }
 
 impl ChangedRecord {
-    /// Adds the marks of an earlier version's mentions. Too many collapse into `ANYBODY`.
+    /// Adds the marks (hashes) of an earlier version's mentions. If there are too many, or one is `ANYBODY`, only `ANYBODY` is kept.
     fn has_mentioned(&mut self, marks: Vec<u64>) {
         let before = &mut self.mentioned_before;
         before.extend(marks);
@@ -359,7 +360,7 @@ impl Changing<'_> {
         effects.put(keys::entry(self.channel, self.seq), &self.entry);
     }
 
-    /// Removes the message's body and extensions, and all options that a hole does not keep.
+    /// Turns the message into a hole: removes its body, its extensions, and the options that a recalled or deleted message does not keep.
     fn empty(&mut self, hole: Hole, effects: &mut Effects) -> Result<(), ApplyError> {
         self.changed.hole = hole;
         if planted!("recall_keeps_body") {
@@ -420,7 +421,7 @@ impl Changing<'_> {
             let text = format!("the message would have {count} keys, {EXPANSION_KEYS_MAX} are allowed");
             return Err(Stop::refused(Code::ExpansionFull, text));
         }
-        // A message that exceeds a lowered limit may still be changed, as long as it does not grow.
+        // A message that exceeds a lowered limit can still be changed, as long as its number of keys does not grow.
         let most = limits.expansion_keys();
         if count > most && count > before {
             let text = format!("the message would have {count} keys, the group allows {most}");

@@ -95,8 +95,8 @@ fn hash_content(message: &AppendMessage, options: Option<&KeptQualities>) -> [u8
     std::array::from_fn(|place| digest[place])
 }
 
-/// The options that the sender set, without the fields that the server resolves. Always encoded as at cluster version 1: the hash is
-/// stored, and must match a retry after an upgrade.
+/// Encodes the options that the sender set, without the fields that the server fills in. Always uses the encoding of cluster version 1:
+/// the hash is stored, and must match a retry after an upgrade.
 fn said(qualities: Option<&Qualities>) -> Bytes {
     let said = qualities.cloned().map(|mut said| {
         said.mentions = said.mentions.said();
@@ -225,7 +225,7 @@ pub(super) fn expire(
         if seq < tail.head {
             let next = Used::read(view, channel, seq.next())?;
             tail.due = next.ts;
-            // An entry without an idempotency record of its own, as after a reuse of its key, has nothing to wait for.
+            // An entry without an idempotency record of its own, as after a reuse of its key, gets 0, the earliest shard clock.
             tail.due_lived_ms = next.sent.as_ref().map_or(0, |sent| sent.lived_ms);
             ahead = Some(next);
         }

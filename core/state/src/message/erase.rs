@@ -45,7 +45,7 @@ impl Scrub<'_> {
                 batch.run(|_, effects| self.mention(key, value, index, effects))
             } else if keys::last_number(key).is_some_and(|number| is_among(self.subjects, UserNumber(number)))
             {
-                // An access list entry.
+                // An erased user's entry on a channel's access list.
                 batch.delete(key)
             } else {
                 Ok(())

@@ -62,7 +62,7 @@ pub(super) fn record(
 }
 
 /// Replaces the mentions of an edited message, if they differ. They count as new, so a user who stays mentioned finds the message among the
-/// newest. Refused while the outbox to a shard with one of its old inbox entries is full.
+/// newest. Refused while the outbox is full to a session shard whose inboxes hold the old mentions.
 pub(super) fn rewrite(
     at: &At<'_>,
     place: &NextEntry,
@@ -143,7 +143,7 @@ fn inbox_recipients(entry: &EntryRecord) -> ByShard {
     named.and_then(|named| by_shard(&named)).unwrap_or_default()
 }
 
-/// Queues the removal of a message from these users' inboxes.
+/// Queues the removal of a message from these users' inboxes. Skips a shard whose outbox is full, so the mention stays there.
 fn unmention(
     view: &dyn View,
     info: &ChannelInfo,
@@ -228,8 +228,8 @@ fn write(
     Ok(())
 }
 
-/// Deletes a message's mention record on this shard, as for retention or a purge. Inbox entries stay and lead to a missing message: a
-/// command has one slot per outbox, but may remove hundreds of messages.
+/// Deletes a message's mention record on this shard, for example in a retention pass or a purge. Inbox entries stay and refer to a missing
+/// message, because a command can add only one record per outbox, but can remove hundreds of messages.
 pub(crate) fn delete_local_record(app: &AppId, group: &GroupId, entry: &EntryRecord, effects: &mut Effects) {
     let beside = |kept: &&KeptQualities| !kept.said.mentions.is_empty() && kept.found.inboxes.is_empty();
     if let Some(kept) = entry.qualities.as_deref().filter(beside) {
@@ -254,7 +254,8 @@ fn as_of(
     Ok(forwarded.max(of_grant).max(ends.last).max(ends.rights))
 }
 
-/// The distinct users whom a message mentions by name, with their session shards. The sender and users who may not read it are left out.
+/// The distinct users whom a message mentions by name, with their session shards if known. Leaves out the sender and, for a targeted
+/// message, users who are not its targets.
 pub(super) fn named(
     qualities: &KeptQualities,
     sender: &UserId,

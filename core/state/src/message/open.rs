@@ -46,7 +46,7 @@ pub(super) fn open_channel(
             effects.put(keys::tail(info.number), &empty_tail(effects.level()));
             fence::begin(view, info.group_ref(), floor, effects)?;
             if private == 0 && effects.level().tracks_lists() {
-                // A public channel appears in every member's list. A private one still has an empty access list.
+                // A public channel appears in every member's list, so announce it. A private one still has an empty access list.
                 let (channel, head) = (info.number, Seq(0));
                 effects.push(Effect::Advanced { channel, head });
             }

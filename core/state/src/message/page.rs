@@ -88,8 +88,8 @@ fn range(tail: &TailRecord, direction: Direction, anchor: Seq) -> (Seq, Seq) {
     }
 }
 
-/// Locates a page without reading its bodies, with the versions of its blocks and of those `beside`. `None` if the log is not on this
-/// shard.
+/// Finds the range of a page without reading its bodies, and the versions of its blocks and of the additional blocks in `beside`. `None`
+/// if the log is not on this shard.
 pub(crate) fn place(
     view: &dyn View,
     channel: ChannelNumber,
@@ -127,8 +127,8 @@ pub(crate) fn place(
     }))
 }
 
-/// The current state of the entries `from..to`, at most two blocks, for an edge's history cache. `None` if the log is not on this shard or
-/// has another epoch.
+/// The current state of the entries `from..to`, for an edge's history cache. It ends early after two full pages, or near `bytes_target`.
+/// `None` if the log is not on this shard or has another epoch.
 pub(crate) fn stretch(
     view: &dyn View,
     channel: ChannelNumber,

@@ -94,7 +94,8 @@ pub(super) struct QuotingChannel {
     pub(super) shard: ShardId,
 }
 
-/// Registers a channel that quotes a message of this shard. An invalid original is ignored; a reader gets the error when fetching it.
+/// Registers a channel that quotes a message of this shard. Does nothing if the original is invalid or targeted, or already has
+/// [`QUOTED_CHANNELS_MAX`] quoting channels. A reader gets the error for an invalid original when fetching it.
 pub(super) fn register(
     at: &At<'_>,
     app: &AppId,
@@ -161,7 +162,7 @@ pub(super) fn reserve(
     if entry.is_targeted() {
         return Ok(Some(Vec::new()));
     }
-    // A recall or deletion is never blocked. Other changes share the bound of quotes, which could otherwise use up their room.
+    // A recall or deletion is never blocked. Other changes use the high bound of quotes, whose records alone can exceed the regular one.
     let most = match kind {
         EntryKind::Recall | EntryKind::Delete => u64::MAX,
         _ => QUOTES_PENDING_MAX,

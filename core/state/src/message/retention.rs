@@ -47,7 +47,7 @@ pub(super) fn set(
     if log.retention != retention {
         log.retention = retention;
         effects.put(key, &log);
-        // The mark is also kept for `FOREVER`: a retention pass removes it after the last tombstone.
+        // Write this record even for `FOREVER`: tombstones may be left, and a retention pass deletes the record after the last one.
         effects.put(keys::retained(channel), &RetainedRecord {});
     }
     Ok(())
@@ -86,7 +86,7 @@ struct Log<'a> {
     channel: ChannelNumber,
     record: LogRecord,
     tail: TailRecord,
-    /// The leader's time, by which age is measured. The log's time would not do: one clock that was briefly ahead advances it permanently.
+    /// The leader's time, by which age is measured. The log's time is unsuitable: a clock that was briefly ahead advances it permanently.
     at: Ts,
     /// The later of the leader's time and the log's last timestamp.
     now: Ts,

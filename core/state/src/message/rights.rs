@@ -12,7 +12,7 @@ use crate::{ApplyError, View, keys};
 pub enum Right {
     /// The grant is valid.
     Held,
-    /// The grant predates a revocation or the floor. A fresh one must be requested from management.
+    /// The grant predates a revocation or the floor. A fresh one must be requested from the management shard.
     Stale,
     /// The grant follows a fence that has not reached this shard yet. It cannot be used until then, so that the user's new actions follow
     /// that fence.
@@ -21,7 +21,7 @@ pub enum Right {
     NoAccess,
 }
 
-/// Validates a grant for actions. Every fence of the user makes it stale, and so does a group-wide loss of permissions.
+/// Validates a grant for actions. Any later fence of the user makes it stale, and so does a later group-wide loss of permissions.
 pub(crate) fn to_act(view: &dyn View, claims: &GrantClaims) -> Result<Right, ApplyError> {
     let ends = ends(view, claims.group_ref())?;
     if claims.version < ends.rights {

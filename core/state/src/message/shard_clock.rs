@@ -75,8 +75,8 @@ impl KeyTime {
         }
     }
 
-    /// Whether the record of a first attempt at this time may have expired early at cluster version 1, because a clock was ahead. The shard
-    /// clock expires no record until all attempts from before its start are too old.
+    /// Whether the idempotency record of a first attempt at this time may have expired early at cluster version 1, because a clock was
+    /// ahead. This matters only until the shard clock reaches [`KEY_VALID_MS`]; by then all attempts from before its start are too old.
     pub fn may_have_lost(self, tail: &TailRecord, first_attempt_ms: u64) -> bool {
         tail.expired > Seq(0) && self.lived_ms() <= KEY_VALID_MS && first_attempt_ms < self.begun_ms
     }
@@ -91,7 +91,7 @@ impl KeyTime {
         self.has_passed(tail.due, tail.due_lived_ms)
     }
 
-    /// Whether a key has expired that was used at this timestamp and shard clock.
+    /// Whether a key has expired, given the timestamp and the shard clock at which it was used.
     pub fn has_passed(self, ts: Ts, lived_ms: u64) -> bool {
         let (used_ms, valid_ms) = match self.uses_timestamps() {
             true => (ts.millis(), SENT_VALID_MS),
@@ -124,7 +124,7 @@ pub(crate) fn needs_time_report(view: &dyn View, now_ms: u64) -> Result<bool, Ap
 }
 
 impl ClockRecord {
-    /// Starts at 1, because 0 marks the keys from cluster version 1, which thus stay valid for one more full lifetime.
+    /// A new clock. It starts at 1, because keys from cluster version 1 have the value 0; they thus stay valid for one more full lifetime.
     fn begin(told_ms: u64) -> Self {
         Self {
             lived_ms: 1,

@@ -37,7 +37,7 @@ pub(super) enum Of {
 }
 
 impl Of {
-    /// The user number in the tree's keys. Real user numbers never have the highest bit, so that bit separates the two kinds.
+    /// The user number in the tree's keys. Real user numbers never have the highest bit, so it is set to distinguish `MentionsOfAll`.
     fn number(self) -> UserNumber {
         match self {
             Self::Removed(user) => user,

@@ -52,7 +52,7 @@ pub(super) fn index_entry(
 }
 
 /// The users whose unread count a message changes differently from everybody's, each with the correction. All readers of a targeted message
-/// are included, even with 0, because the search for their last message uses these records.
+/// are included, even if their correction is 0, because the search for their last message uses these records.
 pub(crate) fn exceptions(entry: &EntryRecord) -> Vec<(UserNumber, i8)> {
     let qualities = entry.qualities.as_deref();
     let uncounted = qualities.is_some_and(|qualities| qualities.said.uncounted);
@@ -120,7 +120,7 @@ impl<'a> Removed<'a> {
         }
     }
 
-    /// Adds `times` (1 or -1) the message's contribution to every count that it affects.
+    /// Adds the message's contribution, multiplied by `times` (1 or -1), to every count that it affects.
     pub(super) fn add_all(&mut self, seq: Seq, entry: &EntryRecord, times: i64) -> Result<(), ApplyError> {
         if counts_for_all(entry) {
             self.0.add(Of::Removed(EVERYBODY), seq, times)?;
@@ -140,7 +140,7 @@ impl<'a> Removed<'a> {
     }
 }
 
-/// A user's first exception after a seq.
+/// A user's first unread count correction after a seq.
 pub(super) fn next_exception(
     view: &dyn View,
     channel: ChannelNumber,

@@ -19,7 +19,7 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Whether the entry is a counted message that mentions everybody.
+/// Whether the entry is a message that mentions everybody and was not sent as uncounted.
 pub(crate) fn mentions_all(entry: &EntryRecord) -> bool {
     let qualities = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
     let counted = qualities.filter(|_| entry.kind == EntryKind::Message);
@@ -29,7 +29,8 @@ pub(crate) fn mentions_all(entry: &EntryRecord) -> bool {
     })
 }
 
-/// The roles, user groups and users that a counted message mentions, each with its name in the index. Empty if it mentions everybody.
+/// The roles, user groups and users that a message mentions, each with its name in the index. Empty if the message mentions everybody or
+/// was sent as uncounted.
 pub(crate) fn mentioned(entry: &EntryRecord) -> Vec<(String, Mentions)> {
     let counted = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
     let Some(kept) = counted.filter(|_| entry.kind == EntryKind::Message && !mentions_all(entry)) else {
@@ -69,7 +70,7 @@ pub(crate) fn mentioned(entry: &EntryRecord) -> Vec<(String, Mentions)> {
     roles.chain(user_groups).chain(users).collect()
 }
 
-/// The marks (hashes) of the audiences that a counted message mentions.
+/// The marks (hashes) of the names that [`mentioned`] returns, or only `ANYBODY` if [`mentions_all`] holds.
 pub(crate) fn marks(entry: &EntryRecord) -> Vec<u64> {
     match mentions_all(entry) {
         true => vec![ANYBODY],

@@ -135,7 +135,7 @@ impl Reading<'_> {
         let changed = changed_within(self.view, self.channel, from, to)?;
         let mut versions: Vec<Seq> = changed.iter().map(|(_, changed)| changed.version).collect();
         versions.retain(|version| *version > self.wanted.since && *version < block.version);
-        // `may_know` counts the remaining ones.
+        // Count the discarded changes as examined. `may_know` counts each of the others when it reads it.
         self.looked += changed.len() - versions.len();
         versions.sort_unstable_by(|one, other| other.cmp(one));
         for version in versions {

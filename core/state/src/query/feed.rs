@@ -34,7 +34,7 @@ pub enum FeedStep {
     Nothing,
     /// The next entries.
     Entries {
-        /// Its entries follow the cursor, or the removed range after the cursor.
+        /// Its entries directly follow the cursor, except for any that retention has removed.
         page: Page,
         /// Whether another event is already waiting.
         more: bool,

@@ -120,7 +120,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// The mentions of a message, or those that it had when it was removed. Below cluster version 3 a removed message has none.
+    /// The mentions of a message, or those that it had when it was recalled or deleted. The latter are stored from cluster version 3 on.
     fn mentioned(&mut self, seq: Seq, message: &EntryRecord) -> Result<Mentioned, ApplyError> {
         // A removed message has no body, which saves the others a read.
         let changed = match message.body.is_empty() {

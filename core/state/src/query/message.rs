@@ -60,7 +60,7 @@ pub fn page(
     pages::page(view, channel, wanted)
 }
 
-/// Locates a page, with the versions of its blocks and of those `beside`; `None` if the channel's log is not on this shard.
+/// The range of a page, with the versions of its blocks and of the additional blocks in `beside`; `None` if the log is not on this shard.
 pub fn page_place(
     view: &dyn View,
     channel: ChannelNumber,
@@ -242,13 +242,13 @@ pub fn signal_by_grant(
     verdict(signals::authorize_by_grant(view, claims, now_ms))
 }
 
-/// Whether the leader must propose a retention pass to advance the shard clock, because no command has done so for long.
+/// Whether the leader must propose a retention pass to report its time, because the shard clock is missing or has not been updated lately.
 pub fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
     shard_clock::needs_time_report(view, now_ms)
 }
 
-/// Examines the next `limit` channels with a retention policy after `after`. Returns those that need a retention pass, and the last one
-/// examined, which is `None` at the end.
+/// Examines the next `limit` channels after `after` that have a retention policy or tombstones. Returns those that need a retention pass,
+/// and the last one examined; that is `None` if no channel was left to examine.
 pub fn sweeps_due(
     view: &dyn View,
     after: ChannelNumber,

@@ -12,7 +12,7 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Most cluster keys that are read: the current one, those of the last rotations, and slack.
+/// The maximum number of cluster keys that are read: the current one, those of the last rotations, and slack.
 const CLUSTER_KEYS_MAX: usize = 64;
 
 /// The cluster's map; `None` before it was bootstrapped.

@@ -24,8 +24,8 @@ pub fn has_changed(view: &dyn View, channel: ChannelNumber, since: u64) -> Resul
 }
 
 /// The unread counts of a channel for the holder of a grant. They start after the latest of the read position, the "mark all as read"
-/// position and the start of the user's access. A start in the future comes from a wrong clock, and is ignored. `None` if the channel's log
-/// is not on this shard.
+/// position and the start of the user's access. A start too far in the future comes from a wrong clock, and is ignored. `None` if the
+/// channel's log is not on this shard.
 pub fn unread(
     view: &dyn View,
     ask: &UnreadAsk,
@@ -43,7 +43,8 @@ pub fn unread(
     let read_to = read_to.max(place_of(view, channel, &tail, read_to, ask.all)?);
     let mut after = access_start(view, channel, &tail, read_to, since_ms(ask, now_ms))?;
     if ask.since_ms == 0 && !ask.again {
-        // Without a start of access, as for members from before cluster version 2, older messages count only after a "mark as unread".
+        // The start of access is unknown, as for members from before cluster version 2. Messages from before that upgrade then count only
+        // after a "mark as unread".
         let upgraded = read::<UpgradedRecord>(view, &keys::upgraded(channel))?.unwrap_or_default();
         after = after.max(upgraded.head);
     }

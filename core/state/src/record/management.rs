@@ -200,8 +200,8 @@ pub struct AssignedRole {
     pub role: RoleId,
     /// The role's id: [`RoleRecord::since`].
     pub since: u64,
-    /// The group version since which the member has held it without interruption. On an access list, the version that added it, or at
-    /// cluster version 1 the version that created it.
+    /// The group version since which the member has held the role without interruption. On an access list, the version that added the
+    /// role to the list or, at cluster version 1, the version that created the role.
     pub held: u64,
     /// The leader's clock at that version, Unix milliseconds; 0 at cluster version 1.
     #[serde(with = "Since::<2>")]

@@ -124,8 +124,8 @@ pub struct ChangedRecord {
     /// The last edit that changed the mentions; 0 for none, and at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub mentions: Seq,
-    /// The [marks](throng_protocol::cluster::Whom::mark) of the mentions of earlier versions, or only [`ANYBODY`]. Not stored at cluster
-    /// version 1.
+    /// The [marks](throng_protocol::cluster::Whom::mark) (hashes) of the mentions of earlier versions. Only [`ANYBODY`] if there are too
+    /// many, or if a version mentioned everyone. Not stored at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub mentioned_before: Vec<u64>,
     /// The entry that added each current mention, in the message's order: everybody, roles, user groups, users. Empty if no edit has
@@ -140,10 +140,11 @@ pub struct ChangedRecord {
     pub former_mentions: Vec<(u64, Seq)>,
 }
 
-/// The mark that matches every user.
+/// The mark that matches every user. Other marks are hashes of a mentioned user, role or user group.
 pub const ANYBODY: u64 = 0;
 
-/// Message: the head of a log at the upgrade to cluster version 2. Older messages do not count as unread for the members of that time.
+/// Message: the head of a log at the upgrade to cluster version 2. For the members of that time, older messages count as unread only after
+/// a "mark as unread".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct UpgradedRecord {
     pub head: Seq,
@@ -278,11 +279,11 @@ pub struct FenceRecord {
 /// Message: the versions of a user's last fences above the floor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencedUserRecord {
-    /// The last fence that ended reading; 0 for none.
+    /// The last kick or leave, which ends read access to the whole group; 0 for none.
     pub ended: u64,
-    /// The last fence that did not end reading, such as a mute; 0 for none.
+    /// The last fence of any other kind, such as a mute; 0 for none.
     pub muted: u64,
-    /// The last fence that revoked a role, a user group or an access list entry; 0 for none.
+    /// The last access fence, which a lost role, user group or access list entry causes if it can affect a private channel; 0 for none.
     pub access: u64,
 }
 

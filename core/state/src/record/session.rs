@@ -49,7 +49,7 @@ pub struct ReadRecord {
 pub struct ReadAllRecord {
     /// The log index of each message shard up to which entries count as read, ascending by shard.
     pub shards: Vec<(ShardId, u64)>,
-    /// The log index of the last "mark all as read" that was not outdated. It overrides any earlier "mark as unread".
+    /// The log index of the last "mark all as read" with no position behind `shards`. It overrides any earlier "mark as unread".
     pub changed: u64,
 }
 

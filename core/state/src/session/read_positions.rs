@@ -58,7 +58,7 @@ pub(super) fn read_all(
     let key = keys::read_all(app, user);
     let held = read_record::<ReadAllRecord>(view, &key)?.unwrap_or_default();
     let mut all: BTreeMap<ShardId, u64> = held.shards.iter().copied().collect();
-    // An outdated request must not override a "mark as unread" that followed a newer one, so it keeps the old `changed`.
+    // A request with a position behind the stored one is outdated. It keeps the old `changed`, so it overrides no later "mark as unread".
     let is_older = shards
         .iter()
         .any(|(shard, come)| all.get(shard).is_some_and(|held| held > come));
@@ -78,7 +78,7 @@ impl UserRead {
     /// The record that results from applying this report to the stored one.
     fn after(&self, held: Option<ReadRecord>, index: u64) -> ReadRecord {
         let Some(held) = held else {
-            // Ignore the generation of the device: this cluster has no record that it could refer to.
+            // No position is stored, so ignore the generation that the device reports and start counting anew.
             return ReadRecord {
                 position: self.position,
                 generation: u32::from(self.back),

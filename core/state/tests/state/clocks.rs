@@ -101,7 +101,7 @@ fn idempotency_keys_from_before_the_upgrade_still_deduplicate_and_expire() {
     send(&mut shard, now + 3 * DAY_MS, 4, now + 3 * DAY_MS);
     raise(&mut shard, 2);
     now += HOUR_MS;
-    // That append also expired two keys, so their retries are refused. New messages are accepted.
+    // The append with the wrong clock also expired two keys, so their retries are refused. New messages are accepted.
     for id in 1..=2 {
         let mut retry = at(NOW, message(1, id, "text"));
         retry.proposed_ms = now;

@@ -240,7 +240,8 @@ impl World {
 
 #[derive(Debug, Clone)]
 enum Action {
-    /// Sender, channel, the mentioned user, the target, and whether it mentions everyone.
+    /// Sends a message. Fields: the sender, the channel's index, a mentioned user, its only recipient if it is a targeted message, and
+    /// whether it mentions everyone.
     Send(u64, usize, Option<u64>, Option<u64>, bool),
     Edit(u64, usize, u64, Option<u64>),
     Recall(u64, usize, u64),

@@ -106,7 +106,7 @@ impl World {
             .map_or(0, |last| self.fences[last].fence.version)
     }
 
-    /// The version of a user's last unfolded fence whose kind `counts`; 0 for none.
+    /// The version of a user's last fence above the floor, among the kinds that `counts` accepts; 0 for none.
     fn touched(&self, user: u64, counts: impl Fn(FenceKind) -> bool) -> u64 {
         let of_user = |placed: &&Placed| placed.fence.number.0 == user && counts(placed.fence.kind);
         let last = self.kept().iter().rev().find(of_user);
@@ -345,8 +345,7 @@ impl World {
         Ok(false)
     }
 
-    /// Reads a channel in pages of `limit` in both directions. Each unfolded fence must appear once,
-    /// at its position.
+    /// Reads a channel in pages of `limit` in both directions. Each fence above the floor must appear once, at its position.
     fn check_pages(&self, channel: usize, limit: u32) -> Result<(), TestCaseError> {
         let expected: Vec<(u64, Fence)> = self
             .kept()

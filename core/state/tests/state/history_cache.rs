@@ -20,7 +20,7 @@ use crate::support::*;
 const C: ChannelNumber = ChannelNumber(1);
 const ANN: u64 = 1;
 const BOB: u64 = 2;
-/// The most revalidation rounds per page. An edge allows three, and each of up to three concurrent writes may cost another.
+/// The maximum number of revalidation rounds per page. An edge allows three, and each of up to three concurrent writes can cost another.
 const ROUNDS: usize = 6;
 
 /// A write to the log.

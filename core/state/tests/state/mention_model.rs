@@ -36,7 +36,7 @@ enum Step {
         all: bool,
         roles: Vec<bool>,
         users: Vec<u64>,
-        /// The leader knows the session shards of the named users.
+        /// Whether the leader knows the session shards of the named users.
         sessions: bool,
     },
     Recall(usize),
@@ -108,7 +108,7 @@ struct ModelMessage {
     sender: u64,
     mentions: Mentions,
     recalled: bool,
-    /// An edit has changed its mentions. It may be reported again, and the update may still be in an outbox.
+    /// Whether an edit has changed its mentions. The message can then be reported again, and the update may still be in an outbox.
     modified: bool,
 }
 
