@@ -211,10 +211,10 @@ pub struct Entry {
     pub client_message_id: ClientMessageId,
     /// The opaque payload. For an edit: its target's current body. Empty for other changes.
     pub body: Bytes,
-    /// For a change: the seq of the message that it changes. 0 for a message.
+    /// For a change: the seq of the message that it changes. 0 for other entries.
     pub target: Seq,
-    /// For a message: the seq of the last change that it includes. For a change: the seq of its target's previous change. 0 if there is
-    /// none.
+    /// For a message: the seq of the last change that it includes. For a change: the seq of its target's previous change. For an
+    /// [`EntryKind::Quoted`]: the seq of the quoted message's last change. 0 if there is none.
     pub version: Seq,
     /// Why the entry has no content. For a change: its target's hole.
     #[serde(with = "encoding::Hole")]
@@ -225,9 +225,10 @@ pub struct Entry {
     pub removed: Vec<String>,
     /// For a message: its extensions are too large to be inlined, and must be read separately.
     pub keys_elsewhere: bool,
-    /// The running total of entries that count as unread, up to and including this one.
+    /// The running total of messages that count as unread for everybody, up to and including this entry.
     pub counted: u64,
-    /// The message options; `None` for a plain message. For an [`EntryKind::Quoted`], they identify the message that has changed.
+    /// The message options; `None` for a plain message. For an edit, they hold its target's current mentions. For an
+    /// [`EntryKind::Quoted`], they identify the message that has changed.
     #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
     pub qualities: Option<Box<KeptQualities>>,
 }
@@ -323,7 +324,7 @@ pub struct GroupInfo {
     pub since: u64,
     /// The group version, which grows with every management change.
     pub version: u64,
-    /// The group's creator, while that user is a member.
+    /// The group's creator, while a member. `None` for a direct chat, and once a kick has ended the creator's rights.
     pub creator: Option<UserId>,
     pub members: u64,
     pub channels: u32,
@@ -348,7 +349,7 @@ pub struct MemberInfo {
     pub number: UserNumber,
     /// The group version at which the membership began.
     pub since: u64,
-    /// The end of the member's mute in Unix milliseconds; 0 if not muted.
+    /// The end of the member's mute in Unix milliseconds, which may have passed; 0 if none is set.
     pub muted_until: u64,
     /// The member's roles, sorted by name.
     pub roles: Vec<RoleId>,
@@ -387,7 +388,7 @@ pub struct Page {
     pub entries: Vec<Entry>,
     /// The last seq of the log when the page was read.
     pub head: Seq,
-    /// The group version up to which the shard had the group's fences when the page was read. A feed below this version is lagging.
+    /// The version of the last of the group's fences that the shard had when the page was read. A feed below this version is lagging.
     pub fenced: u64,
     /// If requested, the fences located within the page, ascending. That range runs from `prev` to just before the last entry, or to the
     /// end of the log if the last entry is the head, so consecutive pages report each fence once.
@@ -454,7 +455,7 @@ impl ShardStatus {
 /// A request of an edge on its feed lane to a core node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FeedRequest {
-    /// Starts a feed of a channel after a position. The response is `Opened` followed by `Batch`es, or `Refused`.
+    /// Starts a feed of a channel after a position. The response is `Opened` or `Reset`, followed by the feed's events, or `Refused`.
     Follow {
         #[serde(with = "encoding::ChannelInfo")]
         channel: ChannelInfo,
@@ -495,8 +496,7 @@ pub enum FeedEvent {
         /// The oldest retained seq.
         oldest: Seq,
     },
-    /// The requested position cannot be served, because it is in another epoch or before the oldest retained entry. The feed restarts at
-    /// `head`.
+    /// The feed's position is in another epoch or beyond the end of the log, so the feed restarts at `head`.
     Reset {
         channel: ChannelNumber,
         epoch: Epoch,

@@ -70,7 +70,7 @@ impl Client {
     }
 }
 
-/// The edge's concurrent requests when a user opens a channel that it does not follow yet.
+/// The edge's concurrent requests when a user opens a channel for which the edge has no feed yet.
 const OPENED: [&str; 4] = ["follow", "page", "page", "hidden"];
 
 async fn start() -> Edge {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{ListedChannel, MemberInfo};
 use crate::model::ids::{ChannelId, RoleId, UserGroupId, UserNumber};
 
-/// The maximum number of roles and user groups on a channel's access list, which its shard scans for every message.
+/// The maximum number of roles and user groups, together, on a channel's access list. Its shard reads them for every message.
 pub const BADGES_MAX: usize = 100;
 
 /// The maximum number of user groups per group, so that one page lists them all.

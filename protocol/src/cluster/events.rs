@@ -230,7 +230,7 @@ pub enum EventsReply {
     IsRecording(bool),
     /// Reply to `Read`.
     Page(EventPage),
-    /// Reply to `Read`: retention has removed events after the start.
+    /// Reply to `Read`: retention has removed events at or after the start.
     Expired {
         /// The latest time of any removed event, Unix milliseconds.
         through_ms: u64,

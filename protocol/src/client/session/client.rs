@@ -83,7 +83,7 @@ pub const GAP_WAIT_MS: u64 = 500;
 /// and a slow network needs this long for the largest frame.
 pub const LAST_ENTRIES_WAIT_MS: u64 = 30_000;
 
-/// The maximum number of a channel's entries that arrive before a cumulative ack is sent.
+/// The upper bound of [`AckPace::entries`], the number of a channel's unacked entries that triggers a cumulative ack.
 pub const ACK_ENTRIES: u32 = 64;
 
 /// The longest delay of a cumulative ack. Nothing waits for acks, and each costs a packet in both directions and keeps a phone's radio

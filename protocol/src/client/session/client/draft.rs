@@ -33,7 +33,7 @@ macro_rules! from_body {
     };
 }
 
-// Anything that converts into `Bytes` makes a draft with only a body.
+// Each of these types converts into a draft with only a body.
 from_body!(Bytes, Vec<u8>, Box<[u8]>, String, &'static str, &'static [u8]);
 
 impl Draft {

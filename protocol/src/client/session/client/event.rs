@@ -78,7 +78,7 @@ pub enum ClientEvent {
         group: GroupId,
         /// The subscribed channel.
         channel: ChannelId,
-        /// The current state; the default value once the subscription or the connection has ended.
+        /// The current state; the default value after a disconnect, or when the edge has ended the subscription.
         audience: Audience,
     },
     /// A subscription has ended with a permanent error, typically because the user lost access or the channel was deleted. All entries up
@@ -356,7 +356,7 @@ pub enum Reason {
     Handshake,
     /// The wait for a draining connection ends.
     Leave,
-    /// A command reaches its deadline.
+    /// A command reaches its deadline, or the user becomes idle.
     Deadline,
     /// A retry is due.
     Retry,

@@ -3,7 +3,7 @@
 /// The base backoff of the first retry. It doubles up to [`RETRY_MS_MAX`].
 const RETRY_MS_MIN: u64 = 100;
 
-/// The longest backoff. A leader election takes less time.
+/// The longest backoff. With the default timings, a leader election normally takes less time.
 const RETRY_MS_MAX: u64 = 2_000;
 
 #[derive(Debug)]

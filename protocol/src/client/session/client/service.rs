@@ -27,8 +27,8 @@ impl ClientMachine {
         });
     }
 
-    /// Brings all scheduled retries forward to within [`RETRY_SPREAD_MS`] and resets their backoff. Called when the edge becomes available
-    /// again and on a new connection, where a refused request may now succeed.
+    /// Brings the scheduled retries of commands and subscriptions forward to within [`RETRY_SPREAD_MS`] and resets their backoff. Called
+    /// when the edge becomes available again and on a new connection, where a refused request may now succeed.
     pub(super) fn retry_soon(&mut self, now_ms: u64) {
         self.operations.reset_backoff();
         self.subscriptions.reset_backoff();
