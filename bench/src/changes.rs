@@ -1,5 +1,5 @@
 //! `throng-bench changes`: the cost of an @all message in a large group and of editing a much-quoted message, each relative to a baseline
-//! without members or quotes.
+//! that has no quotes and only the owner as a member.
 //!
 //! A message is stored once and a quote holds no text, so neither cost may depend on the number of members or quotes. Each round runs both
 //! cases on the same cluster, in alternating order, and compares the CPU time of all nodes per operation.

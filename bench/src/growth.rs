@@ -143,9 +143,10 @@ struct Growth {
     law: Model,
     /// The relative error for the held-out point: measured ÷ predicted − 1.
     held_out_error: f64,
-    /// Among the single-group points, the CPU time per delivery of the largest audience relative to the smallest.
+    /// Among the single-group `points`, the CPU time per delivery of the largest audience relative to the smallest.
     growth_ratio: f64,
-    /// The same for the edge alone and at equal rates, which excludes the core nodes' idle and per-message costs.
+    /// The same for the edge alone, which excludes the core nodes' idle and per-message costs. It compares points of equal rate, and also
+    /// considers the held-out one.
     edge_growth_ratio: f64,
     one_million: Vec<Projection>,
     ten_million: Vec<Projection>,

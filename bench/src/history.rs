@@ -27,10 +27,13 @@ use crate::fanout::load::throng::Factory;
 use crate::fanout::{machine, round_order};
 use crate::report::{Findings, Outcome};
 
-/// This and the next three constants are the thresholds for the fields of [`Report`] from `edge_bytes_ratio` on, in the same order.
+/// The lowest allowed [`Report::edge_bytes_ratio`].
 const EDGE_BYTES_MIN: f64 = 0.9;
+/// The highest allowed [`Report::core_reads_per_page`].
 const CORE_READS_MAX: f64 = 2.0;
+/// The lowest allowed [`Report::disk_ratio_after_restart`].
 const DISK_MIN: f64 = 0.8;
+/// The highest allowed [`Report::core_cpu_ratio`].
 const CORE_CPU_MAX: f64 = 0.2;
 
 /// Entries per page: the clients' default.
@@ -70,14 +73,14 @@ pub struct HistoryArgs {
     program: Program,
 }
 
-/// The totals of all rounds at one edge.
+/// The results of all rounds at one edge.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 struct Reading {
     pages: u64,
     entries: u64,
     /// CPU time of all core nodes, minus their idle usage.
     core_cpu_s: f64,
-    /// The median latency of a page in the slowest round.
+    /// The median latency of a page, in the round in which it was highest.
     p50_ms: f64,
     p99_ms: f64,
 }
@@ -343,7 +346,7 @@ impl Reading {
         self.pages += took.len() as u64;
         self.entries += entries;
         self.core_cpu_s += core_cpu_s;
-        // Keep the percentiles of the slowest round.
+        // Keep the highest value of each percentile over the rounds.
         self.p50_ms = self.p50_ms.max(at(0.5));
         self.p99_ms = self.p99_ms.max(at(0.99));
     }

@@ -1,7 +1,7 @@
 //! `throng-bench`: throng's benchmarks. Many measure it against a baseline in the same run.
 //!
-//! Speeds are mostly compared as ratios, because absolute figures mean little on shared machines. A run fails unless every counted
-//! message was really stored or delivered.
+//! Speeds are mostly compared as ratios, because absolute figures mean little on shared machines. A run fails unless throng really
+//! stored or delivered every counted message.
 //!
 //! Exit codes: 0 all thresholds are met, 1 a threshold is missed, 2 usage error, 3 could not run.
 

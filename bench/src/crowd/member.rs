@@ -174,7 +174,7 @@ impl Member {
         self.write_message(send).await
     }
 
-    /// Acks all entries received so far.
+    /// Acks the entries received so far in the member's first channel.
     pub async fn ack(&mut self) -> Result<()> {
         let position = {
             let mut progress = self.progress.lock();

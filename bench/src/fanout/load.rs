@@ -1,8 +1,8 @@
 //! The load generator: all publishers and subscribers of a run, in a separate process.
 //!
-//! It connects, warms up for a second, prints `ready`, waits for `go`, sends each message when it is due, and reports the deliveries. On
-//! `probe` it sends one more message after a quiet second. The peers' clients are minimal and written here, because client libraries would
-//! add their own buffering and CPU time to the measurement.
+//! It connects, warms up (for a second, or until each group has had a message), prints `ready`, waits for `go`, sends each message when it
+//! is due, and reports the deliveries. On `probe` it sends one more message after a quiet second. The peers' clients are minimal and
+//! written here, because client libraries would add their own buffering and CPU time to the measurement.
 
 mod centrifugo;
 mod mqtt;

@@ -21,7 +21,7 @@ pub struct Sample {
     pub core_us_per_delivery: f64,
     /// The mean number of cores that the servers kept busy.
     pub busy_cpus: f64,
-    /// The load's utilization of its cores. Near 1, the load generator is the bottleneck.
+    /// The load's utilization of its cores. The load has one thread, so it is the bottleneck when this nears 1 ÷ the number of its cores.
     pub load_share: f64,
     /// Seconds from the first message due to the last delivery.
     pub wall_s: f64,
@@ -43,7 +43,7 @@ pub struct Delivery {
     pub last: f64,
 }
 
-/// The medians of a system's runs, with the range of the CPU time and the total deliveries.
+/// A summary of a system's runs: medians, except for the range of the CPU time and the sums `expected` and `delivered`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Row {
     pub system: Kind,

@@ -66,8 +66,8 @@ impl LiveList {
         self.list.badge()
     }
 
-    /// Whether the list is cut at a limit (1,000 super groups or 10,000 of their channels), so that some channels are missing from the
-    /// rows and the badge count.
+    /// Whether the list is cut at a limit (1,000 super groups, 10,000 of their channels, or a group too large for one response), so that
+    /// some channels are missing from the rows and the badge count.
     pub fn is_truncated(&self) -> bool {
         self.list.is_truncated()
     }

@@ -7,7 +7,7 @@ use throng_protocol::timeline::{Stale, Timeline};
 use crate::client::{Client, Page};
 use crate::store::StoreError;
 
-/// Logs a failed write to the offline cache. It is not fatal: the data is fetched again.
+/// Logs a failed write to the offline cache, or a failed read in `Chat::load`. Neither is fatal: the data is fetched again.
 pub(crate) fn log_write_error(saved: Result<(), StoreError>) {
     if let Err(error) = saved {
         tracing::warn!(%error, "cannot write to the local store");

@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use throng_protocol::sort::sort_by;
 
-/// The maximum number of edges in a race: each handshake is load for its edge.
+/// The maximum number of edges picked for a race: each handshake is load for its edge. [`Edges::others`] can add the current edge to them.
 const RACE_SIZE_MAX: usize = 8;
 /// The number of edges that a reconnecting client dials without staggering, see [`stagger`].
 const UNSTAGGERED: usize = 3;
@@ -166,7 +166,8 @@ impl Edges {
         edge != self.at && self.latency(edge).unwrap_or_default() < worth
     }
 
-    /// The latency below which an edge is clearly faster than the current one: the current one's minus [`HEAD_START`], or zero.
+    /// The latency below which an edge is clearly faster than the current one: the current one's minus [`HEAD_START`], but at least zero.
+    /// An unmeasured current edge counts as [`RETRANSMITTED`].
     fn worth_a_move(&self) -> Duration {
         let current = self.took.get(&self.at).copied().unwrap_or(RETRANSMITTED);
         current.saturating_sub(HEAD_START)

@@ -19,7 +19,8 @@ use super::{DIAL_MAX, DIAL_MIN, Driver, Leave};
 /// The range of the random interval between probes for a faster edge: soon enough for a user who was moved to a distant one, and
 /// rarer than the session's pings, which wake a phone's radio anyway.
 const RETURN_AFTER: std::ops::Range<Duration> = Duration::from_secs(60)..Duration::from_secs(120);
-/// The maximum number of doublings of [`RETURN_AFTER`]. It doubles after each move that opens no session, since a move interrupts service.
+/// The maximum number of doublings of [`RETURN_AFTER`]. It doubles after each move that opens no session at its target, since a move
+/// interrupts service.
 const DOUBLED_MAX: u32 = 5;
 /// The initial backoff after a failed race; doubles up to [`PAUSE_MAX`]. The upper half of each delay is jitter.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -106,7 +107,7 @@ impl Driver {
         self.machine.is_silent() || self.machine.is_leaving() || self.unserved.is_some()
     }
 
-    /// Starts a race if one is needed or due, and cancels one whose trigger has changed.
+    /// Starts a race if one is needed or due. Cancels a running one when the need to move arises or ends.
     pub(super) fn poll_failover(&mut self) {
         if self.failover.has_standby() {
             return;
@@ -140,7 +141,7 @@ impl Driver {
             false => self.edges.nearer(&mut self.random),
         };
         if candidates.is_empty() {
-            // No further race until a notice names another edge.
+            // Prevents an immediate retry. A `Service` notice, which can name other edges, resets the count.
             self.failover.failed = 1;
             if self.machine.is_leaving() {
                 // A draining edge waits for its clients to leave, and may restart soon afterwards.

@@ -73,7 +73,7 @@ impl Driver {
         self.rebind_offline(reply)
     }
 
-    /// Resets the backoff, so that the next connection attempt starts immediately.
+    /// Resets the backoff, so that the next connection attempt waits only for the server's `retry_after`, if there is one.
     pub(super) fn reset_backoff(&mut self) {
         self.welcomed = false;
         self.mobility.skips_backoff = true;

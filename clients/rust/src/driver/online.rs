@@ -193,7 +193,8 @@ impl Driver {
         None
     }
 
-    /// Notifies the state machine if the link has received bytes since the last check. Called just before the timers that send pings.
+    /// Notifies the state machine if the link has received bytes since the last check. Called before timers and race results are handled,
+    /// because both depend on whether the edge is silent.
     fn check_link_activity(&mut self, online: &mut Online) {
         let received = online.link.stats().bytes_received;
         if std::mem::replace(&mut online.received, received) != received {

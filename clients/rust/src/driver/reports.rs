@@ -65,7 +65,7 @@ impl ReadCalls {
 struct ChannelReport {
     /// The position to report, until the cluster has acknowledged it.
     waiting: Option<ReadUpTo>,
-    /// When `waiting` is to be sent; `None` while a report is in flight.
+    /// When `waiting` is to be sent; `None` if nothing waits or a report is in flight.
     due: Option<Instant>,
     /// The report in flight.
     sent: Option<ReadUpTo>,
@@ -293,7 +293,7 @@ impl Driver {
         }
     }
 
-    /// Sends all pending positions regardless of the limits, before a disconnect.
+    /// Before a disconnect, sends all pending positions that the state machine has room for, ignoring the interval and [`REPORTS_MAX`].
     pub(super) fn send_all_reports(&mut self) {
         for (key, read) in self.reports.unreported() {
             self.report(&key, read);

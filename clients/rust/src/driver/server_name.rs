@@ -8,8 +8,8 @@ use throng_transport::{ClientEndpoint, ConnectError, Link};
 /// The default of [`crate::ClientConfig::server_name`], which counts as unset.
 pub(crate) const DEFAULT: &str = "localhost";
 
-/// Connects to one address of `host`. With the default name, the certificate may be for `host` or, like a development certificate, for
-/// `localhost`. Any other name must match the certificate.
+/// Connects to one address of `host`. With the default name, the certificate must be for `host` or, unless the system's CAs are trusted,
+/// for `localhost`; [`ClientEndpoint::connect_to_host`] lists the exceptions. Any other name must match the certificate.
 pub(super) async fn connect(
     endpoint: &ClientEndpoint,
     addr: SocketAddr,
