@@ -176,7 +176,7 @@ impl Replica {
         self.is_transfer_only.store(only, Ordering::Relaxed);
     }
 
-    /// Commits and applies a command. On a management shard, the reply takes at least [`MANAGEMENT_COMMIT_WAIT`].
+    /// Commits and applies a command. On a management shard, a successful call takes at least [`MANAGEMENT_COMMIT_WAIT`].
     pub async fn propose(&self, command: Command) -> Result<Reply, Refusal> {
         let command = self.encode(&command)?;
         let earliest_reply = Instant::now() + MANAGEMENT_COMMIT_WAIT;
@@ -264,8 +264,8 @@ impl Replica {
         self.handle.must_lead().map_err(|error| self.refusal(error))
     }
 
-    /// Waits until the replica fails, and then shuts down its Raft group. A failed leader would otherwise keep its leadership while it
-    /// refuses all requests, because heartbeats need no disk.
+    /// Waits until the replica fails or its Raft group stops. After a failure it shuts the group down: a failed leader would otherwise keep
+    /// its leadership while it refuses all requests, because heartbeats need no disk.
     pub async fn serve(&self) {
         tokio::select! {
             () = self.stopped() => {}

@@ -33,7 +33,7 @@ async fn lead(context: &ShardContext, replica: &Replica) {
         sleep(context.sweep_every).await;
         // One timestamp for the whole pass, so that it terminates: entries that expire meanwhile wait for the next.
         let now_ms = start.unix_ms;
-        // Each sweep removes a bounded part from every channel, so that a large channel delays no other.
+        // Each sweep visits all due channels and removes a bounded number of entries, so repeat it until none is left.
         while start.is_recent(context) && sweep(context, replica, now_ms).await {}
     }
 }

@@ -4,8 +4,8 @@
 pub use throng_protocol::cluster::LEADERS_APART_MS;
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 
-/// The maximum number of pending records in the outbox to one shard. Beyond it, commands that need the outbox are refused as unavailable,
-/// so that a long outage of the target cannot grow the backlog without bound.
+/// The default bound on pending records in the outbox to one shard, so that a long outage of the target cannot grow the backlog without
+/// limit. Beyond it, management changes are refused as unavailable, and new mentions are stored on the message shard instead.
 pub const OUTBOX_PENDING_MAX: u64 = 10_000;
 
 /// The maximum number of records of one group in an outbox of a management shard: half, so that one group cannot block the changes of
@@ -89,8 +89,7 @@ pub const FENCES_PER_GROUP_MAX: u64 = 10_000;
 /// The maximum number of old fences that a new one folds into the floor, so that an oversized table shrinks with bounded work per command.
 pub const FENCES_FOLDED_MAX: usize = 2;
 
-/// The maximum number of mentions by name that are kept per user and group; the oldest are evicted. It matches the inbox sizes of Matrix
-/// and RongCloud, and is far more than a user reads.
+/// The maximum number of mentions by name that are kept per user and group: far more than a user reads. The oldest are evicted.
 pub const MENTIONS_KEPT_MAX: u64 = 10_000;
 
 /// The maximum number of old mentions that a new one evicts, so that an oversized inbox shrinks with bounded work per command.
@@ -176,7 +175,7 @@ pub const PURGED_BYTES_MAX: usize = 1024 * 1024;
 /// The maximum number of deleted channels that such a purge works on; each costs a dozen lookups even if it is empty.
 pub const PURGED_LOGS_MAX: usize = 32;
 
-/// The maximum number of drafts that one command removes or indexes: with the largest drafts it reads 4 MiB.
+/// The maximum number of pin and draft records that one command removes or indexes: with the largest drafts it reads 4 MiB.
 pub const FORGOTTEN_RECORDS_MAX: usize = 1_000;
 
 /// Deleted channels after which no more are added to one such command; each costs two lookups.
@@ -198,7 +197,8 @@ pub const MENTIONED_BEFORE_MAX: usize = 64;
 /// The directory records that one step of a search by number reads: a few milliseconds, during which the shard applies nothing.
 pub const DIRECTORY_SEARCH_RECORDS: usize = 10_000;
 
-/// The maximum number of removed mentions that a message remembers: twice as many as it can have. From then on, its edits notify nobody.
+/// The maximum number of removed mentions that a message remembers: twice as many as it can have. Once that many are stored, mentions
+/// that an edit adds count as part of the original message, and cause no new notification.
 pub const FORMER_MENTIONS_MAX: usize = 2 * throng_protocol::limits::MENTIONS_MAX;
 
 /// The maximum number of records of a deleted group that one command purges, about 100 bytes each. Ten million members take 5,000 steps of
@@ -226,7 +226,7 @@ pub const ERASURE_SCAN_MAX: usize = 2_000;
 /// Bytes of records after which such a step ends.
 pub const ERASURE_SCAN_BYTES_MAX: usize = 1024 * 1024;
 
-/// The maximum number of rewrites, message deletions and kicks of one step. Each costs about as much as an append.
+/// The number of rewrites, message deletions and kicks after which an erasure step ends. Each costs about as much as an append.
 pub const ERASURE_WRITES_MAX: usize = 128;
 
 /// Notices of erasures that the meta shard keeps, of about 50 bytes each. An edge that starts needs those of the last day.

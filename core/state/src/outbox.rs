@@ -42,8 +42,8 @@ pub enum Delivery {
         info: ChannelInfo,
         /// The initial epoch of the log.
         epoch: Epoch,
-        /// For the group's first channel on the shard, the version of the group's last fence: the shard has received no fences, so it must
-        /// reject older grants. Otherwise 0.
+        /// For the group's first channel on the shard, the version of the last revocation that went to all of the group's shards: this one
+        /// has missed it, so it must reject older grants. Otherwise 0.
         floor: u64,
         /// For a private channel, the group version that created it; 0 for a public one.
         private: u64,
@@ -96,7 +96,7 @@ pub enum Delivery {
         original: KeptQuote,
         /// The seq of its last change.
         version: Seq,
-        /// When that was proposed, Unix milliseconds.
+        /// The time of that change, Unix milliseconds; 0 if it preceded the quoting channel's registration.
         at_ms: u64,
         /// The channels that quote it.
         channels: Vec<ChannelNumber>,
@@ -287,8 +287,8 @@ pub(crate) struct Slot {
     share: Option<(keys::Key, OutboxShareRecord)>,
 }
 
-/// Reserves the next slot in the outbox to `target`; `None` if the outbox is full. Call it at most once per target in a command: the view
-/// lacks the command's own writes, so a second call would return the same slot.
+/// Reserves the next slot in the outbox to `target`; `None` if the outbox is full. Call it at most once per target in a handler: the view
+/// lacks the handler's own writes, so a second call would return the same slot.
 pub(crate) fn reserve(view: &dyn View, target: ShardId) -> Result<Option<Slot>, ApplyError> {
     reserve_within(view, target, OUTBOX_PENDING_MAX)
 }

@@ -18,7 +18,7 @@ pub(crate) fn enqueue(key: Key, ranges: Vec<(Bytes, Bytes)>, effects: &mut Effec
     effects.put(key, &DoomedRecord { ranges, group: None });
 }
 
-/// Queues all records of a deleted channel.
+/// Queues the key ranges of a deleted channel, as listed by [`keys::of_channel`].
 pub(crate) fn enqueue_log(channel: ChannelNumber, app: &AppId, group: &GroupId, effects: &mut Effects) {
     let doomed = DoomedRecord {
         ranges: keys::of_channel(channel, effects.level()),

@@ -38,7 +38,7 @@ pub enum MessageCommand {
     Sweep {
         /// The channels, at most [`SWEPT_CHANNELS_MAX`](crate::limits::SWEPT_CHANNELS_MAX).
         channels: Vec<ChannelNumber>,
-        /// The leader's clock when it proposed this, Unix milliseconds.
+        /// The leader's clock at the start of the interval that preceded this pass, Unix milliseconds.
         proposed_ms: u64,
     },
     /// Purges the next batch of deleted records, or else backfills the unread index. Reply: [`Reply::Purged`].
@@ -72,7 +72,7 @@ impl MessageCommand {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendMessage {
     pub channel: ChannelNumber,
-    /// The claims of the sender's grant, whose seal and age the leader has verified.
+    /// The claims of the sender's grant, whose seal and age the leader has verified. For the app's back end, the leader creates them.
     #[serde(with = "encoding::GrantClaims")]
     pub claims: GrantClaims,
     /// The idempotency key.
@@ -94,7 +94,7 @@ pub struct AppendMessage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMessage {
     pub channel: ChannelNumber,
-    /// As in [`AppendMessage`]. The server creates the claims for a change by the app's back end.
+    /// As in [`AppendMessage`].
     #[serde(with = "encoding::GrantClaims")]
     pub claims: GrantClaims,
     /// The idempotency key.

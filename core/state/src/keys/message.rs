@@ -151,7 +151,7 @@ pub fn mention(app: &AppId, group: &GroupId, index: u64) -> Key {
     Parts::of_group(MENTION, app, group).u64(index).done()
 }
 
-/// The tables that hold per-message records apart from the entry. Their keys begin with the channel number and the seq.
+/// The side tables: those with per-message records whose keys, like an entry's, begin with the channel number and the seq.
 pub(crate) const SIDE_TABLES: [u8; 3] = [CHANGED, EXPANSION, QUOTED_BY];
 
 /// The records of the messages `from..to` in one side table, as a range.

@@ -360,7 +360,7 @@ pub(super) fn broadcast_loss(
     Ok(Some((version, slots.into_iter().map(fill).collect())))
 }
 
-/// The reply to a no-op or a retry. It names no outbox records, so a request handler that waits looks up those up to `version` itself.
+/// The reply to a no-op or a retry. It lists no outbox records: a caller that waits for delivery looks up the pending ones by `version`.
 pub(super) fn unchanged(version: u64) -> Reply {
     Reply::Fenced {
         version,

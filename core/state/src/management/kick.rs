@@ -44,7 +44,8 @@ pub(super) fn kick(
     })
 }
 
-/// The reply if the membership does not exist: that of a retry, with the kick's version, if a kick ended it, and otherwise `NotMember`.
+/// The reply if the membership does not exist: a no-op with the version of the user's last kick, if that kick ended this membership or a
+/// later one, and otherwise `NotMember`.
 fn already_ended(view: &dyn View, target: &Target<'_>, since: Option<u64>) -> Outcome {
     let kicked = |ledger: &LedgerRecord| match since {
         Some(since) => ledger.kicked > since,

@@ -293,7 +293,7 @@ impl Roles<'_> {
     }
 }
 
-/// The version of the group's last revocation, or its current version if there was none.
+/// The version of the last revocation that was sent to all of the group's message shards, or the current version if there was none.
 pub(super) fn last_loss(group: &GroupRecord) -> u64 {
     if group.fenced == 0 {
         group.version

@@ -320,7 +320,7 @@ impl EntryRecord {
         reader.is_none_or(|reader| self.is_for(reader))
     }
 
-    /// Whether the entry is a notice that a quoted message in another channel has changed. Its author may have no rights in this channel.
+    /// Whether the entry is a notice that a quoted message in another channel has changed. That change needs no rights in this channel.
     pub(super) fn is_quote_notice(&self) -> bool {
         self.kind == EntryKind::Quoted
     }
@@ -333,7 +333,7 @@ impl EntryRecord {
         }
     }
 
-    /// Whether the entry adds to everybody's unread count: an untargeted message that was not sent as uncounted.
+    /// Whether the entry adds to the log's shared unread count: an untargeted message that was not sent as uncounted.
     fn counts(&self) -> bool {
         let not = |qualities: &KeptQualities| qualities.said.uncounted || !qualities.said.targets.is_empty();
         let quiet = self.qualities.as_deref().is_some_and(not);

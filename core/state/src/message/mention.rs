@@ -62,7 +62,7 @@ pub(super) fn record(
 }
 
 /// Replaces the mentions of an edited message, if they differ. They count as new, so a user who stays mentioned finds the message among the
-/// newest. Refused while the outbox is full to a session shard whose inboxes hold the old mentions.
+/// newest. Refused if inboxes on a session shard hold the old mentions, and the outbox to that shard is full.
 pub(super) fn rewrite(
     at: &At<'_>,
     place: &NextEntry,
@@ -229,7 +229,7 @@ fn write(
 }
 
 /// Deletes a message's mention record on this shard, for example in a retention pass or a purge. Inbox entries stay and refer to a missing
-/// message, because a command can add only one record per outbox, but can remove hundreds of messages.
+/// message, because those commands add at most one record per outbox, but can remove hundreds of messages.
 pub(crate) fn delete_local_record(app: &AppId, group: &GroupId, entry: &EntryRecord, effects: &mut Effects) {
     let beside = |kept: &&KeptQualities| !kept.said.mentions.is_empty() && kept.found.inboxes.is_empty();
     if let Some(kept) = entry.qualities.as_deref().filter(beside) {

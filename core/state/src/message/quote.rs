@@ -244,7 +244,7 @@ pub(super) struct QuoteNotice<'a> {
     pub original: &'a KeptQuote,
     /// The seq of that change.
     pub version: Seq,
-    /// When the change was proposed, Unix milliseconds.
+    /// The time of the change, Unix milliseconds; 0 if the change preceded the quoting channel's registration.
     pub at_ms: u64,
 }
 

@@ -198,7 +198,7 @@ impl<'a> Log<'a> {
         let (mut seq, mut kept, mut beside) = (self.tail.oldest, self.kept(), 0);
         while seq <= self.tail.head && removable.len() < most as usize {
             let entry: EntryRecord = read_present(self.view, &keys::entry(self.channel, seq))?;
-            // If the entry's key is about to expire, wait for that, so that the entry needs no tombstone.
+            // At cluster version 1, stop at an entry whose key has expired but is not deleted yet. A later pass then needs no tombstone.
             let passed_soon =
                 self.keys.uses_timestamps() && seq > self.tail.expired && self.keys.has_passed(entry.ts, 0);
             if !self.must_remove(entry.ts, &kept) || passed_soon {

@@ -29,7 +29,7 @@ pub(crate) fn last_where(
 }
 
 /// For each of the ascending log indexes, the last entry in `low + 1..=high` that was applied before it, or else `low`. Each result narrows
-/// the search for its neighbours, so many indexes in a short log cost no more than reading the log.
+/// the search for its neighbours, so many indexes in a short log cost few reads.
 pub(crate) fn places(
     view: &dyn View,
     channel: ChannelNumber,

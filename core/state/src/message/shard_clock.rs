@@ -113,7 +113,8 @@ impl KeyTime {
     }
 }
 
-/// Whether the leader must report the time: no clock is stored, or the stored one is at least half of [`LEAP_MS`] off.
+/// Whether the leader must report the time: no clock is stored, or `now_ms` is at least half of [`LEAP_MS`] after the stored time, or
+/// at least [`LEAP_MS`] before it. Always false at cluster version 1.
 pub(crate) fn needs_time_report(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
     if !level::read(view)?.has_shard_clock() {
         return Ok(false);

@@ -16,7 +16,7 @@ use crate::{ApplyError, View, keys};
 /// A quote to unregister: the quoting channel, the original's channel, and the original's position.
 pub(crate) type Unquoted = (ChannelNumber, ChannelNumber, Position);
 
-/// The quotes that one command removes, batched by the original's shard, because a command can add only one record per outbox.
+/// The quotes that one command removes, batched by the original's shard, because the command can reserve only one slot per outbox.
 #[derive(Debug, Default)]
 pub(crate) struct Gone(BTreeMap<ShardId, Vec<Unquoted>>);
 

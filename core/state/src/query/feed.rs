@@ -36,7 +36,7 @@ pub enum FeedStep {
     Entries {
         /// Its entries directly follow the cursor, except for any that retention has removed.
         page: Page,
-        /// Whether another event is already waiting.
+        /// Whether more entries or a fence are already waiting.
         more: bool,
     },
     /// A fence whose preceding entries have all been sent.

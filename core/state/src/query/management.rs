@@ -33,7 +33,7 @@ pub enum Standing {
         since: u64,
         /// The member's name.
         name: UserId,
-        /// The version of the user's last fence; 0 for none.
+        /// The version of the last fence in the user's ledger, which omits removals from a channel's access list; 0 for none.
         fenced: u64,
         /// The end of the user's mute, Unix milliseconds; 0 for none.
         muted_until: u64,

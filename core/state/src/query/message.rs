@@ -186,7 +186,7 @@ pub fn expansion(
     }))
 }
 
-/// Whether a retained entry is targeted at others than `user`.
+/// Whether a retained entry is targeted, and `user` may not read it.
 pub fn is_for_others(
     view: &dyn View,
     channel: ChannelNumber,
