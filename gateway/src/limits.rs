@@ -39,7 +39,7 @@ pub(crate) const LANE_UNIT_BYTES: usize = 2 * 1024;
 /// The longest wait in that queue: it leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
 pub(crate) const LANE_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// The deadline of a request for which the core waits for other shards, such as a kick or mute. For those, it waits for all shards of
+/// The deadline of a request for which the core waits for other shards. For a kick or mute, for example, it waits for all shards of
 /// the group, and after two seconds reports the missing ones.
 pub(crate) const FENCE_BUDGET: Duration = Duration::from_secs(4);
 
@@ -118,7 +118,8 @@ pub(crate) const SERVICE_SPREAD: Duration = Duration::from_millis(300);
 /// The number of sessions from which the whole [`SERVICE_SPREAD`] is used. The spread is proportionally shorter for fewer.
 pub(crate) const SERVICE_SPREAD_SESSIONS: u32 = 10_000;
 
-/// Clients per second that a draining edge redirects. Each costs other edges one or more handshakes, at 0.5 ms of CPU time each.
+/// Clients per second that a draining edge redirects, or more if that would take over half of the drain. Each costs other edges one or
+/// more handshakes, at 0.5 ms of CPU time each.
 pub(crate) const LEAVING_PER_SECOND: u32 = 20_000;
 
 /// The age at which a grant in use is renewed. Core nodes of older releases accept it for five minutes.
@@ -133,7 +134,8 @@ pub(crate) const GRANT_EXPIRY_MARGIN: Duration = Duration::from_secs(10);
 /// How often subscriptions are checked for expired grants while a management shard is down.
 pub(crate) const GRANT_TICK: Duration = Duration::from_secs(3);
 
-/// How often the cache is scanned for those checks, and how far back: longer than a subscribe in flight or the detection of an outage.
+/// How often the grant cache is scanned for the checks of [`GRANT_TICK`]. A scan selects the grants that expire within this time before
+/// or after it, which is longer than a subscribe in flight or the detection of an outage.
 pub(crate) const GRANT_EXPIRY_SCAN: Duration = Duration::from_secs(30);
 
 /// Scans for idle grants per lifetime: one a minute by default. Each visits the whole cache under its lock.
@@ -277,13 +279,13 @@ pub(crate) const PAGE_VOLATILE_TTL: Duration = Duration::from_secs(1);
 /// The maximum number of earlier changes that are evicted with an edited or removed message, since they also contain its content.
 pub(crate) const CHAINED_CHANGES_MAX: usize = 64;
 
-/// The timeout of a disk cache read. It leaves time to read from a core node before the reader's deadline.
+/// The timeout of a disk cache read, which leaves time to read from a core node before the reader's deadline. Also used for closing.
 pub(crate) const PAGE_DISK_READ_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The timeout for opening the disk cache. The edge serves no clients until then.
+/// The timeout for opening the disk cache. The edge serves no clients while it waits.
 pub(crate) const PAGE_DISK_OPENING: Duration = Duration::from_secs(20);
 
-/// How long the disk is bypassed after a timeout.
+/// How long reads bypass the disk after a timeout.
 pub(crate) const PAGE_DISK_PAUSE: Duration = Duration::from_secs(60);
 
 /// Positions of a session's resumes that are processed concurrently.
@@ -296,8 +298,8 @@ pub(crate) const SENDS_WAITING_BYTES_MAX: usize = 1024 * 1024;
 /// Frames that a session reads before it writes its responses and checks its timers: tens of microseconds of work.
 pub(crate) const TURN_STEPS_MAX: usize = 16;
 
-/// The rate limit of all frames from a session: four times the acks of a thousand busy channels. Above it backpressure applies, so that
-/// no client uses more than a tenth of a CPU core.
+/// The rate limit of all frames from a session: four times the acks of a thousand channels with 320 entries a second each. Above it
+/// backpressure applies, so that no client uses more than a tenth of a CPU core.
 pub(crate) const FRAMES_RATE: Rate = Rate {
     per_second: 20_000,
     burst: 20_000,
@@ -310,8 +312,8 @@ pub(crate) const CONTROL_FRAMES_RATE: Rate = Rate {
     burst: 200,
 };
 
-/// The rate limit of a session's signals to channels and users: a mouse cursor that moves ten times a second. The burst covers call
-/// setup between two devices, and occasional faster input.
+/// The rate limit of a session's signals to a channel or to a few users: a mouse cursor that moves ten times a second. The burst covers
+/// call setup between two devices, and occasional faster input. Typing signals count under [`TYPING_RATE`] instead.
 pub(crate) const SIGNALS_RATE: Rate = Rate {
     per_second: 10,
     burst: 50,
@@ -330,8 +332,8 @@ pub(crate) const AUDIENCE_WAKES_MAX: usize = 128;
 /// who are on few shards.
 pub(crate) const FEW_USERS: usize = 8;
 
-/// The rate limit of a session's signals to whole groups, or to more than [`FEW_USERS`]. Each goes to many shards, and is meant for
-/// calls, not mouse cursors.
+/// The rate limit of a session's signals without a channel, to a whole group or to more than [`FEW_USERS`] users. Each goes to many
+/// shards, and is meant for calls, not mouse cursors.
 pub(crate) const GROUP_SIGNALS_RATE: Rate = Rate {
     per_second: 1,
     burst: 10,
@@ -352,8 +354,8 @@ pub(crate) const PRESENCE_SILENCE: RttTimeout = RttTimeout {
     most: PRESENCE_BEAT.saturating_mul(6),
 };
 
-/// The capacity of a worker's signal queue: at most 16 MB. A signal to named users counts once per session, so a single signal to 300
-/// users can take a third of it. On overflow the oldest signals are dropped, those of low priority first.
+/// The capacity of a worker's signal queue: about 16 MB of bodies. A signal to named users counts once per session, so a single signal to
+/// 300 users can take almost a third of it. On overflow the oldest signals are dropped, those of low priority first.
 pub(crate) const SIGNALS_PASSING_MAX: usize = 16 * 1_024;
 
 /// Signals queued for a slow client's volatile lane: about a second of cursor movements.
@@ -417,10 +419,10 @@ pub(crate) const POLICY_WAIT: Duration = Duration::from_millis(750);
 /// Concurrent policy reads. After a restart an edge needs the policies of thousands of channels at once.
 pub(crate) const POLICY_READS_MAX: usize = 256;
 
-/// The initial backoff before a feed fails over; doubled up to [`FOLLOW_BACKOFF_MAX`].
+/// The base of the exponential backoff before a feed or presence lane is reopened; doubled up to [`FOLLOW_BACKOFF_MAX`].
 pub(crate) const FOLLOW_BACKOFF_MIN: Duration = Duration::from_millis(50);
 
-/// The maximum backoff before a feed fails over. It ends early when a silent node recovers or a leader changes.
+/// The maximum of that backoff. A feed's backoff ends early when a silent node recovers or a leader changes.
 pub(crate) const FOLLOW_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The poll interval of a channel's head while its feed does not come from the leader. A replica may lag silently, and this bounds

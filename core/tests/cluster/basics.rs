@@ -80,7 +80,7 @@ async fn followers_in_a_stable_cluster_rarely_enable_their_election_timers() {
     };
     let followers = 2 * cluster.node(0).progress().len() as u64;
     let (first, before) = (beats(&cluster), silences(&cluster));
-    // Wait for four seconds of heartbeats from two peers. A follower that got none would restart its election timer about ten times.
+    // Wait for about 4 s of heartbeats from two peers. A follower that got none would restart its election timer about ten times.
     until("the nodes exchange heartbeats", || {
         let now = beats(&cluster);
         now.iter().zip(&first).all(|(now, first)| now - first >= 60)

@@ -34,7 +34,7 @@ pub use self::requests::*;
 pub const CLUSTER: &str = "test";
 /// The one session shard of a default cluster.
 pub const SESSION: ShardId = ShardId(201);
-/// The timeout of every wait, long enough for a busy machine.
+/// The default timeout of waits, long enough for a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a peer that can try other nodes waits for one.

@@ -1,7 +1,7 @@
 //! A channel's subscribers, partitioned by worker, and each worker's delivery round.
 //!
-//! Each partition has a single writer and is stored apart from the others. A message notifies each worker
-//! once, regardless of its number of sessions; the worker then iterates over its own subscribers.
+//! Each worker's subscribers are stored apart from the others. A message notifies each worker at most once,
+//! regardless of its number of sessions; the worker then iterates over its own subscribers.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -41,7 +41,7 @@ const SCAN_MAX: usize = 1_024;
 /// The state of a worker's delivery round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Round {
-    /// The last round has finished, and no entries were released since.
+    /// No round is pending or running.
     #[default]
     Idle,
     /// The worker was notified, but has not started the round.

@@ -9,7 +9,7 @@ use throng_protocol::model::EntryKind;
 use crate::copies::Copies;
 use crate::subscription::Frames;
 
-/// The default byte limit of a ring: one second of 2,000 messages of 256 bytes, or two of the largest messages.
+/// The default byte limit of a ring: one second of 2,000 frames of 256 bytes, or two frames of the maximum size.
 pub const RING_BYTES_MAX: usize = 512 * 1024;
 
 /// The default frame limit of a ring. It bounds the per-entry overhead of many tiny messages.

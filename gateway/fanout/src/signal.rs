@@ -13,13 +13,15 @@ use throng_protocol::ids::{ChannelId, GroupId, UserNumber};
 use throng_protocol::message::{Message, Signalled};
 use throng_protocol::rate::{Bucket, Rate};
 
-/// The rate limit for signals delivered to one session: as many as a person can follow, and at most 60 KB/s at the largest size.
+/// The rate limit for signals delivered to one session, except aggregated typing signals: as many as a person can follow, and about
+/// 60 KB/s at the largest size.
 pub const SIGNALS_HEARD_RATE: Rate = Rate {
     per_second: 50,
     burst: 100,
 };
 
-/// The share of that rate that low-priority signals may use: half, so that they cannot starve the others.
+/// The share of that rate that low-priority signals may use: half, so that they cannot starve the others. Aggregated typing signals
+/// have a separate budget with this rate.
 pub const LOW_SIGNALS_HEARD_RATE: Rate = Rate {
     per_second: SIGNALS_HEARD_RATE.per_second / 2,
     burst: SIGNALS_HEARD_RATE.burst / 2,
@@ -28,8 +30,8 @@ pub const LOW_SIGNALS_HEARD_RATE: Rate = Rate {
 /// A signal that has waited longer than this at an edge is dropped. By then, a typist has probably sent the message.
 pub const SIGNAL_LATE_MS: u64 = 2_000;
 
-/// A session's deduplication window. A signal can arrive again from another shard or through a retry: an edge retries for
-/// 1.5 s, a back end for 2 s, and a signal waits up to 2 s at the core.
+/// A session's deduplication window. A signal can arrive again from another shard or through a retry: an edge retries for 1.5 s,
+/// a back end's request for 2 s at the first shard and 2 s more at the others, and a signal waits up to 2 s at the core.
 pub const SIGNAL_KNOWN_MS: u64 = 8_000;
 
 /// The maximum number of signal ids that a session remembers: more than its rate limits admit within [`SIGNAL_KNOWN_MS`]. While the

@@ -43,10 +43,10 @@ pub struct Ask {
 pub enum SubscribeError {
     /// The feed is not open; try again when it is.
     NotOpen,
-    /// The position is ahead of the feed, which may be lagging, or was looked up in another epoch. Retry with the log's
-    /// head from a quorum read.
+    /// The position is ahead of the feed, which may be lagging: retry with the log's head from a quorum read. Also returned if the
+    /// position was looked up in another epoch ([`Ask::located`]): then repeat the lookup.
     HeadNeeded,
-    /// The grant predates a fence. Retry with a fresh grant.
+    /// The grant predates the user's last kick or leave, or the floor of the fences. Retry with a fresh grant.
     Stale,
     /// The grant names a fence that the feed has not delivered yet. Retry when it has.
     NotTold,

@@ -285,7 +285,7 @@ impl Directory {
     }
 
     /// Refreshes a channel from management, to detect that it has become private or that its name was reused. Falls back to the
-    /// cached entry if management does not answer within [`FALLBACK_WAIT`]. Other requests use that entry meanwhile.
+    /// cached entry after a retryable error or [`FALLBACK_WAIT`] without a reply, and then skips refreshes for [`CHANNEL_REFRESH_RETRY`].
     pub async fn channel_now(
         &self,
         app: &AppId,

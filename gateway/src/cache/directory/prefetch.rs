@@ -22,7 +22,8 @@ use crate::upstream::Deadline;
 pub(crate) type Opens = Vec<(GroupId, Option<ChannelId>)>;
 
 impl Directory {
-    /// Resolves the number of a verified user and prefetches `opens`. If the number is not cached, one request does both.
+    /// Resolves the number of a verified user and prefetches `opens`. If the number is not cached, one request does both, unless the
+    /// core is too old for it.
     pub async fn arrive(
         self: &Arc<Self>,
         app: &AppId,

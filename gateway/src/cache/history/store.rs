@@ -58,7 +58,7 @@ struct Disk {
     folder: CacheDir,
     /// Disk reads in flight.
     reading: Coalesce<Unit, Option<Arc<Kept>>>,
-    /// When a read last timed out and the disk was paused.
+    /// When a timeout last paused the reads from disk.
     silent: Mutex<Option<Instant>>,
     /// Keeps other processes out of the directory.
     _lock: super::disk::DirLock,
@@ -313,7 +313,7 @@ impl PageStore {
         metrics.memory_bytes.set(gauge(self.memory_bytes()));
     }
 
-    /// Flushes pending writes and closes the disk tier.
+    /// Flushes pending writes and closes the disk tier, waiting at most [`PAGE_DISK_READ_TIMEOUT`].
     pub(crate) async fn close(&self) {
         if let Tiers::Disk(disk) = &self.cache
             && let Ok(Err(error)) = timeout(PAGE_DISK_READ_TIMEOUT, disk.cache.close()).await
@@ -336,13 +336,13 @@ impl Disk {
         self.folder.set_owner(owner).await
     }
 
-    /// Whether the disk is bypassed after a recent timeout.
+    /// Whether reads bypass the disk after a recent timeout.
     fn is_silent(&self) -> bool {
         let silent = *self.silent.lock();
         silent.is_some_and(|at| at.elapsed() < PAGE_DISK_PAUSE)
     }
 
-    /// Bypasses the disk after a timeout. Logs once per pause, however many reads time out.
+    /// Makes reads bypass the disk after a timeout; writes continue. Logs once per pause, however many reads time out.
     fn pause_after_timeout(&self) {
         let mut silent = self.silent.lock();
         if silent.is_none_or(|at| at.elapsed() >= PAGE_DISK_PAUSE) {

@@ -211,7 +211,8 @@ impl Channel {
         )
     }
 
-    /// Triggers a poll of the head at the leader, which also moves the feed away from a lagging replica.
+    /// Makes the poll of the head due now, which also moves the feed away from a lagging replica. The feed task skips the poll if the
+    /// shard is down, or if the feed's node has recently answered as its leader.
     pub fn poll_head(&self) {
         self.inner.lock().jobs.poll_head = true;
         self.signal.notify_one();

@@ -426,7 +426,7 @@ impl World {
         }
     }
 
-    /// Reports the log's head, which is the only way to detect that the last entries were lost.
+    /// Reports the log's head. This reveals lost entries even if no later entry or fence arrives.
     fn report_head(&mut self) {
         let mut effects = Vec::new();
         self.fanout.on_head(EPOCH, Seq(self.log()), &mut effects);

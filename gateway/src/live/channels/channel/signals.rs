@@ -13,7 +13,8 @@ impl Channel {
         self.clock.now_ms()
     }
 
-    /// Passes a signal from a node's feed to each worker with attached sessions.
+    /// Passes a signal from a node's feed to each worker with attached sessions. Drops it if that feed is not the current one, if fences
+    /// that its shard knew may be missing, or if it is an aggregated typing signal and all subscribers receive `Audience` frames instead.
     pub fn on_signal(self: &Arc<Self>, node: NodeId, signal: &Arc<Signal>) {
         let inner = self.inner.lock();
         if inner.node != Some(node) || !inner.fanout.hears(signal) {
@@ -30,7 +31,8 @@ impl Channel {
         }
     }
 
-    /// Appends about `most` of a worker's recipients of a signal to `due`, starting at `from`. Returns the session to continue at.
+    /// Appends a worker's recipients of a signal to `due`: all at once for a targeted signal, and up to `most` for a broadcast, starting
+    /// at `from`. Returns the session to continue at, or `None` at the end.
     pub fn signal_recipients(
         &self,
         worker: WorkerNumber,
