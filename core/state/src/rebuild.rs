@@ -109,8 +109,9 @@ pub struct Remains {
     rosters: Rosters,
     outboxes: BTreeMap<ShardPair, OutboxRecord>,
     inboxes: BTreeMap<ShardPair, u64>,
-    /// The groups that management shards know (`managed`), and those that message shards know.
+    /// The groups that management shards know, including deleted ones with a tombstone.
     managed: BTreeSet<(AppId, GroupId)>,
+    /// The groups that have logs or a fence history on message shards.
     on_message_shards: BTreeSet<(AppId, GroupId)>,
     /// The version at which each existing group was created.
     created: BTreeMap<(AppId, GroupId), u64>,
@@ -213,7 +214,7 @@ impl Remains {
         self.placement.replicas.is_some() && shard.plane != Plane::Meta && !voters.contains(&node)
     }
 
-    /// Adds a command that is in a shard's log but not applied yet, because the newest messages may exist only there.
+    /// Notes the time of a message or change that is in a shard's log but not applied yet, because the newest may exist only there.
     pub fn add_command(&mut self, command: &[u8]) -> Result<(), DecodeError> {
         let sent = match Command::decode(command)? {
             Command::Message(MessageCommand::Append(message)) => message.proposed_ms,

@@ -119,7 +119,8 @@ pub struct DoomedRecord {
     pub group: Option<(AppId, GroupId)>,
 }
 
-/// Message: a wide mention, or one by name that was not sent to inboxes. Session: a mention of one user by name.
+/// Message: a mention of everybody, a role or a user group, or one by name that was not sent to inboxes. Session: a mention of one user by
+/// name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionRecord {
     pub channel: ChannelId,

@@ -84,7 +84,7 @@ pub enum Reply {
     },
     /// To `Kick` and `Mute`, and to most changes of a group's roles, access and settings.
     Fenced {
-        /// The group version that the change produced.
+        /// The group version that the change produced or, if nothing changed, the version up to which the caller must wait for the shards.
         version: u64,
         /// `false` for a retry or a no-op.
         changed: bool,

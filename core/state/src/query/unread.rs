@@ -86,7 +86,8 @@ fn since_ms(ask: &UnreadAsk, now_ms: u64) -> u64 {
     }
 }
 
-/// The last entry applied up to the log index `index`, searching from `read` on; 0 if `index` is 0 or no retained entry follows `read`.
+/// The last entry applied up to the log index `index`, but at least `read` and the last entry that retention has removed. 0 if `index` is 0
+/// or no retained entry follows `read`.
 fn place_of(
     view: &dyn View,
     channel: ChannelNumber,
@@ -101,7 +102,7 @@ fn place_of(
     last_where(view, channel, low, tail.head, |entry| entry.index <= index)
 }
 
-/// The later of the read position and the last entry before the user's access began.
+/// The latest of the read position, the last entry that retention has removed, and the last entry before the user's access began.
 fn access_start(
     view: &dyn View,
     channel: ChannelNumber,

@@ -35,14 +35,15 @@ pub struct GroupRecord {
     pub since: u64,
     /// 0 for a direct chat.
     pub creator: UserNumber,
-    /// Incremented by changes of the group, its members or its channels. It starts at `since`.
+    /// Starts at `since`, and is incremented by changes of members, rights and channels. Some settings, such as `presence_visible`, change
+    /// without a new version.
     pub version: u64,
     /// The number of members.
     pub members: u64,
     /// The number of channels.
     pub channels: u32,
-    /// The version of the last fence or group-wide loss of permissions; 0 for none. A shard that gets its first channel of the group takes
-    /// it as its floor.
+    /// The version of the last fence or loss of permissions that applies to all the group's shards, or else of the deletion of an earlier
+    /// group of this name; 0 for none. A shard that gets its first channel of the group takes it as its floor.
     pub fenced: u64,
     /// The number of private channels. While it is 0, losing a role or user group needs no access fence.
     pub private: u32,
@@ -173,7 +174,7 @@ pub struct ChannelCounterRecord {
 pub struct LedgerRecord {
     /// The user's name at the last change of this record.
     pub name: UserId,
-    /// The version of the last fence of any kind.
+    /// The version of the user's last fence, not counting removals from an access list; 0 for none.
     pub fenced: u64,
     /// The version of the last kick; 0 for none.
     pub kicked: u64,
@@ -208,7 +209,7 @@ pub struct AssignedRole {
     pub held_ms: u64,
 }
 
-/// Management: a member's roles; absent if there are none. It is deleted with the membership.
+/// Management: a member's roles, possibly including deleted ones; absent if there are none. It is deleted with the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRolesRecord {
     /// The roles, in the order of their names.
@@ -235,11 +236,11 @@ pub struct UserGroupRecord {
     pub since: u64,
     /// The number of members.
     pub members: u64,
-    /// The group version at which the app last added or removed a member.
+    /// The group version at which the app last added or removed a member; `since` at first.
     pub changed: u64,
 }
 
-/// Management: a member's user groups; absent if there are none. It is deleted with the membership.
+/// Management: a member's user groups, possibly including deleted ones; absent if there are none. It is deleted with the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberUserGroupsRecord {
     /// The user groups, in the order of their names.
@@ -258,7 +259,8 @@ pub struct GroupShardRecord {
 pub struct MembershipRecord {
     /// The group's version when this membership began.
     pub since: u64,
-    /// The join time, Unix milliseconds; 0 for the initial members of a group, and for memberships from before cluster version 2.
+    /// The join time, Unix milliseconds; 0 for the first membership of a group's creator, for both users of a direct chat, and for
+    /// memberships from before cluster version 2.
     pub at_ms: u64,
 }
 

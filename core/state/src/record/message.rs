@@ -45,7 +45,8 @@ pub struct TailRecord {
     /// The timestamp of the entry after `expired`, so that an append can check expiry without reading that entry. Only cluster version 1
     /// expires keys by it. Meaningless while `expired` equals `head`.
     pub due: Ts,
-    /// The number of messages so far that count as unread for everybody.
+    /// The number of messages so far that were sent as counting for everybody: neither targeted nor uncounted. Recalls, deletions and
+    /// retention do not lower it.
     pub counted: u64,
     /// The total size of the retained message bodies.
     pub bytes: u64,
@@ -60,16 +61,17 @@ pub struct TailRecord {
     /// The part of `counted` that precedes the oldest retained entry. Not maintained at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub gone: u64,
-    /// The log index of the channel's last change, such as an append or a retention pass. Not stored at cluster version 1.
+    /// The log index of the last append, removal by retention, rewrite by an erasure, or completion of the unread backfill. Not stored at
+    /// cluster version 1.
     #[serde(with = "Since::<2>")]
     pub changed: u64,
-    /// The last untargeted message; 0 for none, and at cluster version 1.
+    /// The last untargeted message; 0 for none, at cluster version 1, and after the upgrade until an append or the backfill sets it.
     #[serde(with = "Since::<2>")]
     pub spoken: Seq,
 }
 
-/// Message: an entry of a log, and the only copy of a message's body: an edit overwrites it, and change entries hold no content. Its first
-/// fields must match [`EntryStamp`].
+/// Message: an entry of a log, and the only copy of a message's body: an edit overwrites it, and the edit's own entry has no body. Its
+/// first fields must match [`EntryStamp`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryRecord {
     pub ts: Ts,
@@ -82,13 +84,13 @@ pub struct EntryRecord {
     /// For a change, the previous change of its target, or 0. For an [`EntryKind::Quoted`], the last change of the quoted message. 0 for a
     /// message.
     pub before: Seq,
-    /// 0 for the app.
+    /// 0 for the app, and for an [`EntryKind::Quoted`].
     pub sender_number: UserNumber,
     /// The sender's name when it was sent.
     pub sender: UserId,
     /// The idempotency key.
     pub client_message_id: ClientMessageId,
-    /// A prefix sum: the number of messages up to and including this entry that count as unread for everybody.
+    /// A prefix sum: the value of [`TailRecord::counted`] just after this entry was appended.
     pub counted: u64,
     /// The message options. An [`EntryKind::Quoted`] names the changed original here, and a change of a targeted message its readers.
     #[serde(with = "As::<encoding::MessageOptions>")]
@@ -245,7 +247,7 @@ impl EntryStamp {
     }
 }
 
-/// Message: the bounds of a group's fence history; absent if it has none.
+/// Message: the bounds of a group's fence history; absent until the shard learns of a fence, a floor or a loss of permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencesRecord {
     /// Grants of a lower version are stale. Fences up to this version are no longer stored individually.
@@ -283,7 +285,8 @@ pub struct FencedUserRecord {
     pub ended: u64,
     /// The last fence of any other kind, such as a mute; 0 for none.
     pub muted: u64,
-    /// The last access fence, which a lost role, user group or access list entry causes if it can affect a private channel; 0 for none.
+    /// The last access fence; 0 for none. A removal from an access list causes one, and so does the loss of a role or user group while the
+    /// group has private channels.
     pub access: u64,
 }
 
@@ -307,8 +310,8 @@ pub struct ExceptionRecord {
     pub sum: i64,
 }
 
-/// Message: an entry of the index of unread mentions. A message has one for each user, role or user group that it names, unless it mentions
-/// everybody.
+/// Message: an entry of the index of unread mentions. A message has one for each role and user group that it names, and for each named user
+/// who is a recipient and not the sender. It has none if it mentions everybody or was sent as uncounted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentioningRecord {
     /// Stored so that a count can exclude the user's own messages.

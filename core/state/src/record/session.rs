@@ -49,7 +49,8 @@ pub struct ReadRecord {
 pub struct ReadAllRecord {
     /// The log index of each message shard up to which entries count as read, ascending by shard.
     pub shards: Vec<(ShardId, u64)>,
-    /// The log index of the last "mark all as read" with no position behind `shards`. It overrides any earlier "mark as unread".
+    /// The log index of the last "mark all as read", not counting outdated requests, which name a position behind one in `shards`. It
+    /// overrides any earlier "mark as unread".
     pub changed: u64,
 }
 

@@ -41,7 +41,7 @@ impl<'a> Inbox<'a> {
         }
         let message = keys::user_mentioned(self.app, self.user, mention.number, mention.position);
         match read::<MentionedRecord>(self.view, &message)? {
-            // An edit mentions the user again, so the mention moves to the front.
+            // An edit mentions the user again, so the new record replaces the old one and becomes the newest.
             Some(known) => effects.delete(self.key(known.index)),
             None => self.make_room(index, kept, effects)?,
         }

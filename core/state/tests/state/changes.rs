@@ -316,7 +316,7 @@ fn a_removed_message_refuses_changes_except_deletion_after_a_recall() {
             Code::TargetGone,
         );
     }
-    // The permission check comes before the check that the message still exists.
+    // The permission is checked first, so Bob gets `Forbidden` and not `TargetGone`.
     refuse(&mut shard, &change(BOB, 9, 1, Change::Recall), Code::Forbidden);
 }
 

@@ -178,7 +178,7 @@ proptest! {
             if !is_delivered {
                 continue;
             }
-            // Every third update overlaps the previous one.
+            // At every third step, the update overlaps the previous one.
             let from = if number % 3 == 0 { since.saturating_sub(2) } else { since };
             since = both.shard.index;
             let update = update(&both, from);

@@ -41,7 +41,7 @@ fn of_member(number: u64, command: Command) -> Command {
     Command::Management(command)
 }
 
-/// One command of each kind that administers a channel.
+/// Six different commands that administer a channel.
 fn decisions(name: &str) -> [Command; 6] {
     [
         archive(name, true),

@@ -379,7 +379,7 @@ impl World {
         Ok(())
     }
 
-    /// Delivers each pending outbox record several times, as a leader does after lost replies.
+    /// Delivers up to `limit` pending outbox records, and does so `times` times, as a leader does after lost replies.
     fn send(&mut self, times: usize, limit: usize) -> Result<(), TestCaseError> {
         let pending = query::outbox_pending(&self.management, MESSAGE, 0, limit).expect("readable");
         for _ in 0..times {

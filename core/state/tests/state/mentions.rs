@@ -1,5 +1,5 @@
-//! Storage of mentions: one record on the message shard for a mention of everyone, a role or a user group, and otherwise an inbox record
-//! for each named user.
+//! Storage of mentions: one record on the message shard for a mention of everyone, a role or a user group. A message that names only
+//! users normally gets an inbox record for each of them instead.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserNumber};

@@ -194,7 +194,7 @@ fn a_quote_of_a_deleted_channel_is_accepted_only_as_a_retry() {
         })
     };
     assert_eq!(shard.reply(&quoting(1, 9, 1)), appended(1, stamp(1), false));
-    // The edge no longer finds the quoted channel and sends number 0. Only a retry is accepted then.
+    // After the quoted channel's deletion, its name resolves to number 0. Only a retry is accepted then.
     assert_eq!(shard.reply(&quoting(1, 0, 1)), appended(1, stamp(1), true));
     refused(&mut shard, &quoting(1, 0, 2), Code::IdempotencyConflict);
     refused(&mut shard, &quoting(2, 0, 1), Code::TargetUnknown);
@@ -254,7 +254,7 @@ fn refusals_of_a_message_have_a_fixed_precedence() {
     let mut shard = message_shard(1);
     shard.reply(&append(&message(1, 1, "one")));
     take(&mut shard, archive_delivery(CHANNEL, true, 3));
-    // The message starts with every fault. Each step fixes the one just reported.
+    // The message starts with many faults. Each step fixes the one just reported.
     let mut send = with(1, quoting(at_seq(99)));
     send.body = vec![0; BODY_BYTES_MAX + 1].into();
     send.first_attempt_ms = 1;

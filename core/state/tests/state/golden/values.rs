@@ -1,4 +1,4 @@
-//! A sample of each domain type, with values other than the defaults.
+//! Samples of the domain types that commands, records and deliveries contain, mostly with values other than the defaults.
 
 use bytes::Bytes;
 use throng_protocol::cluster::DeliverySettings;
