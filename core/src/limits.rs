@@ -195,8 +195,8 @@ pub const PUSH_UPDATE_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// retryable error.
 pub const CHANNEL_OPEN_TIMEOUT: Duration = Duration::from_millis(2_000);
 
-/// How long a kick or a mute waits for the group's message shards to acknowledge its fence. After that the reply names the channels
-/// of the late shards; the change stays committed.
+/// How long a fenced change, such as a kick or a mute, waits for the group's message shards to acknowledge its fence. After that the reply
+/// names the channels of the late shards; the change stays committed.
 pub const FENCE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
 /// How long a registration waits for its push token before the caller retries, perhaps at a new leader.
@@ -292,7 +292,7 @@ pub const AUDIENCE_PUBLISH_INTERVAL_MS: u64 = 200;
 /// Subscribers without `audience` get at most three typing signals in this time: the pace of `Audience` frames.
 pub const TYPING_SIGNAL_INTERVAL_MS: u64 = throng_protocol::limits::AUDIENCE_INTERVAL_MS;
 
-/// How long a signal can be queued for a lane before it is dropped. A later typing signal would arrive after the message that was typed.
+/// How long a signal can be queued for a lane before it is dropped. A typing signal delayed for longer could arrive after its message.
 pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Entries and mention marks in one reply to an edge's poll for list updates: under 4 MB. Beyond it, a channel's update has only its
@@ -481,7 +481,8 @@ pub const DEBITS_MISSED_HEARTBEATS: u32 = 8;
 /// Charged messages whose retry is free: those with an unknown outcome, and refused ones. Beyond it, the oldest is charged again.
 pub const UNRESOLVED_ATTEMPTS_MAX: usize = 16_384;
 
-/// How long the payment for a refused message covers its retry. It exceeds an edge's deadline, and bounds the tokens a user can save up.
+/// How long the rate limit tokens paid for a refused message cover its retry with a newer grant. It exceeds an edge's deadline, and bounds
+/// the tokens that a user can save up.
 pub const REFUSED_PAYMENT_TTL: Duration = Duration::from_secs(30);
 
 /// Apps with their own label in the metrics of rate limits.

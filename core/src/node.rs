@@ -88,7 +88,7 @@ pub struct CoreParts {
 
 impl CoreNode {
     /// Starts a node, and returns once it listens. Its shards elect their leaders afterwards; see [`Self::ready`]. Must be called
-    /// inside a multi-threaded tokio runtime.
+    /// inside a tokio runtime.
     pub async fn start(config: CoreConfig) -> Result<Self, CoreError> {
         let settings = config.settings();
         Self::start_with_settings(config, settings).await

@@ -33,7 +33,7 @@ struct PeerStates {
     new: Vec<NodeId>,
     founding: Vec<NodeId>,
     with_data: Vec<NodeId>,
-    /// Nodes of the first release, which cannot report their state. They do not prevent a bootstrap.
+    /// Nodes whose wire version predates [`JOIN_SINCE`], so that they cannot report their state. They do not prevent a bootstrap.
     older: Vec<NodeId>,
     unreachable: Vec<NodeId>,
 }

@@ -27,7 +27,7 @@ pub(crate) struct ClusterState {
 }
 
 impl ClusterState {
-    /// Reads the metadata from a replica of the meta shard; `None` before the cluster is bootstrapped.
+    /// Reads the metadata from a replica of the meta shard; `None` until that replica has applied the first map.
     pub fn read(view: &dyn View) -> Result<Option<Self>, ApplyError> {
         let Some(map) = query::cluster_map(view)? else {
             return Ok(None);
@@ -65,7 +65,7 @@ impl ClusterWatch {
         }
     }
 
-    /// The latest state; `None` before the cluster is bootstrapped.
+    /// The latest state; `None` until this node's meta replica has a map, that is, before bootstrap or while an empty node joins.
     pub fn current(&self) -> Option<Arc<ClusterState>> {
         self.sender.borrow().clone()
     }

@@ -32,10 +32,10 @@ pub(crate) enum PeerError {
         address: String,
         reason: String,
     },
-    /// No connection could be established.
+    /// No connection could be established, or no lane opened on it.
     #[error(transparent)]
     Pool(#[from] PoolError),
-    /// The call timed out or lost its connection; the request may have been executed.
+    /// The call failed, for example by a timeout or a lost connection. Unless it was too large to send, the request may have been executed.
     #[error(transparent)]
     Rpc(#[from] RpcError),
     /// The negotiated wire version lacks this request, so it was not sent.

@@ -27,7 +27,8 @@ const ENTRIES_AT_ONCE: usize = 1_000;
 /// The cost of opening a channel, in entries.
 const CHANNEL_COST: usize = 20;
 
-/// The marks (64-bit hashes) of the groups that have changed on a shard after a log index; `None` if the change log does not cover it.
+/// The marks (64-bit hashes) of the groups that have changed on a shard after a log index. The reply has `None` instead if the change log
+/// does not cover that index.
 pub(super) async fn since(ctx: &Context, shard: ShardId, index: u64) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.check_lease().await?;
@@ -130,7 +131,7 @@ struct Reader<'a> {
     replica: &'a Replica,
     since: u64,
     until: u64,
-    /// The maximum number of entries per channel.
+    /// The maximum number of entries per channel. The reader rounds it up to a multiple of [`ENTRIES_AT_ONCE`].
     per_channel: usize,
     /// The [weight](ChannelUpdate::weight) of the reply so far.
     weight: usize,

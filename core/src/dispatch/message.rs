@@ -31,7 +31,8 @@ pub(super) struct ShardChannel {
     pub(super) channel: ChannelNumber,
 }
 
-/// Appends a message. The body size and the grant's seal and age are checked here; `apply` checks the rest.
+/// Appends a message. The body size, the grant's seal and age, and the rate limits are checked before the proposal; `apply` checks the
+/// rest.
 pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Future<Output = Answer> {
     let received = tokio::time::Instant::now();
     let appending = prepare(ctx, shard, append);

@@ -413,7 +413,8 @@ impl Lane<'_> {
     }
 }
 
-/// Moves a feed's start past the entries that retention has removed. No fence is lost: `fences` includes those among these entries.
+/// Moves a feed's start past the entries that retention has removed. No revocation is missed: `fences` covers the fences among these
+/// entries that end a user's access.
 fn skip_removed(from: Seq, fences: &FenceTable) -> Seq {
     from.max(Seq(fences.oldest.0.saturating_sub(1)))
 }

@@ -115,7 +115,7 @@ impl Listener {
         tracing::debug!(?peer, "disconnected");
     }
 
-    /// Runs the handler for a lane's kind, or resets the lane if this peer may not open it.
+    /// Runs the handler for a lane's kind. Resets the lane if this peer may not open it, or if the node is at its limit of such lanes.
     async fn lane(
         self,
         peer: PeerId,

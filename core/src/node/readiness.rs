@@ -29,7 +29,7 @@ pub(crate) struct Readiness {
     pub released: bool,
     /// Why the node's data must not be served.
     pub halted: Option<String>,
-    /// Whether the cluster is bootstrapped.
+    /// Whether this node has the cluster map. It has none before bootstrap, or while it joins with an empty store.
     pub has_map: bool,
     /// The replicas that have failed or are not running, each with the reason.
     pub stopped: Vec<(ShardId, String)>,
@@ -129,7 +129,7 @@ impl Readiness {
         applies.then(|| format!("degraded: {}", self.no_leader(&self.remote_leaderless)))
     }
 
-    /// The reasons why the node cannot serve, one per line; empty if it is ready.
+    /// The reasons why the node cannot serve, one per line; empty if it can. [`Self::clock_skew`] reports clock skew separately.
     pub fn missing(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         if let Some(reason) = &self.halted {

@@ -19,9 +19,9 @@ use crate::node::error::CoreError;
 pub struct LeftOver {
     /// The nodes of the stored map.
     pub nodes: Vec<NodeInfo>,
-    /// The timestamp of the newest message, in Unix milliseconds; 0 if there is none.
+    /// The timestamp of the newest entry of any channel, in Unix milliseconds; 0 if there is none.
     pub newest_ms: u64,
-    /// The number of outbox records (rights, access and mentions) that were acknowledged, but that their target shard lacks in this store.
+    /// The number of outbox records, such as fences and mentions, that were acknowledged but that their target shard lacks in this store.
     pub untold: u64,
 }
 

@@ -198,8 +198,8 @@ impl EdgePresence {
     }
 }
 
-/// The presence lanes of each session shard. A lookup probes each lane of the shard. There is no single table of all users: there are
-/// only about a hundred edges, and such a table would have to be rebuilt under one lock at each leader change.
+/// The presence lanes of each session shard. A lookup probes each lane of the shard, which is cheap for up to about a hundred edges. A
+/// single table of all users would have to be rebuilt under one lock at each leader change.
 #[derive(Debug, Default)]
 pub(crate) struct Presence {
     edges: RwLock<HashMap<ShardId, Vec<Arc<EdgePresence>>>>,

@@ -558,7 +558,8 @@ impl ShardHandle {
         self.leadership.clone()
     }
 
-    /// Waits until a voter has acknowledged a fresh heartbeat and stored the whole current log, so that it can take over as leader.
+    /// Waits until a voter has acknowledged a fresh heartbeat and stored the log as of this call, so that it can take over as leader. Also
+    /// returns if the group has stopped or has not started.
     pub async fn catch_up(&self, node: NodeId) {
         let Ok(group) = self.group() else { return };
         let (began, mut metrics) = (Instant::now(), group.raft.metrics());

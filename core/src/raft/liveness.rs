@@ -81,7 +81,7 @@ impl Liveness {
         last_quorum.is_some_and(|at| at.elapsed() <= leaderless_timeout(self.timing))
     }
 
-    /// Whether no message has come from the leader for the silence timeout, or no Raft message for the length of a lease.
+    /// Whether no message has come from the leader for [`ShardTiming::patience`], or no Raft message for the length of a lease.
     pub fn is_silent(&self) -> bool {
         let contact = self.contact.lock();
         let over = |last: Option<Instant>, limit| last.is_none_or(|last| last.elapsed() > limit);

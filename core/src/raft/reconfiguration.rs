@@ -60,7 +60,8 @@ struct Members {
 
 impl Group {
     /// On the leader, takes the next step to make a new replica a member. If `life` (the incarnation of the node's disk) is `None`, it
-    /// changes nothing and returns the incarnation that the replica must use: 0 if the node is not in the group.
+    /// changes nothing and returns the node's next incarnation. It returns 0 if the node is not in the group; the replica then derives its
+    /// member id from a generation that the meta shard issues.
     pub(super) async fn admit(
         &self,
         node: NodeId,

@@ -18,7 +18,7 @@ use crate::limits::CHANGE_LOG_MAX;
 pub(crate) enum Scope {
     /// A channel's log.
     Channel(ChannelNumber),
-    /// A group's set of channels or their access rules, for all members.
+    /// A change in a group that can affect the channel lists of all members, such as a change of access or an erased message.
     Group(AppId, GroupId),
     /// Like `Group`, but only for the members that match this mark: a hash that identifies a set of users, such as a role's holders.
     Marked(AppId, GroupId, u64),
@@ -112,7 +112,7 @@ impl ChangeLog {
             .get_or_insert(index.saturating_sub(1).max(applied_index));
         recent.applied_index = index;
         for change in notices.iter().flat_map(changes) {
-            // Coalesce consecutive equal changes, so that a busy channel does not flush the log.
+            // Coalesce consecutive equal changes, so that a busy channel does not evict the other changes from the log.
             if recent.changes.back().is_some_and(|(_, last)| *last == change) {
                 recent.changes.pop_back();
             }

@@ -27,7 +27,7 @@ pub(super) struct Survey {
 #[derive(Debug)]
 pub(super) enum Candidate {
     Responded(NodeGroups),
-    /// The query failed, for this reason.
+    /// The query failed or was not made; holds the reason.
     Unreachable(String),
 }
 
@@ -88,7 +88,7 @@ impl Survey {
         group.voters.iter().filter(may_work).count() >= majority(group.voters.len())
     }
 
-    /// The nodes that are voters of at least one shard.
+    /// The nodes that are voters of at least one shard in [`Self::groups`], which omits leaderless shards.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> + use<> {
         let groups = self.groups();
         let voters: BTreeSet<NodeId> = groups
