@@ -132,7 +132,7 @@ impl Gateway {
         Self::open(config, settings, TimeSource::Clock(now_ms), balancers).await
     }
 
-    /// [`Self::start`] with another time source than the system clock.
+    /// [`Self::start`] with the given time source instead of the system clock.
     pub async fn start_by(config: GatewayConfig, time: TimeSource) -> Result<Self, GatewayError> {
         let settings = config.settings();
         Self::open(config, settings, time, Vec::new()).await
@@ -285,7 +285,7 @@ impl Gateway {
         })
     }
 
-    /// Why the edge cannot serve clients, with the remedy, as reported by `/readyz`; `None` if it is ready.
+    /// Why the edge cannot serve clients, with the remedy if there is one, as reported by `/readyz`; `None` if it is ready.
     pub fn missing(&self) -> Option<String> {
         monitoring::missing(&self.current.get())
     }

@@ -13,7 +13,7 @@ use throng_protocol::rate_limit::{Kind, Limited};
 pub(crate) struct Refused {
     pub code: Code,
     pub text: String,
-    /// The grant is older than a fence. The request is retried with a fresh grant before the client gets an error.
+    /// The request used outdated state, usually a grant older than a fence. It is retried with fresh state before the client gets an error.
     pub stale: bool,
     /// The grant gives no access to the channel. Reported as if the channel did not exist.
     pub no_access: bool,
@@ -81,7 +81,7 @@ impl Refused {
         error
     }
 
-    /// The request's grant is older than a fence of its user.
+    /// The request used outdated state: a grant older than a fence of its user or, for a list, a group's former kind.
     pub fn stale() -> Self {
         Self {
             stale: true,

@@ -322,7 +322,8 @@ impl Requests {
         }
         let refused_version = granted.rights.version;
         self.renew(granted, group, by).await?;
-        // A fresh grant of the same version would be refused again. A renewal that joined an earlier request may be outdated, so retry.
+        // A fresh grant of the same version would be refused again, unless the refusal was `NotMember`. A grant that is not `fresh` came
+        // from a lookup that was already in flight and may be outdated, so the request is retried.
         let same =
             granted.fresh && granted.rights.version == refused_version && refused.code != Code::NotMember;
         if same { Err(refused) } else { Ok(()) }

@@ -30,7 +30,8 @@ pub struct Verified {
     pub expires_ms: u64,
 }
 
-/// Verifies a token at `now_ms` as an edge does, for tools and tests. `keys` returns the keys of the app that the token names.
+/// Verifies a token's signature and claims at `now_ms`, for tools and tests. Unlike an edge, it does not check for revocation.
+/// `keys` returns the keys of the app that the token names.
 pub fn verify(token: &str, now_ms: u64, keys: impl FnOnce(&AppId) -> Vec<AppKey>) -> Result<Verified, Code> {
     explain(token, now_ms, keys).map_err(|(code, _)| code)
 }

@@ -139,7 +139,7 @@ pub(crate) struct PageQuery {
     pub anchor: Anchor,
     pub direction: Direction,
     pub limit: u32,
-    /// The reader's grant, which the shard checks. `None` if the edge authorizes readers itself, by the page's fence version.
+    /// The reader's grant, which the shard checks. `None` if the edge reads on its own behalf, and authorizes any readers itself.
     pub grant: Option<Grant>,
 }
 

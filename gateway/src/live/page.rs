@@ -24,7 +24,7 @@ pub(crate) fn weight(entry: &Entry, reader: UserNumber) -> usize {
     entry.body.len() + entry.sender.as_str().len() + texts + ENTRY_OVERHEAD
 }
 
-/// The encoded size of a string, with its length prefix, terminator, vector offset and padding.
+/// An upper bound of a string's encoded size, with its length prefix, terminator, vector offset and padding.
 fn text(text: &str) -> usize {
     text.len() + 16
 }

@@ -36,7 +36,8 @@ pub(crate) struct Presence {
     runtime: Handle,
     /// Ends all lanes.
     stop: CancellationToken,
-    /// At most one entry per session shard. Its lane starts with its first user.
+    /// The users by session shard; a shard's lane starts with its first user. Without session shards, all are under [`META_SHARD`],
+    /// which has no lane.
     shards: Mutex<BTreeMap<ShardId, Arc<Online>>>,
 }
 
@@ -114,7 +115,8 @@ impl Presence {
         self.shards.lock().values().cloned().collect()
     }
 
-    /// The user's session shard, which never changes. The map is known, because the user was looked up with it.
+    /// The user's session shard, which never changes, or [`META_SHARD`] if the cluster has none. `None` only without a map, which the
+    /// user's login has already needed.
     fn shard_of(&self, app: &AppId, user: &UserId) -> Option<ShardId> {
         let map = self.upstream.current_map()?;
         // A cluster without session shards has no presence, but erasure must find its sessions too.

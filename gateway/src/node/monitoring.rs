@@ -57,7 +57,7 @@ async fn readyz(observed: extract::State<Arc<Observed>>) -> Response {
     }
 }
 
-/// Why the edge cannot serve clients, with the remedy; `None` if it is ready.
+/// Why the edge cannot serve clients, with the remedy if there is one; `None` if it is ready.
 pub(super) fn missing(state: &State) -> Option<String> {
     if state.is_draining() {
         return Some("the edge is draining".to_owned());

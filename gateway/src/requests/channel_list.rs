@@ -143,7 +143,7 @@ impl Requests {
             following.confirm(&counts.channels);
         }
         if !groups.iter().all(|found| is_whole(found, &counts, outage)) {
-            // A new channel's log is still being created, so the client must request the list again.
+            // A shard has not counted a channel, typically a new one whose log does not exist yet. The client must request the list again.
             watch.note(Cause::User);
         }
         let changes = Changes {

@@ -101,7 +101,7 @@ impl Requests {
         Ok(all)
     }
 
-    /// Waits briefly and returns `Ok` if the request should be retried, because a fence made its grant stale.
+    /// If the refusal is `stale` and the deadline has not passed, waits briefly and returns `Ok`, so that the caller retries.
     pub(super) async fn retry_if_stale(&self, refused: Refused, by: Deadline) -> Result<(), Refused> {
         if !refused.stale {
             return Err(refused);

@@ -109,8 +109,8 @@ impl Requests {
                 let used = room.bytes;
                 (item.prev, item.oldest) = (missed.prev, missed.oldest);
                 item.more = !room.fill(&mut item, &missed.entries) || missed.more;
-                // Leave a row that does not fit to the next page, which is cheaper than a `Sync` per row. Not so a row that changed
-                // during the pass: busy channels would prolong the pass forever.
+                // Leave a row that does not fit to the next page, which is cheaper than a `Sync` per row. The page's first item is never
+                // deferred, nor is a row that changed during the pass: busy channels would prolong the pass forever.
                 if item.more && !items.is_empty() && row.version <= pass {
                     return items;
                 }

@@ -25,7 +25,7 @@ impl Requests {
         let by = Deadline::start();
         let (who, directory) = (&self.member.who, &self.context.directory);
         let (version, shards) = directory.extent(who, &read.group, by).await?;
-        // Roles change without a fence, so the grant must be as new as the group's version.
+        // A user gains roles without a fence, so the grant must be as new as the group's version.
         let granted = directory.grant_since(who, &read.group, version, by).await?;
         // The id of the key that seals grants is the incarnation number.
         let cursor = Cursor::open_in(granted.grant.key_id, &read.since, &shards, read.newer)

@@ -126,8 +126,8 @@ impl Requests {
         }
     }
 
-    /// Resolves a quoted channel, if the sender may access it. Management checks the access. If it does not answer soon, the quoted
-    /// channel's shard does, so that an outage of only one of them does not block the quote.
+    /// Resolves a quoted channel, if the sender may access it. For a private channel other than the send's own, management checks the
+    /// access. If it does not answer soon, that channel's shard does, so that an outage of only one of them does not block the quote.
     async fn quotable(
         &self,
         send: &message::Send,

@@ -56,7 +56,7 @@ impl Requests {
             None => {
                 let asked = directory.members_among(&who.app, &group, numbers, by);
                 let (version, members) = asked.await?;
-                // Session shards hold no fences, so they cannot detect a stale grant.
+                // Session shards hold no fences and cannot detect a stale grant, so use one that is as new as the group's version.
                 granted = directory.grant_since(who, &group, version, by).await?;
                 self.session_shards(&users, &members, by).await?
             }

@@ -205,7 +205,7 @@ impl Requests {
                     )),
                 }
             }
-            // Either the head has not been read yet, or its epoch differs from that of the feed, which is about to catch up.
+            // Nothing to prepare here: the caller waits for the feed to open or catch up, or reads the log's head.
             SubscribeError::HeadNeeded | SubscribeError::NotOpen => Ok(()),
             // The next attempt checks access at the shard.
             SubscribeError::AccessNeeded => Ok(()),

@@ -128,7 +128,7 @@ impl Requests {
         loop {
             match self.unread(&read, by).await {
                 Ok(Some(unread)) => return Ok(Message::from(unread).into()),
-                // Retry: by then an inaccessible or deleted channel is no longer listed, and a new channel's log exists.
+                // Retry after a pause, by which time an inaccessible or deleted channel should be unlisted, and a new channel's log exist.
                 Ok(None) if !by.passed() => by.wait(ELECTION_WAIT).await,
                 Ok(None) => return Err(Refused::unavailable("a channel of the group is being created")),
                 Err(refused) => self.retry_if_stale(refused, by).await?,

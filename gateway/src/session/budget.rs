@@ -13,7 +13,7 @@ use crate::limits::{
     SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
 };
 
-/// Frame types that carry no request: ping, pong, error.
+/// The frame types of ping, pong and error, which are also charged to a lower rate of their own.
 const CONTROL_FRAMES: [u8; 3] = [20, 21, 23];
 
 /// A session's token buckets. `frame` and `request` return the milliseconds for which to stop reading.
@@ -80,7 +80,7 @@ impl Budget {
         self.places.owe(PLACES_RATE, now_ms, places)
     }
 
-    /// Charges a signal. One above its rate is refused, because a delayed signal is useless. The error is the retry delay in
+    /// Charges a signal. A signal that exceeds its rate is refused, because a delayed one is useless. The error is the retry delay in
     /// milliseconds.
     pub fn signal(&mut self, now_ms: u64, signal: &Signal) -> Result<(), u32> {
         let to_few = (1..=FEW_USERS).contains(&signal.users.len());

@@ -47,7 +47,7 @@ pub(crate) struct Egress {
     /// Allocated by the first catch-up.
     bulk: Mutex<Option<Box<Bulk>>>,
     signals: Mutex<Option<Box<Signals>>>,
-    /// Set when all deliveries have ended.
+    /// Set to end all deliveries.
     stopped: AtomicBool,
 }
 

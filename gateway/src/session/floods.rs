@@ -33,7 +33,7 @@ struct Watched {
 struct Entry {
     link: Weak<dyn Link>,
     flooded: Arc<Alarm>,
-    /// The counter's value at the last sample.
+    /// The value of [`Link::signals`] at the last sample.
     seen: u64,
 }
 
@@ -104,7 +104,7 @@ impl Floods {
     }
 }
 
-/// Keeps a connection monitored until it is dropped.
+/// Keeps a connection monitored until this guard is dropped.
 #[derive(Debug)]
 pub(crate) struct FloodGuard {
     floods: Arc<Floods>,

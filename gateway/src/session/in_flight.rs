@@ -50,7 +50,7 @@ pub(super) struct Work {
     running: FuturesUnordered<BoxFuture<'static, Outcome>>,
     /// Sends and changes queued behind a running one, by channel. An entry exists while one is running.
     sends: HashMap<SendKey, VecDeque<ServerRequest>>,
-    /// The payload bytes of the queued sends and changes.
+    /// The size of the queued sends and changes, as counted by [`writes`].
     sends_bytes: usize,
     places: VecDeque<(RequestId, Place, SubscribeOptions)>,
     places_running: usize,
@@ -85,7 +85,7 @@ impl Work {
         }
     }
 
-    /// Starts a send or change, or queues it behind the running one for its channel.
+    /// Starts a send or change, or queues it behind the running one for its channel. Refuses it if too many bytes would be queued.
     fn write(&mut self, requests: &Requests, request: ServerRequest) {
         let Some((key, bytes)) = writes(&request) else {
             return;
@@ -195,7 +195,7 @@ impl Work {
     }
 }
 
-/// The channel of a send or change, and its payload bytes.
+/// The channel of a send or change, and the bytes that it counts towards [`SENDS_WAITING_BYTES_MAX`].
 fn writes(request: &ServerRequest) -> Option<(SendKey, usize)> {
     match request {
         ServerRequest::Send(m) => Some((

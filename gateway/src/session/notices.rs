@@ -7,7 +7,7 @@ use tokio::time::{Duration, Instant};
 
 use crate::limits::{LEAVING_PER_SECOND, SERVICE_SPREAD, SERVICE_SPREAD_SESSIONS};
 
-/// The notice that clients get when the edge drains.
+/// The notice that clients get when the edge drains, or ends their sessions after a disaster recovery.
 #[derive(Debug, Clone)]
 pub(crate) struct DrainNotice {
     pub until: Instant,
@@ -18,7 +18,7 @@ pub(crate) struct DrainNotice {
 }
 
 impl DrainNotice {
-    /// The notice for a drain that ends after `within`. Even the last client to be notified has half of that time left.
+    /// The notice for a drain that ends after `within`. Even the last client to be notified has at least half of that time left.
     pub fn new(clients: usize, within: Duration, edges: Arc<[String]>) -> Self {
         let clients = u32::try_from(clients).unwrap_or(u32::MAX);
         let in_turn = Duration::from_secs(1).mul_f64(f64::from(clients) / f64::from(LEAVING_PER_SECOND));

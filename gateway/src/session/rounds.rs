@@ -98,7 +98,7 @@ impl Rounds {
         }
     }
 
-    /// Queues a round for a channel. The caller ensures that it has none on this worker.
+    /// Queues a round for a channel. The caller ensures that the channel has no round on this worker yet.
     pub(super) fn begin(&self, channel: &Arc<Channel>) {
         let round = (Arc::clone(channel), Lateness::new(Instant::now()));
         self.add(|waiting| waiting.channels.push_back(round));

@@ -215,7 +215,7 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// The maximum number of characters of client input that an error message echoes: the length limit of a name.
+/// The maximum number of characters of one input value that an error message echoes: enough for the longest name.
 const BRIEF: usize = 64;
 
 /// Truncates and quotes client input for an error message.

@@ -154,7 +154,7 @@ impl Upstream {
     pub(super) fn missed(&self, shard: Option<ShardId>, node: NodeId, asked: Instant) {
         // Only replies after `late`, when probing began, show that the node is alive. Earlier ones may have been in flight when it died.
         let late = asked + LATE.of(self.round_trip(node));
-        // An earlier failure comes from a closed connection, which a new one may have replaced. Then any reply since `asked` counts.
+        // A failure before `late` comes from a closed connection, which a new one may have replaced. Then any reply since `asked` counts.
         let at_once = Instant::now() < late;
         let since = if at_once { asked } else { late };
         if self.leaders.silences.lock().missed(node, since) {

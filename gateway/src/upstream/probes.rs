@@ -76,7 +76,7 @@ impl Upstream {
                         return node;
                     }
                     count += 1;
-                    // Every second probe still uses the old connection.
+                    // From `RENEW_FROM` on, probes alternate between a new connection and the existing one.
                     let renew = count >= RENEW_FROM && count.is_multiple_of(2);
                     asked.push(self.probe(node, renew));
                     next = Instant::now() + PROBE_INTERVAL;

@@ -39,7 +39,7 @@ const AWAITED: [Plane; 2] = [Plane::Management, Plane::Message];
 pub(super) struct Readiness {
     reports: Mutex<NodeReports>,
     ready: watch::Sender<bool>,
-    /// Set while the edge can serve no clients.
+    /// The value behind [`Upstream::cut_off`].
     cut_off: watch::Sender<bool>,
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct Unreachable {
     pub serves: bool,
     /// The number of shards without a reachable leader; 0 if there is no map or no node answers.
     pub shards: usize,
-    /// A description with the remedy.
+    /// A description, with the remedy if there is one.
     pub text: String,
 }
 
@@ -247,7 +247,7 @@ fn list<T: std::fmt::Display>(items: &[T]) -> String {
 }
 
 impl Upstream {
-    /// Why the edge can serve no clients, with the remedy; `None` if it can.
+    /// Why the edge can serve no clients, with the remedy if there is one; `None` if it can.
     pub fn missing(&self) -> Option<String> {
         self.lack().filter(|lack| !lack.serves).map(|lack| lack.text)
     }
@@ -273,7 +273,8 @@ impl Upstream {
         let _ = ready.wait_for(|ready| *ready).await;
     }
 
-    /// Set while the edge can serve no clients. Never set during the startup period.
+    /// Set while the edge has lost the core: all nodes are silent, or it has been unable to serve for [`ELECTION_GRACE`]. Never set
+    /// during the startup period, or just after the core has recovered from silence.
     pub fn cut_off(&self) -> watch::Receiver<bool> {
         self.reach.cut_off.subscribe()
     }

@@ -14,7 +14,7 @@ use crate::client::{Client, WAIT_MAX};
 use crate::frames::{self, expect_frame};
 use crate::stand_in::{EPOCH, Edge, at, channel, group, user};
 
-/// Every request that names a channel.
+/// One request of each of several kinds that name a channel.
 fn requests(client: &mut Client, number: u64) -> Vec<Message> {
     let mut all = writes(client, number);
     all.extend(subscriptions(client, number));
@@ -102,7 +102,7 @@ fn reads(client: &mut Client, number: u64) -> Vec<Message> {
     ]
 }
 
-/// The requests on a channel that neither append to its log nor read pages of it.
+/// The rest of [`requests`]: a signal, a query for a send, and the requests for hidden messages.
 fn others(client: &mut Client, number: u64) -> Vec<Message> {
     let mut next = || client.next_request();
     let (group, channel) = (group(), channel(number));

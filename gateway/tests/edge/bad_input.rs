@@ -1,4 +1,4 @@
-//! Malformed and out-of-order frames: the edge closes that connection with an error code, and other sessions are unaffected.
+//! Malformed and out-of-order frames. Most make the edge close that connection with an error code; other sessions are unaffected.
 
 use bytes::Bytes;
 use throng_protocol::cluster::PeerId;

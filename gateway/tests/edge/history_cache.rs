@@ -65,7 +65,7 @@ async fn concurrent_readers_of_a_channel_share_one_cache_fill() {
         assert_eq!(seqs(&page), (MESSAGES - 99..=MESSAGES).collect::<Vec<_>>());
         assert_eq!((page.head, page.prev), (Seq(MESSAGES), Seq(MESSAGES - 100)));
     }
-    // The first reader's page bypasses the cache, and two blocks are cached for the others.
+    // The first reader's page bypasses the cache, and at most two cache fills serve the others.
     let (pages, stretches) = reads(&edge);
     assert!(
         pages <= 2 && stretches <= 2,

@@ -162,7 +162,7 @@ async fn a_refusal_after_an_attempt_with_an_unknown_outcome_is_not_final() {
 async fn a_final_refusal_stays_final_although_another_node_is_unreachable() {
     let edge = Edge::with_dead_follower().await;
     let mut client = Client::open(&edge, "ann").await;
-    // Each call starts at a different node.
+    // The node that a call tries first rotates, so repeat the send to include the dead one.
     for _ in 0..4 {
         edge.core.refuse_appends.lock().push(refusal(Code::RetryTooOld));
         let answer = client.send(1, 1, "a").await;

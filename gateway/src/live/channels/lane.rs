@@ -45,7 +45,7 @@ impl Lanes {
         }
     }
 
-    /// Requests a channel's feed after `position`, without the fences up to `fenced`. The reply arrives as a feed event.
+    /// Requests a channel's feed after `position`. The node need not resend the fences up to `fenced`. The reply arrives as a feed event.
     pub async fn follow(
         &self,
         node: NodeId,

@@ -11,7 +11,7 @@ use super::Channel;
 pub(crate) trait Receiver: fmt::Debug + Send + Sync {
     /// Schedules a delivery round of the channel on this session's worker. Called under the channel's lock.
     fn schedule_round(&self, channel: &Arc<Channel>);
-    /// Schedules a delivery from the channel to this session alone. Called under the channel's lock.
+    /// Schedules a delivery from the channel to this session alone. The caller may be holding the channel's lock.
     fn note(&self, channel: &Arc<Channel>);
     /// Whether the channel's lane is free. If not, the session queues the channel and takes its frames later.
     fn is_ready(&self, channel: &Arc<Channel>) -> bool;

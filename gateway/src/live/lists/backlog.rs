@@ -107,7 +107,7 @@ impl Backlog {
         for (name, (update, left)) in was_busy {
             due.insert(name, self.due(update, false, left, true));
         }
-        // Nothing has happened, but it is too early to announce the end of the busy period.
+        // Omit the idle channels that are still marked as busy: it is too early to announce the end of their busy period.
         due.into_values()
             .filter(|due| !(due.is_idle && due.busy))
             .collect()

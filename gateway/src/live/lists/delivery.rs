@@ -313,7 +313,7 @@ impl Lists {
         }
     }
 
-    /// Delivers a shard's update below cluster version 3, which covers neither private channels nor mentions other than of everyone.
+    /// Delivers an update in the form used below cluster version 3, which covers no private channels and only mentions of everyone.
     pub(super) fn deliver_base(&self, shard: ShardId, index: u64, news: GroupNews) {
         let changes_channels = news.all_ask || news.rows.iter().any(|row| row.from == Seq(0));
         let group = &news.group;

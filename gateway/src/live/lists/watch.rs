@@ -67,7 +67,8 @@ struct State {
 }
 
 impl State {
-    /// Takes the notification that is due. Queued frames go before `ListChanged`, so that none overwrites the `List` that it triggers.
+    /// Takes the notification that is due. Queued frames go before a `ListChanged`, so that they cannot overwrite the newer `List` that
+    /// the client then requests.
     fn take_due(&mut self, now: Instant) -> Notification {
         if self.news.is_empty()
             && let Some(notice) = self.notices.take(now)

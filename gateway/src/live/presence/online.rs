@@ -105,7 +105,8 @@ impl Online {
         self.users.lock().take()
     }
 
-    /// Forwards a session's read position to the user's other sessions: directly at this edge, and through the shard at others.
+    /// Forwards a session's read position to the user's sessions: directly at this edge and, while there is a lane, through the shard
+    /// at other edges.
     pub fn has_read(&self, device_read: DeviceRead, session: SessionId) {
         self.notify_read(&device_read, Some(session));
         if self.users.lock().has_lane() && self.reads.lock().push(device_read) {

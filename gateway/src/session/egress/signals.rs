@@ -33,7 +33,8 @@ struct Lane {
 }
 
 impl Lane {
-    /// Queues a signal, and returns how many were dropped: on overflow the oldest, preferably one of low priority.
+    /// Queues a signal, and returns how many were dropped: this one if the lane has stopped, and on overflow the oldest of low
+    /// priority, or else the oldest.
     fn push(&mut self, signal: &Arc<Signal>) -> u64 {
         if self.stopped {
             return 1;
