@@ -152,7 +152,7 @@ impl Cluster {
             .collect()
     }
 
-    /// The other core nodes of the map; before bootstrap, those of the configuration.
+    /// The other core nodes of the map; until there is a map, the other initial voters of this node's replicas.
     pub fn others(&self) -> BTreeSet<NodeId> {
         let nodes: BTreeSet<NodeId> = match self.metadata.current() {
             Some(state) => state.map.nodes.iter().map(|node| node.id).collect(),

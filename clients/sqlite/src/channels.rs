@@ -16,7 +16,7 @@ pub const ENTRIES_MAX: u32 = 10_000;
 /// The maximum number of loaded ranges per channel. Every write reads them all, and a hot channel adds two a second.
 const STRETCHES_MAX: usize = 256;
 
-/// The number of entries that one `fill` loads: the size of a page of history.
+/// The maximum number of entries that one `fill` loads: that of the largest page of history.
 const PAGE: u32 = 300;
 
 /// [`ENTRIES_MAX`] is enforced whenever an entry whose seq is a multiple of this is stored.

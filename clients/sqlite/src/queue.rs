@@ -84,7 +84,8 @@ impl Queue {
         }
     }
 
-    /// Writes the pending jobs and then `job` before returning. If that fails, the writer thread retries.
+    /// Writes the pending jobs and then `job` before returning. If that fails, the writer thread retries, unless a full queue has
+    /// dropped `job`.
     pub fn write_through(&self, job: Job) -> Result<(), StoreError> {
         // Makes room first: a full queue drops jobs.
         let flushed = self.with(|_| Ok(()));

@@ -79,8 +79,8 @@ pub async fn ask(
     }
 }
 
-/// Whether a user is on a list. `question` builds the query for the page after a user number. An unknown list gives `false`, so that
-/// the caller's change reports the error.
+/// Whether a user is on a list. `question` builds the query for the page after a user number. A fatal error, such as an unknown list,
+/// gives `false`, so that the change that the caller makes next reports it.
 pub async fn is_listed(
     api: &Api,
     caller: &Caller,

@@ -72,7 +72,7 @@ fn bearer_key(headers: &HeaderMap) -> Result<Key, ApiError> {
 /// cached keys lack the caller's key, which may have just been created; such reads run one at a time.
 async fn fetch_keys(api: &Api, app: &AppId, is_refresh: bool) -> Result<Vec<ApiKey>, ApiError> {
     let arrived = Instant::now();
-    // Single flight: concurrent requests with wrong keys share one quorum read.
+    // Single flight: the requests of an app that queue behind this lock share the next quorum read.
     let _refresh = match is_refresh {
         true => Some(api.keys.lock_refresh().await),
         false => None,

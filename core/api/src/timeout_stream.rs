@@ -23,7 +23,7 @@ const DRAIN_BUFFER_BYTES: usize = 4 * 1024;
 pub struct TimeoutStream<S> {
     stream: S,
     timeout: Duration,
-    /// The deadline; armed while `is_blocked` is set.
+    /// The write deadline while `is_blocked` is set; after shutdown, the end of the lingering close.
     deadline: Pin<Box<Sleep>>,
     is_blocked: bool,
     unread: UnreadInput,

@@ -38,7 +38,7 @@ pub async fn numbers(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<U
 }
 
 /// The existing users among `users`, with their numbers, in no particular order. Unlike [`numbers`], it registers no name. It uses the
-/// push engine's batched lookup, which takes one request per shard and needs cluster version 3.
+/// push engine's batched lookup, which takes one request per shard and [`PAGE_USERS_MAX`] users, and needs cluster version 3.
 pub async fn existing_users(
     api: &Api,
     app: &AppId,

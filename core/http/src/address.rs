@@ -32,7 +32,7 @@ pub fn is_loopback(url: &Url) -> bool {
     }
 }
 
-/// Whether an address is globally routable. An IPv4-mapped, NAT64 or 6to4 address is classified by the IPv4 address that it embeds.
+/// Whether an address is globally routable. An IPv4-mapped, NAT64, 6to4 or ISATAP address is classified by its embedded IPv4 address.
 pub(crate) fn is_global(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => is_global_v4(address),

@@ -27,14 +27,14 @@ pub const REQUEST_CHANNELS_MAX: usize = 100;
 /// The maximum number of messages of one channel in one reply. It exceeds [`SUBJECT_MESSAGES_MAX`], so that one reply usually suffices.
 pub const RANGE_MESSAGES_MAX: u32 = 128;
 
-/// The maximum number of pairs of a user and a channel in one page, as in the walks of a management shard. A round of more than 100
-/// channels has shorter pages.
+/// The maximum number of pairs of a user and a channel in one page. A round of more than 100 channels therefore has fewer users per page.
 pub const PAGE_POSITIONS_MAX: usize = 50_000;
 
 /// The maximum number of pairs of a user and a message that are decided before other rounds may run: a few milliseconds.
 pub const DECISIONS_PER_YIELD: usize = 100_000;
 
-/// The maximum number of badges that one page reads at a time. Each takes a request to every shard of the user.
+/// The maximum number of badges that one page reads at a time. Each takes a request to every management shard, and then reads of the
+/// user's read positions and unread counts.
 pub const BADGE_READS_MAX: usize = 8;
 
 /// The same for all pages of a node. Without it, badges delay the reads of many concurrent pages until all of them are stale.
@@ -52,7 +52,7 @@ pub const BODY_BYTES_MAX: usize = 1_280;
 /// The maximum number of pushes of a node that are in flight or not yet covered by stored progress. A crash repeats at most this many.
 pub const UNSAVED_PUSHES_MAX: usize = 2_000;
 
-/// The maximum number of pushes in one call of a provider.
+/// The maximum number of pushes in one call of a provider, unless one of its requests holds more.
 pub const BATCH_PUSHES_MAX: usize = 500;
 
 /// A batch waits until the budget has room for this many pushes, or for all that are left.
@@ -67,8 +67,8 @@ pub const RECHECK_ATTEMPTS_MAX: u8 = 3;
 /// The maximum number of targets and spans in one provider's re-checks, per worker: about 20 MB. Further re-checks are dropped.
 pub const RECHECKS_MAX: usize = 100_000;
 
-/// The maximum number of groups with rounds, per provider, kind and worker: about 50 MB. At this bound, windows end early and polls wait
-/// for a healthy provider, while a failed or paused one loses the rounds of further groups.
+/// The maximum number of groups with rounds, per provider, kind and worker: about 50 MB. Near this bound, windows end early and polls wait
+/// for a healthy provider (but see [`BACKLOG_WAIT_MS_MAX`]). At the bound, the rounds of further groups are dropped.
 pub const ROUNDS_MAX: usize = 100_000;
 
 /// A provider whose full queue lags by this much loses rounds too, so that it does not hold back the other providers and apps.
@@ -77,7 +77,7 @@ pub const BACKLOG_WAIT_MS_MAX: u64 = 5 * 60 * 1_000;
 /// The maximum number of concurrent turns per provider, kind and worker. Each holds one page.
 pub const TURNS_MAX: usize = 64;
 
-/// The maximum number of pages in one turn, after which a long round lets others run.
+/// The number of pages after which a turn ends, so that a long round lets others run. Gathering pages to fill requests can exceed it.
 pub const TURN_PAGES_MAX: usize = 20;
 
 /// The delay after a first failure. It doubles with each further one.
@@ -138,7 +138,7 @@ pub const WINDOW_READS_MAX: usize = 20;
 /// The maximum number of notifications that a worker remembers for withdrawal, per kind of round: about 15 MB. The oldest are forgotten.
 pub const SHOWN_MAX: usize = 20_000;
 
-/// The maximum number of repeats of a failed withdrawal. Their interval doubles from 4 s, so they span over two hours.
+/// The maximum number of repeats of a failed withdrawal. Their minimum interval doubles from 4 s, so they span over two hours.
 pub const WITHDRAWAL_RETRIES_MAX: u8 = 11;
 
 /// The time for which a notification can be withdrawn.
@@ -177,10 +177,11 @@ pub const REJECTIONS_MAX: u64 = 5;
 /// The least interval between log lines about a provider's rejections.
 pub const REJECTION_LOG_EVERY: Duration = Duration::from_secs(60);
 
-/// The maximum number of pushes in one call of a built-in service, unless one of its requests holds more.
+/// The maximum number of pushes in one call of a built-in service, unless one of its requests holds more or a single user has more.
 pub const SERVICE_PUSHES_MAX: usize = 200;
 
 /// The maximum number of pushes in one call of a provider with a rate limit that has accepted none for [`WARM_MS`], or has failed.
+/// The pushes of a single user can exceed it.
 pub const PROBE_PUSHES_MAX: usize = 100;
 
 /// See [`PROBE_PUSHES_MAX`].
@@ -213,7 +214,8 @@ pub const GATHER_PUSHES_MAX: usize = 10_000;
 /// A full request waits this long for room in the budget, unless another batch has held its room for as long.
 pub const FULL_REQUEST_WAIT: Duration = Duration::from_secs(1);
 
-/// The maximum number of tokens per provider that a service has called invalid while it accepted no other.
+/// The maximum number of remembered tokens, per provider, that a service has called invalid but that are not yet confirmed as such.
+/// At this bound, all of them are forgotten.
 pub const SUSPECTS_MAX: usize = 10_000;
 
 /// An older refusal of a token does not confirm a new one.

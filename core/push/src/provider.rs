@@ -28,7 +28,7 @@ pub trait Provider: fmt::Debug + Send + Sync + 'static {
         self.send(std::slice::from_ref(push))
     }
 
-    /// The maximum number of devices in one request; `None` if the engine need not consider that. It gathers pages to fill such requests.
+    /// The maximum number of devices in one request, which the engine gathers pages to fill; `None` if the engine need not consider it.
     fn request_size(&self) -> Option<usize> {
         None
     }

@@ -41,7 +41,7 @@ pub struct TestEdge {
     name: String,
     round_trip: Duration,
     admission: Mutex<Admission>,
-    /// The process incarnation. Links of an earlier one stay silent forever.
+    /// Incremented by a kill, or by a rebind after [`Net::forget_addresses`]. Links of an earlier incarnation stay silent forever.
     incarnation: watch::Sender<u64>,
     /// The end of a network stall, until which packets are delayed.
     held: Mutex<Option<Instant>>,

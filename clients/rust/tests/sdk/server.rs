@@ -23,7 +23,7 @@ use tokio::sync::watch;
 
 pub const TOKEN: &str = "good";
 const EPOCH: Epoch = Epoch(1);
-/// The number of entries in a page of history.
+/// The maximum number of entries in a page of history.
 pub const PAGE: usize = 10;
 
 #[derive(Default)]
@@ -651,7 +651,7 @@ impl Connection {
         .await;
     }
 
-    /// The seq that precedes the requested page. Near the start of the log, a `Before` page is still full and extends past its anchor.
+    /// The seq that precedes the requested page. Near the start of the log, a `Before` page starts at seq 1 and can extend past its anchor.
     fn prev(&self, history: &History) -> Seq {
         let head = self
             .world

@@ -84,7 +84,7 @@ async fn groups_are_listed_across_shards_and_deleted_idempotently() {
     assert_eq!(deleted["done"], true);
     let refused = world.send("ann", "late", "2").await;
     assert_error(&refused, StatusCode::NOT_FOUND, "group_unknown");
-    // A retry returns the original result, whereas a group that never existed is an error.
+    // A retry succeeds with the original version, whereas deleting a group that never existed is an error.
     let again = world.delete("/v1/groups/town").await;
     assert_eq!(
         json!([again["version"], again["done"], again["existed"]]),

@@ -28,7 +28,7 @@ const OPERATIONS: [(&str, &str); 16] = [
     ("set_retention", r#"{"max_entries": 1000}"#),
 ];
 
-/// The top-level variant names of cluster requests, without reads of the cluster map and of API keys.
+/// The kinds of cluster requests (the first word of their `Debug` output), without reads of the cluster map and of API keys.
 fn steps(requests: &[Request]) -> Vec<String> {
     let named = requests.iter().filter(|request| {
         !matches!(

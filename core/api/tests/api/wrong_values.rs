@@ -97,7 +97,7 @@ fn fields<'a>(document: &'a Value, schema: &'a Value) -> Vec<(Vec<String>, &'a V
     found
 }
 
-/// Whether a schema clearly admits a value. In doubt it returns `false`, as for objects and for strings that only prose restricts.
+/// Whether a schema clearly admits a value. When in doubt it returns `false`, as for objects and for strings that only prose restricts.
 fn admits(schema: &Value, value: &Value) -> bool {
     let within = |size: f64, min: &str, max: &str| {
         schema[min].as_f64().is_none_or(|min| min <= size)
