@@ -62,7 +62,7 @@ fn case(
     }
 }
 
-/// Each rule overrides all weaker ones, both by raising and by lowering their level.
+/// Each rule from `AppDefault` to `UserChannel` overrides all weaker ones, whether it raises or lowers their level.
 fn precedence() -> Vec<Case> {
     let mut cases = vec![case("nothing_set", &[], (SmallGroup, All, 0))];
     for chain in [

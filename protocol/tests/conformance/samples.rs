@@ -718,7 +718,7 @@ fn asked_alone() -> Vec<Sample> {
     ]
 }
 
-/// A modification, a recall and two changes of expansions, as they are delivered.
+/// A delivery of an edit, an extension change, a recall, and two messages that already have extensions.
 fn changed() -> Deliver {
     let of = |seq, kind: EntryKind| Entry {
         kind: kind.number(),

@@ -23,7 +23,7 @@ use crate::settings::Limits;
 /// Admission counters since the server started, and current gauges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HandshakeCounts {
-    /// Handshakes in progress.
+    /// Handshakes in progress. A port's counts also include TCP connections that have not sent their request yet.
     pub open: usize,
     /// The current connection limit.
     pub connections_max: usize,

@@ -69,7 +69,7 @@ pub trait Incoming: Send + fmt::Debug + 'static {
 #[derive(Debug)]
 pub struct Established {
     pub link: Arc<dyn Link>,
-    /// The DNS names in the peer's certificate. Empty except between nodes, or without a parsable certificate.
+    /// The DNS names in the peer's certificate. Set only between nodes, and empty if the certificate cannot be parsed.
     pub names: Vec<String>,
     /// The protocol negotiated by ALPN.
     pub protocol: Option<Vec<u8>>,

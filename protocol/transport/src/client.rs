@@ -22,7 +22,8 @@ use crate::tls::{self, TlsError};
 #[derive(Clone)]
 pub struct Trust {
     crypto: Arc<QuicClientConfig>,
-    /// For servers without a configured name. It has its own ticket cache, because resumption skips the name check.
+    /// For servers without a configured name. It has its own ticket cache, because resumption skips the name check. With the
+    /// system's CAs there is no fallback to `localhost`, so it is the same configuration as `crypto`.
     by_host: Arc<QuicClientConfig>,
 }
 

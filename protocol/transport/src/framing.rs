@@ -159,7 +159,7 @@ impl FrameWriter {
         self.half.set_priority(priority);
     }
 
-    /// Waits until the peer stops the stream (`Some(code)`) or has acknowledged all of a finished one (`None`).
+    /// Waits until the peer stops the stream (`Some(code)`) or a finished one is drained (`None`); see [`SendHalf::stopped`].
     pub fn stopped(&self) -> BoxFuture<'static, Result<Option<u32>, LinkClosed>> {
         self.half.stopped()
     }

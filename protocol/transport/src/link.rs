@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 /// Both halves of a bidirectional stream.
 pub type BiStream = (Box<dyn SendHalf>, Box<dyn RecvHalf>);
 
-/// A multiplexed connection to a peer. It stays open until it is closed or its last handle is dropped.
+/// A multiplexed connection to a peer. It closes when it and all its streams are dropped (a WebSocket link: as soon as it is dropped).
 pub trait Link: Send + Sync + fmt::Debug + 'static {
     /// Opens a bidirectional stream, waiting while the peer's stream limit is reached. The peer sees the
     /// stream only when its first bytes arrive.
@@ -87,7 +87,8 @@ pub trait SendHalf: Send + fmt::Debug + 'static {
     /// Streams with a higher priority are sent first; the default is 0.
     fn set_priority(&mut self, priority: i32);
 
-    /// Waits until the peer stops the stream (`Some(code)`) or has acknowledged all of a finished one (`None`).
+    /// Waits until the peer stops the stream (`Some(code)`) or has acknowledged all of a finished one (`None`). A WebSocket
+    /// has no acknowledgements, and returns `None` once its send queue is empty.
     fn stopped(&self) -> BoxFuture<'static, Result<Option<u32>, LinkClosed>>;
 }
 

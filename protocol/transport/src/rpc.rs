@@ -91,7 +91,8 @@ impl Shared {
 }
 
 impl RpcClient {
-    /// Spawns the lane's reader and writer tasks, which end with the lane or the last clone. Must be called inside a tokio runtime.
+    /// Spawns the lane's reader and writer tasks, which end at the latest when the last clone is dropped. Must be called inside a
+    /// tokio runtime.
     pub fn new(writer: LaneWriter, reader: LaneReader) -> Self {
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
         let shared = Arc::new(Shared {

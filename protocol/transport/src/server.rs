@@ -382,7 +382,7 @@ impl ServerEndpoint {
         self.gate.tcp_budget.add_to(self.gate.admission.counts())
     }
 
-    /// The port's counts of datagrams that arrived at the wrong worker and had to be forwarded to their connection's worker.
+    /// The port's counts of datagrams that arrived at the wrong worker: those forwarded to their connection's worker, and those dropped.
     pub fn handed(&self) -> HandedCounts {
         self.router.as_ref().map(Router::counts).unwrap_or_default()
     }
@@ -436,7 +436,7 @@ pub enum HandshakeError {
     /// The connection ended during the handshake.
     #[error("the handshake failed: {0}")]
     Closed(#[from] LinkClosed),
-    /// The client's WebTransport or WebSocket request is invalid.
+    /// The client's WebTransport or WebSocket request is invalid, or an IO or TLS error interrupted a WebSocket handshake.
     #[error("invalid session request from the client: {0}")]
     Http(String),
     /// The web origin is not allowed.

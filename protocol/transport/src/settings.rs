@@ -16,7 +16,7 @@ use crate::cluster::MinWindowCubicFactory;
 #[cfg(feature = "server")]
 use crate::congestion::ValidatedCubicFactory;
 
-/// Bidirectional streams that a client may open: the control stream, and spares for future use. quinn
+/// Bidirectional streams that a client may open: the control stream, WebTransport's `CONNECT` stream, and spares. quinn
 /// preallocates each one, so they add to the memory of idle connections.
 pub const SERVER_BIDI_STREAMS: u32 = 4;
 /// Unidirectional streams that a client may open. `throng/1` uses none, but browsers abort unless the three of HTTP/3
@@ -77,7 +77,7 @@ pub const CLIENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub const CLUSTER_FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Lanes a node may open on one connection: a handful of kinds, and edges' feeds.
 pub const CLUSTER_LANES_MAX: u32 = 256;
-/// The receive window per lane: the largest frame, so that flow control never adds a round trip to one.
+/// The receive window per lane: as large as the largest frame, so that flow control rarely delays one.
 pub const CLUSTER_STREAM_WINDOW: u32 = 8 * 1024 * 1024;
 /// The receive and send windows per connection: several stalled lanes do not block the others.
 pub const CLUSTER_WINDOW: u32 = 64 * 1024 * 1024;
@@ -102,7 +102,7 @@ pub struct Limits {
     /// With this many open handshakes, clients must validate their address by a Retry (one more round
     /// trip), so that a spoofed flood starts no further ones.
     pub retry_above: usize,
-    /// Handshakes per second from unvalidated addresses, above which a Retry is required. The default is half of a core's capacity.
+    /// Handshakes per second from unvalidated addresses, above which a Retry is required. The default uses half of one CPU core.
     pub unproven_per_second: u32,
     /// Open handshakes above which further ones are refused.
     pub handshakes_max: usize,

@@ -210,7 +210,7 @@ impl TcpHandshake {
 
     /// Performs the TLS handshake.
     pub async fn finish(self) -> io::Result<TcpLink> {
-        // Requests and responses are one segment each, which Nagle's algorithm would only delay.
+        // Nagle's algorithm would only delay requests and responses, most of which fit into one segment.
         self.stream.set_nodelay(true)?;
         self.tls.accept(self.stream).await
     }

@@ -35,7 +35,7 @@ pub enum ClusterConnectError {
         expected: String,
         reason: String,
     },
-    /// One side's certificate is missing, expired, or not signed by the other's CA.
+    /// One side's certificate is missing, expired or not signed by the other's CA, or the peer rejects the node name in ours.
     #[error("{addr}: {reason}; both nodes need valid certificates from the same CA")]
     Untrusted { addr: SocketAddr, reason: String },
     /// The two sides have different cluster names.

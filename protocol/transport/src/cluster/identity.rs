@@ -18,7 +18,7 @@ pub fn node_name(peer: PeerId, cluster: &str) -> String {
     }
 }
 
-/// Checks that a cluster name is one DNS label: lower-case letters, digits and inner hyphens.
+/// Checks that a cluster name is one DNS label of 1 to 40 lower-case letters, digits and inner hyphens.
 pub fn check_cluster_name(cluster: &str) -> Result<(), String> {
     let shaped = cluster
         .bytes()
