@@ -17,7 +17,7 @@ use crate::tell;
 const DEFAULT_FILTER: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
                      openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
-/// The prefixes of all log targets. Any other bare word in `RUST_LOG` must be a level.
+/// The prefixes by which a bare word in `RUST_LOG` is recognized as a log target. Any other bare word must be a level.
 const TARGET_PREFIXES: [&str; 6] = ["throng", "openraft", "quinn", "rustls", "hyper", "tokio"];
 
 /// The variable that selects the format, by which `throng up` also passes it to its nodes.

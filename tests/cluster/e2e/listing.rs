@@ -29,7 +29,7 @@ async fn changes_on_one_device_reach_the_other(cluster: &Cluster) {
     laptop.changed().await;
     assert_eq!(laptop.list.rows().count(), 0);
 
-    // The other device joins a group, which then gets a channel.
+    // The phone joins a group, which then gets a channel.
     let hall @ Room { group, channel } = &Room::hall("town");
     bob.create_group(group).await.expect("created");
     phone.join(group).await.expect("joined");
@@ -153,7 +153,7 @@ async fn random_step(clients: &[Client], hall: &Room, random: &mut StdRng, sent:
         }),
     };
     match (change, old) {
-        // The change is refused for another user's message or a recalled one, which is fine.
+        // The change may be refused, for example if the message was recalled, which is fine.
         (Some(change), Some(target)) => drop(client.change(&hall.group, &hall.channel, target, change).await),
         _ => sent.push(hall.send(client, draft).await),
     }

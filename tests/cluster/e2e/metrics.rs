@@ -77,7 +77,7 @@ const PUSH_GAUGES: &[&str] = &[
 /// The gauges of a core node that delivers a webhook.
 const WEBHOOK_GAUGES: &[&str] = &["throng_core_webhook_failures", "throng_core_webhook_lag_seconds"];
 
-/// Counters and histograms that docs/operate/monitoring.md names, and on which alerts may depend.
+/// Counters and histograms that the pages in docs/operate/ name, and on which alerts may depend.
 const DOCUMENTED: &[&str] = &[
     "throng_core_log_holds_exceeded",
     "throng_core_peer_received_bytes",
@@ -256,7 +256,8 @@ pub fn check_webhooks(system: &[Process]) {
     }
 }
 
-/// Fails if a metric breaks a rule, or if one that is listed here or used in deploy/ is missing.
+/// Fails if a metric breaks a rule, or if one in [`GAUGES`], [`DOCUMENTED`] or deploy/ is missing. The metrics that need push, a
+/// webhook or rate limits are not required here.
 pub fn check_all(system: &[Process]) {
     let (mut seen, mut samples) = (BTreeSet::new(), BTreeSet::new());
     for process in system {

@@ -105,7 +105,7 @@ const FILLED_IN: &[(&str, &str)] = &[
     ),
 ];
 
-/// Examples that are skipped here: the page, a text that identifies the block, and where it runs instead.
+/// Examples that are skipped here: the page, a text that identifies the block, and where it runs instead, if anywhere.
 const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "docs/operate/nodes.md",

@@ -16,7 +16,7 @@ use crate::{START, up_for_failover};
 /// The timeout for an outage or a recovery to be reported. The goal is 3 s, but a busy machine is slower; only a hang exceeds this.
 const PROMPTLY: Duration = Duration::from_secs(30);
 
-/// The number of shards in a new cluster.
+/// The number of shards in the clusters that these tests start.
 const SHARDS: usize = 10;
 
 fn status(dir: &Path) -> (Option<i32>, String, Value) {
@@ -63,7 +63,7 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
         "{printed}"
     );
     assert_eq!(core.get("/healthz"), Some((200, "ok\n".to_owned())));
-    // It reports the shards as leaderless one by one, as each one's timeout expires.
+    // The core node reports the shards as leaderless one by one, as each one's timeout expires.
     core.await_readyz_text("none of the 10 shards has a leader", PROMPTLY);
     let began = Instant::now();
     let (code, text, json) = status(dir.path());

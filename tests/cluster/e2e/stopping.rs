@@ -34,8 +34,8 @@ fn a_whole_cluster_stops_without_retrying_handovers() {
         assert!(status.success(), "{status}");
         for node in ["core-1", "core-2", "core-3"] {
             let (_, led, offers) = handed_over(dir.path(), node).expect("a line");
-            // A node offers each shard that it leads once to each other node, including shards from a node that stopped just before.
-            // The offers determine the shutdown time: each unanswered round of them takes a second.
+            // A node should offer each shard at most once to each other node, including shards taken over from a node that has just
+            // stopped. The offers determine the shutdown time: the node waits at least 250 ms for each one that goes unanswered.
             assert!(
                 offers <= 2 * 15,
                 "{node} led {led} shards and made {offers} offers"

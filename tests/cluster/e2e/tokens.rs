@@ -50,7 +50,7 @@ const EXAMPLES: &[Example] = &[
     },
 ];
 
-/// The oldest Node that the page supports; earlier ones lack `base64url`.
+/// The oldest Node that the page supports; some earlier versions lack `base64url`.
 const NODE: u32 = 16;
 
 /// The major number of a version such as `v20.1.0`.

@@ -14,7 +14,8 @@ use crate::load::GROUP;
 use crate::logs::ReplicaWrites;
 use crate::process::Binary;
 
-/// The maximum number of violations that are described. Lost and duplicated writes beyond that are still counted.
+/// The maximum number of violations that an audit describes, not counting those from the ledger. Further lost and duplicated
+/// writes are still counted.
 const NAMED_MAX: usize = 20;
 
 /// The result of an audit.

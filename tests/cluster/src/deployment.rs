@@ -145,7 +145,7 @@ impl Deployment {
 }
 
 impl App {
-    /// Retries an idempotent `throng ctl` command until it succeeds: shard changes are refused during an election.
+    /// Retries an idempotent `throng ctl` command for up to [`PATIENCE`], because shard changes are refused during an election.
     pub async fn operate(&self, args: &[&str]) -> Result<()> {
         eventually(async || self.ctl.run(args).await.map(drop)).await
     }

@@ -64,7 +64,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Whether all kills were done without a violation, and the failover time is within [`P99_MS_MAX`].
+    /// Whether all kills were done without a violation, and the 99th percentile of the failover time is within [`P99_MS_MAX`].
     pub fn holds(&self, requested: usize) -> bool {
         self.kills == requested
             && self.acked > 0

@@ -24,7 +24,7 @@ pub const GROUP: &str = "crash";
 /// The app that `throng ctl adopt` and `throng up` register by default.
 pub const APP: &str = "demo";
 
-/// The minimum interval between a user's messages to a channel. It makes the results depend on the faults and not on the
+/// The default interval between a user's messages to a channel. This pacing makes the results depend on the faults and not on the
 /// machine's speed, and keeps the logs small enough to compare after every round.
 const PACE: Duration = Duration::from_millis(20);
 

@@ -25,7 +25,7 @@ pub const OWNER_FILE: &str = "belongs-to.json";
 /// The configuration file that `up` writes into the data directory.
 const CONFIGURATION: &str = "config.toml";
 
-/// The entries that throng creates in a data directory, for its `.gitignore`.
+/// The entries that a data directory's `.gitignore` lists if the directory has other entries too.
 const OURS: &[&str] = &[STORE_FOLDER, ASIDE, OWNER_FILE, "belongs-to.tmp", CONFIGURATION];
 
 /// The owner of a data directory.

@@ -45,9 +45,9 @@ const WITHOUT_WAL: &str = "put the files `journal-*` back; if they are lost, sto
 /// The store size in bytes above which the check takes seconds, and is therefore logged.
 const LARGE: u64 = 1_000_000_000;
 
-/// Verifies the store before the node starts, and moves a corrupt one aside once the peers have a majority without this node.
-/// Returns the damage if the node must start with it and be repaired later: only records are corrupt and the node is needed for a
-/// quorum, or the peers run an older release. Waits until `until` for another process to release the store.
+/// Verifies the store before the node starts, unless `storage.check` is off, and moves a corrupt one aside once the peers have a
+/// majority without this node. Returns the damage if the node must start with it and be repaired later: only records are corrupt and
+/// the node is needed for a quorum, or the peers run an older release. Waits until `until` for another process to release the store.
 pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<Option<String>, Failure> {
     if !file.settings.storage.check {
         return Ok(None);

@@ -202,7 +202,8 @@ fn check(page: &Page, example: &Example, printed: &str) {
     );
 }
 
-/// Installs the `throng` wrapper and a stub for each program in [`LEFT_OUT`]. A stub skips the listed commands, and fails on unknown ones.
+/// Installs the `throng` wrapper and a stub for each program in [`LEFT_OUT`]. A stub skips the listed commands, and fails on all others
+/// except `cargo run -- …` ([`CARGO`]).
 fn install_stubs(here: &Path, commands: &Path) {
     let mut written = BTreeMap::from([("throng", THRONG.to_owned())]);
     let names = LEFT_OUT
@@ -232,7 +233,7 @@ fn install_stubs(here: &Path, commands: &Path) {
     }
 }
 
-/// Symlinks the repository's top-level entries into `here`, except for build output, `.git`, cluster data and those with a stub.
+/// Symlinks the repository's top-level entries into `here`, except for build output, `.git`, cluster data and directories with a stub.
 fn link_repository(root: &Path, here: &Path) {
     for entry in fs::read_dir(root).expect("readable") {
         let name = entry.expect("readable").file_name();

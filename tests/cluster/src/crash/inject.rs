@@ -43,7 +43,7 @@ const UNREADY_FOR: Duration = Duration::from_secs(4);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Acks per channel that a node must miss to need a snapshot.
+/// The number of acks per channel that a node misses so that it needs a snapshot to catch up.
 const MISSED: usize = 60;
 
 /// Counts of the injected faults.

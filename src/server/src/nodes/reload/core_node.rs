@@ -73,7 +73,7 @@ impl RunningCore<'_> {
         };
         let (owned, checked) = (file.clone(), !self.args.supervised);
         let files = run_blocking(move || {
-            // Refuse a CA that the data directory's owner record rejects, because the node could not restart with it.
+            // Refuse a CA that the owner record rejects, because the node could not restart with it. Under `up`, a start skips this check.
             if checked {
                 Owner::of(&file).check(&file.folder())?;
             }

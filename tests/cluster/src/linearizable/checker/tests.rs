@@ -284,7 +284,7 @@ fn a_round_without_the_required_faults_fails() {
     assert!(is_faultless(|recording| recording.kills[0].led.clear()));
     // The term did not change, so no election took place.
     assert!(is_faultless(|recording| recording.kills[0].led[0].term_after = 3));
-    // The kill falls between two operations; then a response arrives before the process has exited.
+    // Two kills that hit no operation: one falls between operations, and in the other the response arrives before the process exits.
     assert!(is_faultless(|recording| {
         (recording.kills[0].at_us, recording.kills[0].gone_us) = (7_420, 7_480);
     }));
