@@ -21,7 +21,7 @@ use crate::recorder::Recorder;
 use crate::run::Run;
 use crate::{levels, scan, setup, stale, world};
 
-/// The width of a window, which is also the network's minimum delay.
+/// The duration of one scheduling step ("window"), which is also the network's minimum delay.
 pub(crate) const WINDOW: Us = 5_000;
 /// The time limit for starting the cluster and creating the groups. No faults are injected meanwhile.
 const SETUP_MAX: Us = 20_000_000;
@@ -44,7 +44,7 @@ pub struct Simulation {
     pub now: Us,
     pub net: Network,
     pub(crate) recorder: Recorder,
-    /// The core nodes. A parameter named `place` is an index into this vector, `edges` or `devices`.
+    /// The core nodes. A parameter named `place` is an index into this vector, `edges` or `devices`, except in [`Self::place_of`].
     pub cores: Vec<Core>,
     pub edges: Vec<Edge>,
     pub devices: Vec<Device>,
@@ -67,7 +67,7 @@ pub struct Simulation {
 #[derive(Debug)]
 pub struct Outcome {
     pub run: Run,
-    /// A failure of the run itself: it did not start or converge, a disk is unreadable, or it was not deterministic.
+    /// A failure of the run itself: it did not start or converge, a disk is unreadable, or a host started a thread and broke determinism.
     pub broken: Option<String>,
     /// Its duration in simulated time.
     pub lasted: Us,

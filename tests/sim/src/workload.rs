@@ -6,8 +6,8 @@
 //!
 //! During the faults, clients send in bursts and provoke races: keys reused from the other device, retries at the other edge after a
 //! timeout, kicks, mutes and archiving while sends are in flight, subscriptions from any position, pages in both directions, dropped
-//! connections, pauses and restarts. Then the run settles: every client rejoins, subscribes to all channels, completes its pending
-//! operations, and sends a final message to each channel.
+//! connections, pauses and restarts. Then the run settles: every client rejoins, completes its pending operations, subscribes to each
+//! permanent channel, and sends a final message to it.
 
 mod known;
 mod places;

@@ -145,7 +145,7 @@ fn unnumbered(spec: &str) -> Vec<Finding> {
         } else if starts_block {
             in_clause = false;
         }
-        // The paragraph that defines the keywords is exempt.
+        // The lines that define the keywords are exempt.
         let explains = line.contains("RFC 2119") || line.contains("is a MUST");
         if !in_clause && !explains && !lines_with(line, "MUST").is_empty() {
             found.push(format!(
@@ -199,7 +199,7 @@ fn id_length(bytes: &[u8]) -> Option<usize> {
     (digits > 0 && !bytes.get(end).is_some_and(|byte| is_word(*byte))).then_some(end)
 }
 
-/// Why `name` (`path::function`) is not a test; `None` if it is one.
+/// Why `name` (`path::function`) is not a test; `None` if it is one. In Python, any function counts as a test.
 fn missing_test(tree: &Tree, name: &str) -> Option<String> {
     let Some((path, function)) = name.split_once("::") else {
         return Some("which is not `path::function`".to_owned());

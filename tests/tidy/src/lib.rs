@@ -1,8 +1,8 @@
 //! Lints for the source tree that the compiler cannot enforce, one per module.
 //!
 //! A lint is a pure function from the files of the tree to findings. `tests/tree.rs` runs every lint on the checkout, and each
-//! module's unit tests show that a violation is caught. Nothing here formats, fixes or builds anything, except
-//! `tests/generated.rs`, which runs the FlatBuffers compiler.
+//! module's unit tests show that a violation is caught. No lint formats, fixes or builds anything. `tests/generated.rs` builds
+//! and runs the FlatBuffers compiler, and `tests/tree.rs` rewrites the SDK feature table if `THRONG_WRITE_FEATURES` is set.
 pub mod clauses;
 pub mod dependencies;
 pub mod domain_types;

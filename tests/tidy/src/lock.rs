@@ -1,4 +1,4 @@
-//! Cargo.lock has only packages from the default registry, and none that deny.toml bans.
+//! The third-party packages in Cargo.lock come only from the default registry, and none is banned by deny.toml.
 //! `cargo deny` checks the same, but this lint needs no extra tool.
 use anyhow::Context as _;
 

@@ -1,7 +1,7 @@
 //! Checks that protocol/SPEC.md is self-contained and readable, since implementers have no other source.
 //!
-//! Clauses are short, tables are intact, links stay within the published files, every field of the schema is explained,
-//! every error code names a clause that returns it, and log order is described only by "before" and "after".
+//! Clauses are short, tables are intact, relative links stay within the published files, every field of the schema is explained,
+//! every error code that clients can get names a clause that returns it, and the ambiguous word "behind" is not used.
 use std::collections::BTreeSet;
 
 use anyhow::Context as _;
@@ -165,7 +165,7 @@ fn types(spec: &str) -> Vec<Finding> {
         .collect()
 }
 
-/// Error codes whose row names no existing clause.
+/// Error codes whose row neither names an existing clause nor says [`SERVER_API_ONLY`].
 fn codes(spec: &str) -> Vec<Finding> {
     let given = |cell: &str| {
         let mut ids = cell.split([',', ' ']);

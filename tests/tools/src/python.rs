@@ -7,11 +7,11 @@ use std::process::Command;
 use crate::{left_out, present};
 
 /// The interpreter of a virtual environment in `place` with the packages in `requirements`. The environment is created on first use, and
-/// again if the requirements change. Returns `None` if Python or the packages are unavailable.
+/// again if the requirements change. Returns `None` if Python is absent or the environment cannot be installed.
 ///
 /// # Panics
 ///
-/// If `requirements` is missing or `place` is not writable, and under CI if Python or the packages are unavailable.
+/// If `requirements` cannot be read, and under CI if Python is absent or the environment cannot be installed.
 #[must_use]
 pub fn python(place: &Path, requirements: &Path) -> Option<PathBuf> {
     let python = place.join("bin/python3");

@@ -32,7 +32,7 @@ use crate::collect::CollectTree as _;
 /// The first idempotency key of changes and added quotes: above those of the trace's messages, which are line numbers.
 const FIRST_ID: u64 = 1 << 40;
 
-/// A change targets one of this many preceding trace lines, so that about half of the changes share their target with another.
+/// A change targets the message just sent, or one at most this many trace lines before it, so that changes often share their target.
 const BACK: usize = 400;
 
 /// One message in this many mentions @all, and equally many mention a role.
@@ -94,7 +94,7 @@ pub struct ChangeReport {
     pub deleted: u64,
     /// Acked changes of key-value extensions.
     pub expanded: u64,
-    /// Messages compared with the model, summed over all observers.
+    /// Messages compared with the model, summed over all observers. For an external observer, only the delivered bodies are compared.
     pub messages_checked: u64,
     /// Messages whose body differs from the model.
     pub bodies_wrong: u64,
@@ -626,8 +626,8 @@ fn unjustified_refusals(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Ve
     wrong.count() as u64
 }
 
-/// Draws the change that follows a trace index, and whether the target's sender makes it. Otherwise the group's owner does, who has all
-/// permissions.
+/// Draws the change that follows a trace index, and whether the target's sender should make it. Otherwise, or if `--kicks` targets that
+/// sender, the group's owner makes it.
 fn mutation(random: &mut StdRng, index: usize) -> (Mutation, bool) {
     let by_sender = random.random_bool(0.7);
     match random.random_range(0..10) {

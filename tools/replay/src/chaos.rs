@@ -146,7 +146,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Schedules the faults between 5 % and 95 % of the trace. Fails if there are more faults than messages.
+    /// Schedules the faults between 5 % and 95 % of the trace, or earlier in a short one. Fails if there are more faults than messages.
     pub fn new(specs: &[FaultSpec], messages: usize, seed: u64) -> Result<Self, Error> {
         let count: u64 = specs.iter().map(|spec| spec.count).sum();
         let count = usize::try_from(count).unwrap_or(usize::MAX);
@@ -273,7 +273,7 @@ async fn inject_under_load(
         if !inflight.is_empty() && inject(context, kind, turn, random).await? {
             return Ok(Some(inflight));
         }
-        // The chosen client was reconnecting, or nothing was in flight: release more messages.
+        // Nothing was in flight, or the fault found no target (a client was reconnecting, say): release more messages.
         let answered = *context.answered().borrow();
         if answered == context.trace.lines.len() {
             break;
@@ -390,7 +390,7 @@ fn kill(nodes: &[&Node]) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// Waits until every node's `/readyz` returns 200.
+/// Waits until `/readyz` returns 200 at every node that serves it. Fails after `--patience`.
 async fn wait_until_ready(context: &Context) -> Result<(), Error> {
     let deadline = Instant::now() + context.patience;
     loop {

@@ -61,7 +61,7 @@ pub struct Context {
     pub topics: Option<Topics>,
     /// The kicks from those groups.
     pub topic_kicks: TopicKicks,
-    /// The timeout of each wait: `--patience`.
+    /// `--patience`: the timeout for a send, for subscribing, for catching up at the end, and for similar waits.
     pub patience: Duration,
 
     /// Holds the senders back at the next fault.
@@ -72,7 +72,7 @@ pub struct Context {
     pub senders: BTreeMap<String, Client>,
     /// The members who are kicked, by user.
     pub members: BTreeMap<String, Arc<Member>>,
-    /// The group's creator, who has all permissions.
+    /// The client of the user who creates the group, and so has all permissions, unless the group already exists.
     pub owner: Client,
     /// The workload of `--changes`.
     pub changes: Changes,
@@ -107,7 +107,7 @@ pub struct Context {
     inflight: Mutex<BTreeSet<usize>>,
     started: watch::Sender<usize>,
     answered: watch::Sender<usize>,
-    /// The final head of every channel, once all sends are answered.
+    /// The final head of each of the trace's channels, once all sends are answered.
     finish: watch::Sender<Option<Arc<BTreeMap<ChannelId, u64>>>>,
 }
 
@@ -260,7 +260,7 @@ impl Context {
         inflight.iter().filter(of).copied().collect()
     }
 
-    /// The highest acked `seq` of every channel.
+    /// The highest acked `seq` in each of the trace's channels.
     pub fn heads(&self) -> BTreeMap<ChannelId, u64> {
         let mut heads = self.changes.heads();
         for (index, line) in self.trace.lines.iter().enumerate() {

@@ -32,7 +32,7 @@ use crate::collect::CollectTree as _;
 /// How long a program may take to exit after its stdin is closed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a frozen program is stopped: longer than an edge's idle timeout.
+/// How long a frozen program is stopped: as long as an edge's idle timeout.
 const FREEZE: Duration = Duration::from_secs(60);
 
 /// The capacity of a program's fault queue. Faults are applied at once, so it does not fill.
@@ -81,7 +81,7 @@ pub fn all(asked: &[ExternalSpec]) -> Vec<ExternalObserver> {
     commands.enumerate().map(program).collect()
 }
 
-/// A line of a program's output, with the same fields as in the files of `--record`.
+/// A line of a program's output. Its fields are a subset of those in the files of `--record`.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum OutputLine {

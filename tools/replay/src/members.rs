@@ -39,7 +39,7 @@ enum Admission {
     In,
     /// Being kicked. Sends are still attempted, to test that they are refused.
     Out,
-    /// Rejoining. Sends are held back, so that any message stored from now on follows the rejoin.
+    /// Rejoining. New sends are held back, so that none is concurrent with the request to rejoin.
     Returning,
 }
 
@@ -54,7 +54,7 @@ struct Sending {
 #[derive(Debug)]
 pub struct Member {
     pub user: String,
-    /// The sessions, on different edges if there is more than one.
+    /// Its devices' sessions, which use different edges unless the cluster has only one.
     pub devices: [Client; DEVICES],
     sending: watch::Sender<Sending>,
     /// The number of the current membership ("stay"), from 1. Each rejoin increments it.
@@ -106,7 +106,7 @@ impl Member {
         let _ = self.stay.subscribe().wait_for(|current| *current >= stay).await;
     }
 
-    /// The device that sends the message with this `n`; the two alternate.
+    /// The device that sends the message with this `n`: the first if `n` is even, and otherwise the second.
     pub fn device(&self, n: u64) -> &Client {
         &self.devices[usize::from(n % 2 == 1)]
     }

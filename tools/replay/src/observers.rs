@@ -24,7 +24,7 @@ use super::trace::Line;
 use crate::Error;
 use crate::collect::CollectTree as _;
 
-/// Quoted messages are fetched in batches, once this many are pending.
+/// Quoted messages are fetched in batches: after this many deliveries with a quote, and at the end.
 const READ_QUOTED_AT: usize = 50;
 
 /// An observer's connection pattern. The numbers are counts of answered messages.

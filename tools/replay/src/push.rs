@@ -31,7 +31,7 @@ const PROVIDER: &str = "relay";
 /// The window of wide and ordinary rounds. It exceeds the workers' poll interval of 1 s, or ignoring it would go unnoticed.
 const WINDOW: Duration = Duration::from_secs(3);
 
-/// The maximum number of pushes that may be repeated because of one crash of a node.
+/// The number of repeated pushes that is tolerated per fault that may have interrupted the push worker, such as a node's crash.
 const REPEATS_PER_KILL_MAX: u64 = 2_000;
 
 /// A run proves little unless it sends more pushes than this, or than a twentieth of its messages.

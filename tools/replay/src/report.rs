@@ -44,7 +44,7 @@ pub struct Report {
     /// Channels that had not caught up at the timeout, summed over the clients. For an observer with none, its outdated copies of
     /// quoted messages count instead.
     pub holes: u64,
-    /// The number of times that clients reconnected and resumed.
+    /// The number of times that senders and observers reconnected and resumed, including restarts of external observers.
     pub resumes: u64,
     /// The results of the requested faults, by kind.
     pub chaos: BTreeMap<String, Chaos>,

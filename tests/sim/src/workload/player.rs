@@ -520,7 +520,7 @@ impl Player {
         }
     }
 
-    /// Schedules a retry. After an unknown outcome, half of the retries first drop the connection to change edges.
+    /// Schedules a retry. After an unknown outcome, half of the retries first drop the connection, so that they can reach the other edge.
     fn retry(&mut self, at_us: u64, ask: Ask, answer: &Answer) {
         let due_us = at_us + self.rng.random_range(RETRY_US);
         if matches!(answer, Answer::Refused { unknown: true, .. }) && self.rng.random_bool(0.5) {

@@ -1,4 +1,4 @@
-//! The end of a run: each client rejoins, completes its pending operations, and sends a final message to each channel.
+//! The end of a run: each client rejoins, completes its pending operations, and sends a final message to each permanent channel.
 
 use super::known::Known;
 use super::player::Player;
@@ -53,7 +53,7 @@ impl Player {
             .any(|following| following.channel == channel)
     }
 
-    /// Checks that the client has no pending work, and has received all acked entries.
+    /// Checks that the client has no pending work, and has received the permanent channels up to their highest acked seq.
     pub(super) fn settled(&self, known: &Known) -> Result<(), String> {
         let client = self.client;
         if let Some((op, ask)) = self.in_flight.first_key_value() {

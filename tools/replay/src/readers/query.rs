@@ -112,8 +112,8 @@ pub struct Total {
     pub unread: Option<(u64, u64)>,
 }
 
-/// Syncs the list, queries the channels, the group's total and the channels again, and syncs the list again. The total must lie between the
-/// sums of the two channel queries.
+/// Syncs the list, queries the channels, the group's total and the channels again, and syncs the list again. The two channel queries
+/// bound the heads at which the total was computed.
 pub async fn poll_counts(
     context: &Context,
     client: &Client,

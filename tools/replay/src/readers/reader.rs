@@ -20,7 +20,7 @@ use crate::context::Context;
 /// Devices per reader. They share one read position per channel.
 const DEVICES: usize = 2;
 
-/// Turns per reader and trace. Each queries all channels, which gives about ten thousand counts even if devices are offline half the time.
+/// The maximum number of turns of a reader in one replay. In each turn, its online devices query the counts of all channels.
 const TURNS: usize = 150;
 
 /// Offline periods per device.
@@ -32,7 +32,7 @@ const READ_AT_ONCE: usize = 4;
 /// One in this many of a turn's channels is marked as unread again.
 const BACK_ONE_IN: u32 = 6;
 
-/// A reader leaves one in this many channels unread for the whole run.
+/// A reader skips one in this many channels when it moves read positions, so that their unread counts keep growing.
 const NEVER_READ_ONE_IN: usize = 5;
 
 /// The poll interval while waiting for a retention pass to remove messages.

@@ -37,7 +37,7 @@ const SHORT_KEPT: u64 = SHORT_BYTES / SHORT_BODY as u64;
 /// The number of messages that it gets at the start. They exceed its limit, so that retention soon removes some.
 const SHORT_FIRST: usize = 24;
 
-/// The owner's messages per trace: enough for a few between two turns of a reader.
+/// The maximum number of messages that the owner sends along with the trace: enough for a few between two turns of a reader.
 const OWNER_MESSAGES: usize = 1_000;
 
 /// One in this many messages of the trace is flagged as uncounted.

@@ -85,7 +85,7 @@ impl Tally {
         }
     }
 
-    /// The first case that no check has covered.
+    /// The name of a case that no check has covered: the first in alphabetical order.
     pub fn unmet(&self) -> Option<&'static str> {
         let mut cases = self.0.iter();
         cases.find_map(|(name, checks)| (*checks == 0).then_some(*name))

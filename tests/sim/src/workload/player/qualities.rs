@@ -21,7 +21,7 @@ const HIDES: [Channel; 2] = [Channel(0), FOR_SOME];
 /// as read, so only new entries change its row.
 const LISTED: [Channel; 4] = [Channel(0), FOR_SOME, PRIVATE, Channel(1)];
 
-/// The highest position of a mark as unread. It is low, so that nearly all reported read positions lie after it.
+/// The highest position to which marking as unread resets the read position. It is low, so that nearly all reported ones lie after it.
 const AGAIN_MAX: Seq = Seq(4);
 
 /// The read positions that each device reports in its final queries, in this order.
@@ -138,7 +138,7 @@ impl Player {
         let live = |channel: &Channel| {
             let head = known.head(*channel);
             let read = match *channel {
-                // A mark as unread may have pinned the read position in this channel, so do not wait for one.
+                // Marking as unread may have pinned the read position in this channel, so do not wait for that position to advance.
                 FOR_SOME => Seq(0),
                 _ => READS[0].min(head),
             };
