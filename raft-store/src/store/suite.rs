@@ -167,7 +167,7 @@ fn scans_are_ordered_bounded_and_half_open(stage: &mut impl Stage) {
     // The record that reaches the byte limit is included.
     assert_eq!(scan("a", "z", of_bytes(3)), ["a=1", "b=2"]);
     assert_eq!(back("a", "z", of_bytes(3)), ["d=4", "c=3"]);
-    // A scan of a non-empty range returns at least one record.
+    // Even with a byte limit of 0, the first record is returned.
     assert_eq!(scan("a", "z", of_bytes(0)), ["a=1"]);
     assert_eq!(back("a", "z", of_bytes(0)), ["d=4"]);
     let nothing = Vec::<String>::new();

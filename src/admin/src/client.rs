@@ -37,7 +37,7 @@ use crate::cluster_file::{ClusterFile, app_id};
 use crate::host_port::HostPort;
 use crate::{tls, waiting};
 
-/// Overall timeout of a request, including retries across elections and restarts.
+/// Overall timeout of a request, including retries across elections and restarts. It also limits each read from a backup stream.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Timeout of one attempt at one node.
@@ -78,7 +78,7 @@ pub enum Silence {
     Untrusted(String),
     /// The node runs an older release that does not support the request.
     Older,
-    /// The node is down, unreachable or too slow.
+    /// The node is unknown, down, unreachable or too slow, or its response is unusable.
     NoAnswer,
     /// It has the data of another cluster or incarnation. Holds cause and remedy, worded to follow the node's name.
     Stranger(String),
@@ -335,7 +335,8 @@ impl Admin {
         }
     }
 
-    /// Queries a core node's view of the shard leaders. With `hand_over`, that node first transfers the listed shards to the node named.
+    /// Queries a core node's view of the shard leaders. With `hand_over`, it first transfers its leadership of the listed shards to the
+    /// node named there.
     pub async fn leaders(
         &self,
         node: NodeId,

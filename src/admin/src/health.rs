@@ -18,7 +18,7 @@ use crate::host_port::HostPort;
 /// Timeout of one HTTP request. It is short, because an operator is waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Size limit of a response body: ten times the metrics of a node with hundreds of shards.
+/// Size limit of a response body, chosen to fit the metrics of a node with hundreds of shards.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The result of an edge's health check.
@@ -103,7 +103,7 @@ fn value(metrics: &str, name: &str) -> Option<u64> {
     line.trim().parse().ok()
 }
 
-/// Sends a GET request. Returns whether the status is 2xx, and the body; `None` on a timeout or a transport error.
+/// Sends a GET request. Returns whether the status is 2xx, and the body; `None` on a timeout, a transport error or an oversized body.
 fn get<'a>(observe: &'a HostPort, path: &'a str) -> BoxFuture<'a, Option<(bool, String)>> {
     Box::pin(async move {
         let asked = async {

@@ -51,7 +51,7 @@ pub fn exact_moment(unix_ms: u64) -> String {
     moment(unix_ms).replace(" UTC", &format!(".{:03} UTC", unix_ms % 1_000))
 }
 
-/// Rewrites the timestamps in a text from the cluster as UTC times, and adds the remaining time to future ones.
+/// Rewrites the timestamps in a text from the cluster as UTC times. Those in the future are followed by the time that remains.
 pub fn readable(text: &str) -> String {
     readable_at(text, now_ms())
 }

@@ -43,8 +43,8 @@ pub struct AdoptArgs {
     app: String,
 }
 
-/// Registers the app, creates an API key if `--server-api` is given, and writes `cluster.json`. The file is staged before the cluster
-/// gets a new secret, so that a full disk cannot lose it. An existing app keeps its keys, so other copies of the file stay valid.
+/// Registers the app, creates an API key if `--server-api` is given, and writes `cluster.json`. A temporary copy of the file is written
+/// before the cluster gets a new secret, to detect a full disk early. An existing app keeps its keys, so earlier files stay valid.
 pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let mut file = adopted(&args)?;
     let key = match args.server_apis.is_empty() {

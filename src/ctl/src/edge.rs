@@ -47,7 +47,7 @@ struct EdgeLine {
 /// History cache statistics. The counters run from the start of the edge.
 #[derive(Debug, PartialEq, Serialize)]
 struct History {
-    /// Pages served to clients, and their bytes.
+    /// Pages served to clients.
     pages: u64,
     bytes: u64,
     /// Bytes fetched from core nodes.

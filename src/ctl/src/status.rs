@@ -54,7 +54,7 @@ struct NodeLine {
     address: String,
     /// `None` if the node has no region, or its metrics are unavailable.
     region: Option<String>,
-    /// The release and the newest wire version; `None` if the node's metrics are unavailable or lack them.
+    /// The release; `None` if the node's metrics are unavailable or lack it.
     version: Option<String>,
     wire: Option<u16>,
     answers: bool,

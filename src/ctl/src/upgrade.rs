@@ -58,7 +58,7 @@ fn show(seen: &ClusterVersions, json: bool) -> Exit {
     }
 }
 
-/// Whether the cluster version has reached the newest that the responding node's release supports.
+/// Whether the cluster version has reached the newest that either this tool or the responding node supports.
 fn is_finished(seen: &ClusterVersions) -> bool {
     seen.level >= seen.newest
 }
@@ -184,7 +184,7 @@ fn remedy(peer: PeerId, why: HoldsBack) -> String {
 #[derive(Debug, Serialize)]
 struct Report {
     level: u16,
-    /// The newest cluster version that the responding node's release supports.
+    /// The newest cluster version that either this tool or the responding node supports.
     newest: u16,
     finished: bool,
     nodes: Vec<NodeReport>,

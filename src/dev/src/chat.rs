@@ -34,7 +34,7 @@ use event_loop::EventLoop;
 use open_channel::{Target, enter};
 use waiting::Waiting;
 
-/// How long the first connection and each request are retried before chat reports a failure.
+/// How long the first connection and each retryable request are retried before chat reports a failure.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The content type of the typing indicator signal.
@@ -73,7 +73,7 @@ struct Room {
     channel: ChannelId,
 }
 
-/// Runs the chat until the input ends or a signal arrives.
+/// Runs the chat until the input or the subscription ends, or the process is interrupted.
 pub fn run(args: ChatArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
     Box::pin(run_chat(args))
 }
@@ -156,7 +156,7 @@ fn is_styled(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && !plain && !dumb
 }
 
-/// Prints a status line on stderr. On a terminal it is dimmed, so that a wrapped message cannot imitate it.
+/// Prints a status line on stderr. If styles are in use, it is dimmed, so that a wrapped message cannot imitate it.
 fn note(line: impl fmt::Display) {
     static STYLED: LazyLock<bool> = LazyLock::new(|| is_styled(&std::io::stderr()));
     match *STYLED {

@@ -28,7 +28,7 @@ pub struct ExportArgs {
 }
 
 /// The JSON line of an entry. The `_str` fields repeat 64-bit numbers as strings, for parsers that round them. For a change, `target`
-/// is the changed entry. `len` and `hash` describe the current body, which for a change is its target's.
+/// is the changed entry. `len` and `hash` describe the current body: for an edit its target's, and for other changes an empty one.
 #[derive(Debug, Serialize)]
 struct EntryLine<'a> {
     seq: u64,
@@ -50,7 +50,7 @@ struct EntryLine<'a> {
 }
 
 /// The JSON line of a fence. A fence has no position, so `seq` and `ts` are those of the preceding entry, or 0 if there is none.
-/// `target` is the affected user.
+/// `target` is the affected user, or the app's name if the fence applies to all members.
 #[derive(Debug, Serialize)]
 struct FenceLine<'a> {
     seq: u64,

@@ -193,7 +193,7 @@ fn is_invalid_token(error: &ConnectError) -> bool {
     )
 }
 
-/// Creates a group, or joins it if it exists.
+/// Creates a group, or joins it if it exists. For the group's creator a repeated creation succeeds, so one who has left does not rejoin.
 pub async fn found(client: &Client, group: &GroupId) -> Result<(), Failure> {
     match client.create_group(group).await {
         Ok(()) => return Ok(()),

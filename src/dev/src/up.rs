@@ -100,7 +100,7 @@ pub struct UpArgs {
     pub supervised: bool,
 }
 
-/// Runs the cluster until a signal stops it.
+/// Runs the cluster until a signal or a failure stops it.
 pub fn run(args: UpArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
     Box::pin(run_up(args))
 }

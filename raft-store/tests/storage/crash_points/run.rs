@@ -54,7 +54,7 @@ pub struct Recorded {
     pub acks: Vec<(u64, u64)>,
 }
 
-/// The number of a batch, which for a late batch is assigned only when it is built.
+/// The number of a batch. A late batch (see `Store::submit_late`) gets it only when it is built, and an empty batch never does.
 type Number = Arc<OnceLock<u64>>;
 
 /// The most recently submitted batches.
@@ -62,7 +62,7 @@ type Number = Arc<OnceLock<u64>>;
 struct Last {
     /// The last batch of any kind, including late ones.
     of_all: Number,
-    /// The last batch that was not late.
+    /// The last non-empty batch that was not late.
     of_logs: Number,
 }
 

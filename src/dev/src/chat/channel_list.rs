@@ -7,7 +7,7 @@ use super::names::piece;
 /// Channels that fit on a screen.
 const SHOWN: usize = 40;
 
-/// Fetches and renders the user's channel list, most recent first.
+/// Fetches and renders the user's channel list: pinned channels first, then the most recently active.
 pub(super) async fn list(client: &Client) -> Result<String, RequestError> {
     let mut list = ChannelList::default();
     list.accept_partial(true);

@@ -123,7 +123,7 @@ pub(super) fn usage(name: &str) -> String {
 /// The error for an unknown command, with the closest name if one is similar.
 pub(super) fn unknown(name: &str) -> String {
     let far = |command: &&Command| strsim::damerau_levenshtein(command.name, name);
-    // Allow one edit per three characters.
+    // Allow one edit per three characters, and at least one.
     let allowed = (name.chars().count() / 3).max(1);
     let near = COMMANDS
         .iter()

@@ -129,7 +129,7 @@ impl EventLoop {
         &self.user
     }
 
-    /// Prints the newest messages up to `start`, after which the subscription delivers.
+    /// Prints the newest messages up to `start`. Later ones arrive through the subscription.
     async fn show_history(&mut self, start: Position, prefetched: Prefetched) -> Result<(), Failure> {
         let Room { group, channel } = &self.place;
         let history = History::read(&self.client, group, channel, start, prefetched).await?;
@@ -195,7 +195,7 @@ impl EventLoop {
         }
     }
 
-    /// Runs until the input has ended and all lines are executed, or until a signal arrives.
+    /// Runs until the input has ended and all lines are executed, or the process is interrupted. Fails if the subscription ends first.
     pub(super) async fn run_until_end(
         mut self,
         waiting: &mut Waiting,

@@ -340,7 +340,7 @@ pub(super) async fn channels(client: Client, place: Room) -> Read {
     }
 }
 
-/// Reads the user's mentions in the group, except those in hidden messages.
+/// Reads up to [`MENTIONS`] of the user's mentions in the group, except those in hidden messages.
 pub(super) async fn mentions(client: Client, place: Room) -> Read {
     let (mut since, mut shown) = (String::new(), Vec::new());
     for _ in 0..MENTION_PAGES_MAX {

@@ -64,7 +64,7 @@ impl Prefetched {
     }
 }
 
-/// The part of a log that precedes a position.
+/// A part of a log, up to and including a position.
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// Consecutive entries in ascending order, including the changes and reactions between the messages.
@@ -74,7 +74,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Reads backwards from `start` until it has [`MESSAGES`] visible messages, the start of the log, or [`ENTRIES_MAX`] entries.
+    /// Reads backwards from `start`. Stops at [`MESSAGES`] visible messages, at the start of the log, or after [`ENTRIES_MAX`] entries.
     pub(super) async fn read(
         client: &Client,
         group: &GroupId,

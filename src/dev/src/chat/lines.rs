@@ -30,7 +30,7 @@ pub(super) enum Line {
         push_text: String,
         text: String,
     },
-    /// A signal with its recipients, content type and body. Without recipients, it goes to the channel's online members.
+    /// A signal with its recipients, content type and body. Without recipients, it goes to the channel's subscribers.
     Signal(Vec<UserId>, String, String),
     /// A message for these members only.
     To(Vec<UserId>, String),

@@ -201,7 +201,7 @@ fn mentioned(mentions: &Mentions) -> impl Iterator<Item = String> + use<> {
     named.into_iter().map(|name| format!("@{name}"))
 }
 
-/// Renders a message body. Control characters, line separators and bidirectional controls are escaped.
+/// Renders a message body. Control characters, line separators and bidirectional embeddings, overrides and isolates are escaped.
 pub(super) fn plain(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
     let needs_escape =
