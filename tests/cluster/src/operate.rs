@@ -335,7 +335,7 @@ impl System {
         Ctl::new(&self.binary, &self.nodes.cluster())
     }
 
-    /// Retries a command until it succeeds, as an operator would.
+    /// Retries a command until it succeeds, as an operator would. Fails with the last error after [`PATIENCE`].
     async fn await_done(&self, args: &[&str], load: &Load) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         while let Err(error) = self.ctl().run(args).await {

@@ -30,7 +30,8 @@ use self::delay_queue::{DelayQueue, DelayedPacket};
 
 const PACKET_BYTES_MAX: usize = 65_536;
 
-/// A front forgets all senders when it has this many. There are few processes, but each restarted edge has a new address.
+/// A front with this many senders forgets them all when a new one arrives. There are few processes, but each restarted edge has a new
+/// address.
 const SENDERS_MAX: usize = 512;
 
 /// The maximum number of packets read from a socket before its readiness is awaited again.

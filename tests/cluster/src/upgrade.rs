@@ -34,7 +34,7 @@ const SHAPE: Shape = Shape::SHORT_LOGS;
 /// A scenario of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// A rolling upgrade, a rollback and another upgrade, under load.
+    /// Alternating rolling upgrades and rollbacks under load, [`Orders::turns`] in total.
     Rolling,
     /// Nodes of both builds apply the same log, and must store identical records.
     Records,

@@ -45,7 +45,7 @@ fn read(chunks: &[&[u8]]) -> (Vec<Frame>, Option<FrameError>) {
     (frames, None)
 }
 
-/// Re-encoding the frames reproduces the input: the encoding is canonical.
+/// Re-encoding the frames reproduces the bytes from which they were decoded: the encoding is canonical.
 fn check_canonical(stream: &[u8], frames: &[Frame]) {
     let again: BytesMut = frames
         .iter()

@@ -1,7 +1,8 @@
 //! The bodies of the fuzz targets. Each takes bytes, and panics if an invariant is violated.
 //!
 //! `fuzz/` builds a libFuzzer binary for each. This package's test replays the committed corpora through the same functions on the stable
-//! toolchain, so every finding stays a regression test. A target is a pure function of its input: no clock, randomness or files.
+//! toolchain, so every finding stays a regression test. Targets use no randomness or files, and no clock except for the CPU time limit in
+//! [`message`].
 
 #![expect(clippy::unwrap_used, reason = "a target reports a violation by panicking")]
 

@@ -13,7 +13,7 @@ use arbitrary::{Arbitrary, Unstructured};
 
 use world::World;
 
-/// The maximum number of operations per input; longer lists find no further bugs.
+/// The maximum number of operations per input; the rest of a longer input is ignored.
 const OPERATIONS_MAX: usize = 400;
 
 /// One step of a run.
@@ -100,7 +100,7 @@ pub fn run(data: &[u8]) {
     entries_taken(data);
 }
 
-/// Runs the target, and returns the number of entries that the application received.
+/// Runs the target, and returns the number of entries that the application received. They are not counted in hostile mode.
 pub fn entries_taken(data: &[u8]) -> u64 {
     let Some((&mode, rest)) = data.split_first() else {
         return 0;

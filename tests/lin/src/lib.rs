@@ -4,7 +4,8 @@
 //! the log is as it returns it, a join when the user becomes a member. `todc-utils` searches for these instants (Wing and Gong's algorithm
 //! with Lowe's memoization); this crate provides the sequential model and translates histories for it.
 //!
-//! * Channels are checked separately, which loses nothing: linearizability is a local property.
+//! * Channels are checked separately, since linearizability is a local property. A join, leave or kick may therefore get a different
+//!   instant in each channel of its group.
 //! * An operation without a response may take effect at any later time, or never. A send of unknown outcome has taken effect if it is in
 //!   the final log, and is omitted otherwise.
 //! * A kick takes effect in two steps, both before its response. After the first, sends may be refused; after the second, none is

@@ -30,7 +30,7 @@ struct Origin {
 /// A recorded run.
 #[derive(Debug)]
 pub struct Recorded {
-    /// All file operations below the root, interleaved with the workload's own progress notes ([`Step::Mark`]), in order.
+    /// The operations on all but temporary files below the root, interleaved with the workload's progress notes ([`Step::Mark`]), in order.
     pub steps: Vec<Step>,
     /// The root's inode.
     pub root: u64,
@@ -85,7 +85,7 @@ fn build(dir: &Path) -> Result<PathBuf> {
     Ok(library)
 }
 
-/// Checks that the record is complete: replaying all of it must reproduce the files that the run left.
+/// Checks the record for missed writes: each file that a full replay produces, except LMDB's reader table, must equal the real one.
 fn verify(recorded: &Recorded, root: &Path) -> Result<()> {
     let mut disk = Disk::new(recorded.root, true);
     for step in &recorded.steps {

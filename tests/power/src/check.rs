@@ -79,7 +79,7 @@ pub async fn check(root: &Path, owing: &Owing, states: &States) -> Result<(), Vi
     let options = StoreOptions { map_bytes: MAP_BYTES };
     let closed = ClosedStore::lock(&root.join(STORE)).map_err(|error| unopenable(&error))?;
     if let Some(closed) = closed {
-        // A core node also runs the integrity check before it opens its store.
+        // By default, a core node also runs the integrity check before it opens its store.
         if let Some(damage) = closed.check().map_err(|error| unopenable(&error))? {
             return Err(unopenable(&damage));
         }

@@ -12,7 +12,7 @@ use crate::walk::Plan;
 use crate::workers::Tally;
 use crate::{capture, load, workers};
 
-/// The measured number of crash points per round of the workload. A round of the four shards makes about twelve changes to the disk, and
+/// The workload runs one round per this many requested crash points. A round of the four shards makes about twelve changes to the disk, so
 /// each change gets several points.
 const POINTS_PER_ROUND: u64 = 30;
 

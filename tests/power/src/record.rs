@@ -136,7 +136,8 @@ fn step(raw: Raw, root: &Path) -> Result<Step> {
     })
 }
 
-/// Whether a step concerns a permanent file. Inode numbers are reused, so one leaves `temporary` when a permanent file gets it.
+/// Whether to keep a step: every mark and rename, and all other steps on permanent files. Inode numbers are reused, so one leaves
+/// `temporary` when a permanent file gets it.
 fn keep(step: &Step, temporary: &mut BTreeSet<u64>) -> bool {
     match step {
         Step::Create { inode, path } | Step::MakeFolder { inode, path } => {

@@ -25,7 +25,7 @@ const MANAGEMENT: ShardId = ShardId(3);
 /// The timestamp of all commands, since time is not under test.
 const NOW: u64 = 1_700_000_000_000;
 
-/// The command for an entry. `salt` varies its contents, and `size` is the length of its key material or message body.
+/// The command for an entry. `salt` varies its contents. A message body has `size` bytes, and key material `size.max(32)`.
 pub fn command(plane: Plane, index: u64, salt: u64, size: usize) -> Bytes {
     let command = match plane {
         Plane::Meta => Command::Meta(MetaCommand::PutApp {

@@ -27,7 +27,7 @@ pub struct Plan {
 /// A crash point.
 #[derive(Debug)]
 pub struct Point<'a> {
-    /// Together with the seed and the record, the number reproduces the point.
+    /// Together with the record and the plan's `seed`, `points` and `honest`, the number reproduces the point.
     pub number: u64,
     /// The step during which the power is cut.
     pub step: usize,

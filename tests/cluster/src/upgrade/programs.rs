@@ -1,4 +1,4 @@
-//! Compiles the released SDK's examples and tests against the new SDK, unchanged, and runs the tests.
+//! Compiles the released SDK's unchanged examples and tests against the new SDK, and runs the tests.
 
 use std::fs;
 use std::path::Path;

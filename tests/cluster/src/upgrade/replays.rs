@@ -56,7 +56,7 @@ impl Replays {
         Ok(Self { stop, work })
     }
 
-    /// Waits for the current replay, and returns the number of replays.
+    /// Ends the sequence after the current replay, but not before each build has run once. Returns the number of replays.
     pub async fn finish(self) -> Result<u64> {
         self.stop.store(true, Ordering::Relaxed);
         self.work.await.context("joining the replays")?

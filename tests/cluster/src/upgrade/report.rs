@@ -40,7 +40,7 @@ pub struct Rolling {
     pub gap_ms: Gaps,
     /// Pairs of states compared at the end, each at the same applied entry.
     pub states: u64,
-    /// Entries and states that differ between replicas.
+    /// Entries and states that differ between replicas, and inconsistent replicas.
     pub divergent: u64,
 }
 
@@ -56,7 +56,7 @@ pub struct Records {
     pub shards: u64,
     /// Pairs of states compared: with three nodes, three per shard.
     pub states: u64,
-    /// Entries and states that differ between replicas.
+    /// Entries and states that differ between replicas, and inconsistent replicas.
     pub divergent: u64,
 }
 
@@ -69,7 +69,7 @@ pub struct Killed {
     pub snapshots_to_new: u64,
     /// The same for the node that was rolled back.
     pub snapshots_to_old: u64,
-    /// Entries and states that differ between replicas.
+    /// Entries and states that differ between replicas, and inconsistent replicas.
     pub divergent: u64,
 }
 
@@ -113,7 +113,7 @@ pub struct Programs {
 /// The result of [`Phase::Finish`].
 #[derive(Debug, Default, Serialize)]
 pub struct Finish {
-    /// The number of steps at which `upgrade finish` was refused and named the blocking nodes.
+    /// The number of steps after the first restarts at which `upgrade finish` was refused and named the blocking nodes.
     pub held_back: u64,
     /// The final cluster version.
     pub level: u64,
@@ -127,7 +127,7 @@ pub struct Finish {
     pub traffic: TrafficAudit,
     /// Self-auditing replays that ran meanwhile, alternating between the builds.
     pub replayed: u64,
-    /// Entries and states that differ between replicas.
+    /// Entries and states that differ between replicas, and inconsistent replicas.
     pub divergent: u64,
 }
 

@@ -140,7 +140,7 @@ impl Workload<'_> {
         Ok(())
     }
 
-    /// A member sends two messages, and edits, extends, hides and recalls them.
+    /// A member sends two messages, edits and extends the first, hides the second, and recalls the first.
     async fn change(&self, lee: &Client, (group, channel): (&GroupId, &ChannelId)) -> Result<()> {
         let mentions = Mentions {
             users: vec![UserId::new("ann")?],

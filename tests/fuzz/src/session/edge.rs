@@ -20,7 +20,7 @@ enum Outcome {
     Retry,
     /// A send is stored, but the core's reply is lost, so the client gets a retryable error.
     Lost,
-    /// Refused with a fatal error.
+    /// Refused with a fatal error, unless the request is an unsubscribe.
     Fatal,
 }
 

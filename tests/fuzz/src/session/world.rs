@@ -18,7 +18,7 @@ use super::{OPERATIONS_MAX, Operation};
 
 /// More timers than this at one instant indicate a livelock.
 const WAKES_MAX: usize = 10_000;
-/// The maximum number of rounds in [`World::settle`]. A round may complete only one send per channel, so this exceeds `OPERATIONS_MAX`.
+/// The maximum number of rounds in [`World::settle`]. It exceeds `OPERATIONS_MAX` because a round might complete just one send per channel.
 const ROUNDS: usize = OPERATIONS_MAX + 200;
 /// How far the clock advances in each of those rounds.
 const ROUND_MS: u64 = 500;
@@ -72,7 +72,7 @@ impl World {
         }
     }
 
-    /// The number of entries that the application has received.
+    /// The number of entries that the application has received; always 0 in hostile mode.
     pub fn taken(&self) -> u64 {
         self.taken
     }
@@ -408,7 +408,7 @@ impl World {
         }
     }
 
-    /// Runs without faults until all pending work is done, and checks the final state.
+    /// Runs without faults until all pending work is done, and checks the final state. Does nothing in hostile mode.
     pub fn settle(&mut self) {
         if self.hostile {
             return;

@@ -50,7 +50,7 @@ pub fn of(target: &str) -> Vec<Seed> {
     }
 }
 
-/// The frames of the protocol's test vectors, with their names.
+/// The frames of the protocol's test vectors of at most [`SEED_BYTES_MAX`] bytes, with their names.
 fn vectors() -> Vec<Seed> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocol/vectors");
     let mut all = Vec::new();
