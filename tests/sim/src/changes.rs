@@ -163,7 +163,7 @@ fn first(body: &[u8]) -> &[u8] {
 /// The placeholder hash of a message without content. [`crate::run`] restores the original hash from the idempotency key.
 pub const GONE: BodyHash = BodyHash(0);
 
-/// The hash that identifies an entry: of a message's original body, or of another entry's kind and target.
+/// The hash that identifies an entry: of a message's original body ([`GONE`] if it has no content), or of another entry's kind and target.
 #[must_use]
 pub fn told_from(kind: u8, target: Seq, hole: u8, body: &[u8]) -> BodyHash {
     match kind {

@@ -199,7 +199,7 @@ fn exit(passed: bool) -> ExitCode {
     }
 }
 
-/// Runs a seed. Some seeds run a second time to check determinism, and some also run a scenario with random faults.
+/// Runs a seed. If it passes, some seeds run a second time to check determinism, and some also run a scenario.
 fn checked(seed: u64) -> Report {
     let mut report = runner::run_apart(seed, None, None);
     if seed.is_multiple_of(TWICE_EVERY) && report.passed() {

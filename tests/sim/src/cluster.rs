@@ -323,7 +323,7 @@ impl Core {
         }
     }
 
-    /// Whether it failed to start or one of its replicas has failed. Only a restart fixes either.
+    /// Whether it failed to start or one of its replicas has failed, which only a restart fixes. False if it has halted as stale.
     pub fn has_stopped(&self) -> bool {
         match &*self.node.lock() {
             Slot::Running(node) if node.is_stale() => false,

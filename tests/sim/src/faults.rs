@@ -41,7 +41,7 @@ const EXCHANGED_ONE_IN: u64 = 2;
 
 /// The share of seeds in which an edge is far from the core.
 const FAR_SEEDS: f64 = 0.3;
-/// The minimum one-way delay to the far region, and the extra jitter.
+/// The minimum one-way delay to the far region.
 const FAR_DELAY: std::ops::RangeInclusive<Us> = 40_000..=130_000;
 const FAR_JITTER: std::ops::RangeInclusive<Us> = 0..=30_000;
 /// The extra packet loss to and from the far region, in parts per million.

@@ -375,7 +375,7 @@ pub enum Answer {
     },
     /// A kick, a mute or a back-end operation is committed.
     Fenced {
-        /// The group version that it created.
+        /// The group version that it created; 0 for the creation of a channel.
         version: u64,
         /// The channels whose shards have not applied it yet. The operation is complete if there are none and `more` is 0.
         pending: Vec<Channel>,
@@ -394,7 +394,7 @@ pub enum Answer {
     Page(Page),
     /// The failure of a request of any kind.
     Refused {
-        /// The protocol's error code; 0 if the client gave up by itself.
+        /// The protocol's error code; 0 if there is none, because the client gave up or the response was lost.
         code: u16,
         /// Whether the request may have taken effect nevertheless.
         unknown: bool,

@@ -7,9 +7,9 @@
 //!                                     net, disk ──► history ──► invariants ──► summary
 //! ```
 //!
-//! Raft, the state machines, both sides of a session, the edge and the SDK are the production code. Only QUIC and LMDB are replaced, by a
-//! network and a disk that lose, delay and tear data as the seed decides. The package contains no product logic, and only its invariants
-//! and the checks of its scenarios define which results are correct.
+//! Raft, the state machines, both sides of a session, the edge and the SDK are the production code. Apart from clocks and randomness, only
+//! QUIC and LMDB are replaced, by a network and a disk that lose, delay and tear data as the seed decides. The package contains no product
+//! logic, and only its invariants and the checks of its scenarios define which results are correct.
 
 pub mod carrier;
 pub mod changes;

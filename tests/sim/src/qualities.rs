@@ -59,7 +59,7 @@ pub fn of(channel: Channel, (sender, key): (User, ClientMessageId)) -> SimQualit
     if channel == FOR_SOME && throw(2, 2) == 0 {
         options.targets = some(3);
     }
-    // No mentions in channels whose messages may disappear; the tests of `core/state` cover those.
+    // No mentions in the secret channel, or in channels whose messages may disappear; the tests of `core/state` cover the latter.
     if !channel.keeps_all() {
         return options;
     }
@@ -214,7 +214,7 @@ pub(crate) fn name_what_is_withheld(history: &mut History, logs: &FinalLogs) {
     });
 }
 
-/// The expected attributes of a targeted entry for a reader who is not a recipient.
+/// The expected attributes of a targeted entry for a reader who is neither its sender nor a recipient.
 #[must_use]
 pub fn withheld(counted: u64) -> Shown {
     Shown {

@@ -12,8 +12,8 @@ use crate::logs::FinalLogs;
 use crate::qualities;
 use crate::world::{FLEETING, RETAINED};
 
-/// An operation that takes at least this long may have been retried: by its client on another connection, or by its edge at another node,
-/// which it tries after 25 ms at the earliest.
+/// An operation that takes at least this long may have been retried: by its client on another connection, or by its edge at another node.
+/// A faster one is assumed to have had a single attempt, since an edge's pause for an election lasts at least 25 ms.
 const RETRIED_US: u64 = 20_000;
 
 /// How long after the answer an earlier attempt may still take effect: a proposal waits while its leader is partitioned, and commits with
@@ -211,7 +211,7 @@ impl Run {
         }
     }
 
-    /// The sends and changes in channels that keep all entries, each with its key and the hash that identifies its entry.
+    /// The sends and changes in channels for which [`Channel::keeps_all`] holds, each with its key and the hash that identifies its entry.
     pub fn sends(&self) -> impl Iterator<Item = (Key, BodyHash, &Asked)> {
         self.all_sends().filter(|((channel, ..), ..)| channel.keeps_all())
     }
@@ -227,7 +227,7 @@ impl Run {
         })
     }
 
-    /// The history pages of channels that keep all entries, with their requests.
+    /// The history pages of the channels for which [`Channel::keeps_all`] holds, with their requests.
     pub fn pages(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
         self.all_pages().filter(|(_, channel, _)| channel.keeps_all())
     }

@@ -64,7 +64,7 @@ impl BackEnd {
         reply.await.map_or_else(|refused| refused, |reply| fenced(&reply))
     }
 
-    /// Tries the nodes in turn until one replies, and follows leader hints. A lost response is not retried.
+    /// Tries the nodes in turn until one replies or [`REQUEST_DEADLINE`] passes, and follows leader hints. A lost response is not retried.
     ///
     /// The error is the answer to record for a refusal or an unknown outcome.
     pub async fn ask(&self, request: &Request) -> Result<Reply, Answer> {

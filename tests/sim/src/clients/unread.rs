@@ -39,7 +39,8 @@ impl Driver {
         }
     }
 
-    /// Waits until the live list's row has reached `head` and `read`, and returns it. Does not wait if `head` is 0.
+    /// Waits until the live list's row has reached `head` and `read`, and returns it. Does not wait if `head` is 0. For [`SECRET`], returns
+    /// the last row that the list has ever had, if any.
     pub(super) async fn live(&self, channel: Channel, head: Seq, read: Seq) -> Answer {
         if let Some(leaked) = self.leak.lock().clone().filter(|_| channel == SECRET) {
             return leaked;

@@ -1,5 +1,5 @@
-//! Liveness: after the faults, all replicas of a shard have the same applied index, and every client's subscription to each channel is open
-//! and has reached the head. A subscription may be closed if its user may have been kicked or have left after the faults.
+//! Liveness: after the faults, all replicas of a shard have the same applied index, and every client's subscription to each of
+//! [`world::channels`] is open and has reached the head. It may be closed if its user may have been kicked or have left after the faults.
 
 use std::collections::BTreeMap;
 

@@ -202,7 +202,8 @@ fn without_gaps(stretch: &Stretch) -> Result<(), Violation> {
     Ok(())
 }
 
-/// No record outlives its channel, and no deleted channel stays registered for notices about quoted messages.
+/// No record outlives its channel. Unless a shard is still deleting or has a non-empty outbox, no deleted channel stays registered for
+/// notices about quoted messages.
 fn nothing_left(run: &Run) -> Result<(), Violation> {
     for replica in &run.logs.replicas {
         if let Some(orphan) = replica.remains.orphans.first() {

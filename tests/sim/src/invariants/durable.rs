@@ -1,5 +1,5 @@
-//! Crash consistency: after any crash, a disk's records are intact, its Raft log has no gap, its state is not ahead of the log, and no
-//! entry was purged before it was applied.
+//! Crash consistency: after any crash, a disk's records are intact, its Raft log has no gap, its state is not ahead of the log unless a
+//! snapshot was installed, and no entry was purged before it was applied.
 
 use super::Violation;
 use crate::run::Run;

@@ -13,7 +13,7 @@ use crate::history::{Answer, Ask, Channel, FenceKind, Group, Host, User, What};
 use crate::logs::{ChannelLog, Fence};
 use crate::run::{Asked, Run};
 
-/// The longest delay between an edge and the core, in milliseconds.
+/// The assumed maximum delay between an edge and the core, in milliseconds.
 const DELAY_MS_MAX: u64 = 250;
 
 /// A fence, located in a channel's log.
@@ -172,7 +172,7 @@ fn sooner_ms(run: &Run) -> u64 {
     }
 }
 
-/// The acked mutes of a channel's group.
+/// The acked mutes of a channel's group whose fences the channel's shard still stores.
 pub(super) fn mute_periods(run: &Run, channel: Channel) -> Vec<MutePeriod> {
     let Some(table) = run.logs.fences(channel) else {
         return Vec::new();

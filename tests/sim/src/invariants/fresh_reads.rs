@@ -1,4 +1,4 @@
-//! Reads are not stale: a page's head is at least the highest seq that was acked or reported as a head before its request.
+//! Reads are not stale: a page's head is at least the highest seq that was acked, or reported as another page's head, before its request.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::run::Run;
 use crate::world::FLEETING;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    // The highest seq of each channel that was acked or reported as a head so far.
+    // The highest seq of each channel that was acked or reported as a page's head so far.
     let mut known: BTreeMap<Channel, Seq> = BTreeMap::new();
     let mut asked: BTreeMap<crate::history::Op, (Channel, Seq)> = BTreeMap::new();
     for (event, at) in run.history.events().iter().enumerate() {

@@ -19,7 +19,8 @@ use crate::qualities::{self, SimQualities};
 use crate::run::{Asked, Run};
 use crate::world::{self, PRIVATE};
 
-/// If a send is acked within this time, its edge had a response from the management shard: it waits longer before it forwards without one.
+/// If a send is acked within this time, its edge is assumed to have had a response from the management shard. An edge waits longer before
+/// it forwards without one, unless it already regards that shard as down.
 const PROMPT_US: u64 = 1_000_000;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
@@ -61,7 +62,7 @@ struct Message {
     asked_us: u64,
     /// The time by which it certainly existed.
     known_us: u64,
-    /// The first attempt stored it within [`PROMPT_US`], so the management shard was reachable.
+    /// The first attempt stored it within [`PROMPT_US`], so the management shard is assumed to have responded.
     prompt: bool,
 }
 
@@ -306,8 +307,8 @@ struct Read<'a> {
     last: Option<&'a Asked>,
 }
 
-/// Checks the incremental reads, which race with sends, recalls and revocations: no mention comes twice, and a device that has read to the
-/// end has received all that remain.
+/// Checks the incremental reads, which race with sends, recalls and revocations: no mention comes twice unless an edit has set the
+/// message's mentions, and a device that has read to the end after the faults has received all that remain outside the private channel.
 fn check_incremental(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation> {
     let mut read: BTreeMap<_, Read<'_>> = BTreeMap::new();
     for asked in run.ops.values() {

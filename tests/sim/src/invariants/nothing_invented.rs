@@ -1,5 +1,5 @@
-//! Every stored entry was requested by its sender in that channel, with that idempotency key and body. In particular, no retry turns into a
-//! different message.
+//! Every stored message or change was requested by its sender in that channel, with that idempotency key and body. In particular, no retry
+//! turns into a different message.
 
 use std::collections::BTreeSet;
 

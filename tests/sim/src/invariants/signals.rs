@@ -10,10 +10,10 @@ use crate::run::{Asked, Run};
 use crate::{qualities, world};
 
 /// The longest latency of a signal. The sender's edge tries to forward it for 1.5 s, and it waits up to 2 s each at the core and at the
-/// recipient's edge. In addition, a connection may hang for 5 s before it times out, and the client may stop reading.
+/// recipient's edge. In addition, a connection between nodes may hang for 5 s before it times out, and the client may stop reading.
 const LATENCY_MAX_US: u64 = 12_000_000;
 
-/// The maximum time until an edge learns of an unsubscribe: the client may pause for 1.5 s, and its connection may hang for 5 s.
+/// The assumed maximum time until an edge learns of an unsubscribe: 1.5 s for a client's pause, and about 5 s for a hanging connection.
 const LEAVING_US: u64 = 7_000_000;
 
 /// A signal as a client received it.
