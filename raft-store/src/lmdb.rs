@@ -38,8 +38,8 @@ use crate::wal;
 use checkpoint::{Disk, DiskWriter};
 use wal_position::WalPosition;
 
-/// The size of the memory map. It reserves only address space; the file grows with its contents. It is large enough never to need a
-/// resize, which would be unsafe with concurrent readers.
+/// The default size of the memory map. It reserves only address space; the file grows with its contents. It is large enough never to
+/// need a resize, which would be unsafe with concurrent readers.
 pub const MAP_BYTES: usize = 1 << 40;
 
 /// The maximum number of concurrent read transactions. LMDB's default of 126 is below the size of a runtime's blocking thread pool.
@@ -97,7 +97,7 @@ impl fmt::Debug for HeedStore {
 
 impl HeedStore {
     /// Opens or creates the store in `dir` without an integrity check, so corruption is detected only when it is read, if at all.
-    /// `map_bytes` is [`MAP_BYTES`] except in tests.
+    /// `map_bytes` limits the size of the store; [`MAP_BYTES`] is the usual value.
     pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, OpenError> {
         Self::open_with(dir, map_bytes, |_| Ok(()))
     }
@@ -198,7 +198,8 @@ fn open_env_with(data: &Path, map_bytes: usize, flags: EnvFlags) -> heed::Result
     }
     // SAFETY: a memory map causes undefined behaviour if another process changes the file behind LMDB's back. No other process writes:
     // the caller holds the directory's lock for as long as the environment lives, and heed refuses to open an environment twice in one
-    // process. Network file systems are documented as unsupported.
+    // process. A read-only store goes without the lock only if `folder::lock_shared` finds no lock file or no support for locks.
+    // Network file systems are documented as unsupported.
     unsafe { options.open(data) }
 }
 

@@ -37,7 +37,7 @@ const COPIES_MAX: usize = 1;
 
 #[derive(Debug, Clone)]
 pub struct StoreOptions {
-    /// The size of the memory map, which limits the size of the store. [`MAP_BYTES`], except in tests of a full disk.
+    /// The size of the memory map, which limits the size of the store. A node takes it from its `storage.mib_max` setting.
     pub map_bytes: usize,
 }
 

@@ -252,7 +252,7 @@ impl SimDisk {
         self.shared.inner.lock().recorded.get_or_insert_default();
     }
 
-    /// The batches of each commit since [`Self::keep_journal`]. The first `n` commits give the image after a crash at the `n`th fsync.
+    /// The batches of each commit since [`Self::keep_journal`]. The first `n` commits give the image right after the `n`th fsync.
     pub fn journal(&self) -> Vec<Vec<Batch>> {
         self.shared.inner.lock().recorded.clone().unwrap_or_default()
     }

@@ -288,7 +288,7 @@ impl fmt::Debug for LateChanges {
 }
 
 impl LateChanges {
-    /// `make` runs on a thread of the store, so it must not hold a handle of the store: dropping the last one joins that thread.
+    /// `make` can run on a thread of the store, so it must not hold a handle of the store: dropping the last one joins that thread.
     pub fn new(bytes: usize, make: impl FnOnce() -> Batch + Send + 'static) -> Self {
         Self {
             bytes,

@@ -197,7 +197,7 @@ impl Disk {
         self.progress.lock().failure.clone()
     }
 
-    /// Fails the store permanently: nothing more is written to LMDB. The first failure is kept.
+    /// Fails the store permanently: no further checkpoint or group commit starts. The first failure is kept.
     pub fn fail(&self, failure: StoreFailure) {
         let first = self.progress.lock().failure.get_or_insert(failure).clone();
         self.changed.notify_all();

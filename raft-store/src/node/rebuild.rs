@@ -282,7 +282,7 @@ fn add_all(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut R
     Ok(())
 }
 
-/// Adds the commands in a shard's log that are not applied yet.
+/// Passes the commands in a shard's log that are not applied yet to `remains`.
 fn add_log(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut Remains) -> io::Result<()> {
     let next = applied.log_id.map_or(0, |at| at.index + 1);
     let (mut from, to) = (keys::log(shard, next), keys::log_end(shard));

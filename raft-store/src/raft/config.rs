@@ -13,7 +13,8 @@ pub struct ShardTiming {
     pub heartbeat: Duration,
     /// The shortest election timeout.
     pub election_min: Duration,
-    /// The longest election timeout, and also the leader's lease. A failover takes about this long plus a random part of the range.
+    /// The longest election timeout, and also the leader's lease. When a leader fails, a follower waits for the lease and then for a
+    /// random election timeout before it starts an election.
     pub election_max: Duration,
     /// Entries between snapshots.
     pub snapshot_every: u64,

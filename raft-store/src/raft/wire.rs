@@ -38,7 +38,7 @@ pub enum RaftBody {
     PreVote(VoteRequest<TypeConfig>),
     /// A leadership transfer.
     Transfer(TransferLeaderRequest<TypeConfig>),
-    /// Starts a snapshot transfer, and aborts an unfinished one from the same node.
+    /// Starts a snapshot transfer, and aborts an unfinished one of the same shard, whichever node sent it.
     SnapshotBegin,
     /// The next part of the snapshot stream.
     SnapshotChunk {
@@ -89,7 +89,7 @@ pub enum RaftAnswer {
     },
     /// The request failed, for example because the replica is absent or stopped, or the request is invalid.
     Failed(String),
-    /// The node is shutting down and refuses a leadership transfer.
+    /// The node refuses a leadership transfer, because it is shutting down or an operator has drained it.
     Draining,
     /// To [`RaftBody::Look`].
     Stands(Stand),
@@ -97,7 +97,7 @@ pub enum RaftAnswer {
     Joins {
         /// The disk incarnation that the replica has, or must adopt.
         life: u16,
-        /// Whether the replica is a voter, and its previous incarnation no longer is.
+        /// Whether the join is complete: the committed membership gives the replica its final role, and has no earlier incarnation of it.
         votes: bool,
     },
 }

@@ -15,7 +15,7 @@ use crate::store::group_commit::WriteQueue;
 use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, LateChanges, OnDurable, Reads, Store, StoreFailure, StoreFuture};
 
-/// The delay of [late](Store::submit_late) changes: the checkpoint interval of the real store.
+/// The longest wait before [late](Store::submit_late) changes are queued: the checkpoint interval of the real store.
 const LATE: Duration = Duration::from_secs(1);
 
 /// Late changes that are not due yet.

@@ -24,7 +24,7 @@ const MISSES: usize = 8_192;
 /// Misses after which a [`Doorkeeper`] changes its hash function. Most of its table has been overwritten by then.
 const MISSES_PER_SEED: u64 = 2 * MISSES as u64;
 
-/// The longest value that is cached.
+/// The longest value that is cached by its key. The last record of a prefix is cached regardless of its size.
 const VALUE_BYTES_MAX: usize = 1_024;
 
 /// The size of the number at the end of a numbered key, which is a prefix followed by a `u64`.

@@ -209,7 +209,7 @@ impl Reads for FailureTrackingReads<'_> {
     }
 }
 
-/// The view for `apply`, with a read cache. The cache stays coherent because `apply` is the only writer.
+/// The view for `apply`, with a read cache. The cache stays coherent: `apply` updates it, and a snapshot install clears it.
 pub(crate) struct ApplyView<'a> {
     pub view: LiveView<'a>,
     pub cache: RefCell<&'a mut ReadCache>,

@@ -21,7 +21,7 @@ use super::connection::Connection;
 use super::timers::Timers;
 use super::{Core, Shared};
 
-/// The maximum number of receive calls per poll, before connections are driven: a few hundred datagrams.
+/// The maximum number of receive calls per poll, before connections are driven. On Linux that is 128 datagrams, or more with GRO.
 const RECEIVES: usize = 4;
 /// The maximum number of connections driven before yielding to the thread's other tasks: about a millisecond of work.
 const TURNS: usize = 256;

@@ -1,7 +1,7 @@
 //! The file layout of LMDB 0.9 (data version 1), in native byte order: page headers, node offsets and nodes. Every read is
 //! bounds-checked, because the file may be corrupt.
 
-/// The used part of a meta page.
+/// The size of the used part of a meta page.
 pub(super) const META_BYTES: usize = Page::HEAD + 136;
 
 const PAGE_BYTES_MAX: usize = 64 * 1024;
