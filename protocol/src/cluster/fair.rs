@@ -7,8 +7,8 @@
 //! A turn alone would still make a quiet app wait for a busy app's request to finish. A small reserve on top of the capacity
 //! therefore admits groups without a backlog at once, like the sparse flows of FQ-CoDel.
 //!
-//! `protocol/transport/src/fair_gate.rs` wraps this module in an asynchronous semaphore, which `core/src/shard/queues.rs` uses for a
-//! shard leader's proposals and history reads.
+//! `protocol/transport/src/fair_gate.rs` wraps this module in an asynchronous semaphore. `core/src/shard/queues.rs` uses that for a
+//! shard leader's proposals and history reads, and edges for their requests to core nodes and their history cache.
 
 mod queue;
 #[cfg(test)]

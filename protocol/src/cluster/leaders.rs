@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::ids::{NodeId, Region, ShardId};
 
-/// The maximum difference between the clocks of leaders, in milliseconds: a node that is half a second ahead of the majority, or five
-/// seconds behind, leads no shard. A time that is further ahead comes from a wrong clock.
+/// The assumed maximum difference between the clocks of leaders, in milliseconds: a node that is over half a second ahead of the majority,
+/// or five seconds behind, leads a shard only as a last resort. A time further ahead than this limit is taken to come from a wrong clock.
 pub const LEADERS_APART_MS: u64 = 10_000;
 
 /// A core node's view of shard leadership: the reply to [`NodeRequest::Leaders`](super::NodeRequest::Leaders).
@@ -16,7 +16,7 @@ pub const LEADERS_APART_MS: u64 = 10_000;
 pub struct LeadersStatus {
     /// All core nodes, ascending.
     pub nodes: Vec<LeaderNode>,
-    /// This node's shards, ascending, each with the leader that has a quorum as far as this node knows.
+    /// All shards of this node's map, ascending, each with the leader that has a quorum as far as this node knows.
     pub shards: Vec<(ShardId, Option<NodeId>)>,
     /// The shards whose requested leadership transfer did not happen, each with the reason.
     pub kept: Vec<(ShardId, String)>,

@@ -67,7 +67,7 @@ impl Whom<'_> {
         messages.iter().map(|seq| base.wrapping_add(seq.0)).collect()
     }
 
-    /// The mark of these users: a 64-bit hash that is the same on every node. A collision only causes an unnecessary list sync.
+    /// The mark of these users: a 64-bit hash that is the same on every node. Collisions are assumed not to occur.
     pub fn mark(self) -> u64 {
         let mut hash = Sha256::new();
         match self {

@@ -26,7 +26,8 @@ pub enum NodesRequest {
         change: NodesChange,
         /// Checks the preconditions without committing the change.
         dry_run: bool,
-        /// Allows a removal even if the cluster then tolerates no node failure.
+        /// Allows a removal even if the cluster then tolerates no node failure. When the removal cancels a replacement, the replaced node
+        /// is then not restored if it is dead.
         force: bool,
     },
     /// The addresses that the node knows, answered locally. Admin only.
@@ -132,7 +133,8 @@ pub struct Hindrance {
 pub struct NodeGroups {
     /// Whether any of its replicas has data.
     pub holds: bool,
-    /// Whether all of its replicas have joined their groups, and none is missing, failed or stalled.
+    /// Whether all of its replicas have joined their groups, and none is missing, failed or stalled. Replicas that are still moving in or
+    /// out are ignored.
     pub takes_part: bool,
     /// The groups that it participates in, ascending by shard.
     pub groups: Vec<GroupMembers>,

@@ -15,8 +15,8 @@ pub const PAGE_READERS_MAX: usize = 256;
 /// transfer.
 pub const STRETCH_BYTES_MAX: usize = 1024 * 1024;
 
-/// The maximum number of extra blocks in one query. A page spans two blocks, each entry of which may change a message in another block.
-/// The limit is twice that number, because the edge does not know exactly which two blocks the page spans.
+/// The maximum number of extra blocks in one query. A page lies within two blocks, each entry of which may change a message in another
+/// block. The limit allows for the entries of four blocks, because the edge does not know exactly which two the page lies in.
 pub const PAGE_BLOCKS_MAX: usize = 4 * BLOCK_ENTRIES as usize;
 
 /// The revalidation query for one history page.

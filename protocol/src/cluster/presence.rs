@@ -166,8 +166,8 @@ pub enum PresenceEvent {
     Inbox(Box<super::inbox::InboxUpdate>),
 }
 
-/// The mark of a group: a 64-bit hash that identifies it in list updates, and is the same on every node. A collision only causes
-/// unnecessary queries.
+/// The mark of a group: a 64-bit hash that identifies it in list updates, and is the same on every node. Collisions are assumed not to
+/// occur.
 pub fn group_mark(app: &AppId, group: &GroupId) -> u64 {
     let mut hash = Sha256::new_with_prefix(app.as_str());
     hash.update([0]);

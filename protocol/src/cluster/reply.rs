@@ -31,7 +31,7 @@ pub enum Refusal {
         text: String,
     },
     /// The grant is outdated, for example because it has expired or predates a fence that affects its user. Clients never see this: the
-    /// edge fetches a fresh grant once, and reports the resulting outcome.
+    /// edge retries with a fresh grant, and reports the resulting outcome.
     GrantStale,
     /// The channel is private, and its access list does not admit the grant. Clients never see this: to them the channel does not exist.
     NoAccess,
@@ -71,7 +71,7 @@ pub enum Reply {
         /// Whether this is a deduplicated retry: an earlier attempt appended the message.
         repeat: bool,
     },
-    /// Reply to `Page`.
+    /// Reply to `Page`, `Changes` and `Messages`.
     Page(Page),
     /// Reply to `Status`.
     Status(NodeStatus),
@@ -86,7 +86,7 @@ pub enum Reply {
     Clock(u64),
     /// Reply to a [`FenceRequest`](super::FenceRequest) other than `Remove`.
     Fenced {
-        /// The group version that the change created.
+        /// The group version that the change created; an existing version if the request changed nothing.
         version: u64,
         /// The channels whose shard has not committed the fence yet, at most [`super::PENDING_CHANNELS_MAX`]. Empty if the change is in
         /// effect everywhere.

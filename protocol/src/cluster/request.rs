@@ -109,7 +109,8 @@ pub enum GroupRequest {
         user: UserId,
         number: UserNumber,
     },
-    /// Creates a channel. Idempotent: if a member repeats it, the reply has the existing channel.
+    /// Creates a channel. Idempotent: if it exists, the reply has the existing channel, unless `by` cannot access it, or `private` is set
+    /// and the channel is public.
     CreateChannel {
         channel: ChannelId,
         /// The requesting member; `None` for the app's back end. `None` is not accepted from edges.
@@ -167,7 +168,7 @@ pub enum GroupRequest {
         /// The last name of the previous page; `None` for the first page.
         after: Option<ChannelId>,
     },
-    /// Checks which of the given users are members. Linearizable.
+    /// Checks which of the given users are members, under the leader's lease.
     MembersAmong {
         /// At most [`TARGETS_MAX`](crate::model::limits::TARGETS_MAX); further ones are ignored.
         users: Vec<UserNumber>,
@@ -287,7 +288,8 @@ pub enum FenceRequest {
     ChangeAccess {
         #[serde(with = "encoding::AccessChange")]
         change: AccessChange,
-        /// The requesting member, who needs the permission `manage`; `None` for the app's back end.
+        /// The requesting member, who needs the permission `manage` and may make only the changes that concern a channel; `None` for the
+        /// app's back end.
         by: Option<UserNumber>,
     },
     /// Replaces all limits of the group. Not from edges.
@@ -329,8 +331,8 @@ pub enum ChannelRequest {
         direction: Direction,
         /// The page size, at most `PAGE_ENTRIES_MAX`.
         limit: u32,
-        /// The reader's grant, which is checked against the group's fences. `None` for operators, and for an edge that repairs a gap in its
-        /// feed.
+        /// The reader's grant, which is checked against the group's fences. `None` for operators, the app's back end, and an edge that
+        /// repairs a gap in its feed.
         grant: Option<Grant>,
         /// Whether to include the fences located within the page. Not allowed with a grant, because readers must not learn of other users'
         /// removals.
@@ -384,7 +386,7 @@ pub enum ChannelRequest {
         /// The reader's grant.
         grant: Grant,
     },
-    /// At most two blocks of unfiltered entries for an edge's history cache; the edge filters them per reader. Answered with `Stretch`.
+    /// At most two full pages of unfiltered entries for an edge's history cache; the edge filters them per reader. Answered with `Stretch`.
     Stretch {
         epoch: Epoch,
         /// The inclusive start.
@@ -447,8 +449,8 @@ pub enum ShardRequest {
         /// Whether `open` includes titles. An older node, which has none, ignores it.
         #[serde(with = "Since::<3>")]
         titles: bool,
-        /// Restricts the reply to these channels, at most [`LIST_NAMED_MAX`](crate::model::limits::LIST_NAMED_MAX), in one page and as with `open`.
-        /// An older node ignores it.
+        /// Restricts the reply to these channels, at most [`LIST_NAMED_MAX`](crate::model::limits::LIST_NAMED_MAX), in one page and as
+        /// with `open`. An older node ignores it.
         #[serde(with = "Since::<3>")]
         only: Option<NamedChannels>,
         /// The groups, unless `only` is set. An older node, which has only super groups, ignores it.
@@ -519,7 +521,7 @@ pub enum ShardRequest {
         after: Option<UserId>,
         /// The maximum number of users.
         limit: u32,
-        /// Only the user with this number. The shard then ignores `limit`, and scans a long range.
+        /// Only the user with this number. The shard then ignores `limit`, and may scan a long range.
         number: Option<UserNumber>,
     },
 }

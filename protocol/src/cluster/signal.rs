@@ -83,7 +83,8 @@ pub struct FedSignal {
     pub sender_number: UserNumber,
     /// When the shard accepted it, in Unix milliseconds.
     pub sent_ms: u64,
-    /// The version of the shard's last fence at that time. An edge that lacks this fence cannot decide who may receive the signal.
+    /// The version of the group's last fence on the shard at that time; 0 from a session shard. An edge that lacks this fence cannot decide
+    /// who may receive the signal.
     pub fenced: u64,
     pub content: SignalContent,
 }

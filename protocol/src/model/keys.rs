@@ -28,7 +28,7 @@ pub struct AppKey {
     pub kid: String,
     /// The only algorithm accepted for this key; tokens that name another are rejected.
     pub algorithm: TokenAlgorithm,
-    /// The secret (HS256) or the public key (Ed25519, raw 32 bytes).
+    /// The shared secret of HS256, which is the only algorithm so far.
     pub material: Bytes,
 }
 

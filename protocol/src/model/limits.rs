@@ -59,8 +59,8 @@ pub const AUTHENTICATE_TIMEOUT_MS: u64 = 5_000;
 /// s at 64 kbit/s. Without this limit, a trickling frame could keep a session open indefinitely.
 pub const FRAME_TIMEOUT_MS: u64 = 30_000;
 
-/// The number of live lanes that a server opens. Each channel hashes to one, so that a lost packet does not block all channels. Four keeps
-/// quinn's per-stream memory small.
+/// The number of live lanes of a connection, each opened on first use. Each channel hashes to one, so that a lost packet does not block
+/// all channels. Four keeps quinn's per-stream memory small.
 pub const LIVE_LANES: u8 = 4;
 
 /// Maximum number of out-of-order entries that a client buffers per channel; it fetches the others again with `Sync`.
@@ -110,7 +110,7 @@ pub const MENTIONS_CURSOR_BYTES_MAX: usize = 16 * 1024;
 /// Entries per block, the unit of change tracking. One request for changes covers a whole block.
 pub const BLOCK_ENTRIES: u64 = CHANGES_RANGE_MAX;
 
-/// Maximum number of blocks in one response, which thus covers at least 300,000 entries in at most 16 KiB.
+/// Maximum number of blocks in one response. That many cover at least 300,000 entries, in about 16 KiB.
 pub const VERSIONS_MAX: usize = 1_000;
 
 /// Maximum number of hidden messages in one request or response: one page.
@@ -119,11 +119,11 @@ pub const HIDDEN_SEQS_MAX: usize = PAGE_ENTRIES_MAX as usize;
 /// Maximum number of channels in one response: about 10 KiB with the longest names.
 pub const CHANNELS_LISTED_MAX: usize = 100;
 
-/// Maximum number of groups in one response: about 6 KiB with the longest names.
+/// Maximum number of groups in one response: the longest names then take about 6 KiB.
 pub const GROUPS_LISTED_MAX: usize = 100;
 
 /// Maximum number of rows in one channel list response: ten times the channels of the busiest users. At about twenty bytes
-/// each they fit in a frame.
+/// each they roughly fill a frame.
 pub const LIST_ROWS_MAX: usize = 10_000;
 
 /// Maximum number of groups in one channel list response, bounded by the verifier's table limit.
@@ -135,11 +135,11 @@ pub const LIST_INTERVALS_S: std::ops::RangeInclusive<u8> = 1..=60;
 /// Maximum number of channels that a `ReadList` or a `ListChanged` names: as many rows as a response has last messages for.
 pub const LIST_NAMED_MAX: usize = 50;
 
-/// Maximum number of shards in the `news` of a `MarkAllRead`: the maximum number of message shards in a cluster.
+/// Maximum number of shards in the `news` of a `MarkAllRead`: well above the 100 message shards that a cluster can have.
 pub const LIST_NEWS_SHARDS_MAX: usize = 1_024;
 
-/// Maximum number of messages and removals per channel in a list update: about 6 bytes each, and more than a channel
-/// receives in a second. A client that has missed more requests the list.
+/// Maximum number of messages and removals per channel in a list update: about 6 bytes each, and more than all but the busiest
+/// channels receive in a second. A client that has missed more requests the list.
 pub const NEWS_ITEMS_MAX: usize = 1_000;
 
 /// Longest list version (sync token) in bytes: about ten bytes per shard and six per group.
@@ -189,7 +189,7 @@ pub const CHANNEL_PROFILES_MAX: usize = 100;
 /// Maximum number of users, and of groups, in one `ProfilesChanged`: about 14 KiB with the longest names.
 pub const PROFILES_CHANGED_MAX: usize = 100;
 
-/// Maximum number of profile watches of a session: nearly twice the entries of an SDK's cache. The oldest is dropped.
+/// Maximum number of profile watches of a session: twice the entries of the Rust SDK's cache. Beyond it, the oldest is dropped.
 pub const PROFILE_WATCHES_MAX: usize = 2_000;
 
 /// Maximum number of changed messages that a `Skipped` names: 512 bytes. With more, the client revalidates its cache.

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::super::{ClusterDecodeError, Request};
 use super::{decode, encode};
 
-/// These tables map each variant of today's request enums, by position, to its index in the flat list. Newer variants have no entry.
+/// Like the tables below, this maps each variant of a request enum, by position, to its index in the flat list. Newer ones have no entry.
 const META: &[u8] = &[0, 1, 2, 18, 19, 25];
 const GROUP: &[u8] = &[4, 5, 6, 7, 8, 9, 21, 22, 23, 24, 36, 39, 42, 47, 48, 49];
 const FENCE: &[u8] = &[16, 17, 32, 33, 34, 35, 38, 41, 46];
@@ -42,7 +42,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
             return (None, Bytes::new(), Bytes::new());
         }
     };
-    // An encoded enum starts with its variant index, which is one byte below 128.
+    // An encoded enum starts with its variant index, which takes one byte if it is below 128.
     let place = request.first().and_then(|place| places.get(usize::from(*place)));
     (place.copied(), first, request)
 }

@@ -37,7 +37,7 @@ pub struct NewsRow {
     pub head: Seq,
     /// The oldest retained entry.
     pub oldest: Seq,
-    /// The entries that affect unread counts, in log order.
+    /// The new messages and the removals, in log order. A personal update has only those that affect the user's unread counts.
     pub items: Vec<NewsItem>,
     /// The channel's last untargeted message, if it is new or has changed.
     pub last: Option<LastMessage>,

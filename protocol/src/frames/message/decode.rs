@@ -5,7 +5,7 @@ use crate::model::code::Code;
 /// Why a frame cannot be decoded into a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The payload fails FlatBuffers verification as the table of its frame type.
+    /// The payload fails FlatBuffers verification as the table of its frame type, or the frame is not of the type that the caller requires.
     #[error("the payload of {} failed verification", name(*kind))]
     Malformed {
         /// The frame type.

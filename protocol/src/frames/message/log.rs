@@ -112,7 +112,7 @@ pub struct Entry {
     pub sender_number: UserNumber,
     /// The sender's idempotency key.
     pub client_message_id: ClientMessageId,
-    /// The body. For an edit, the current body of its target; empty for other changes.
+    /// The body. For an edit, the current body of its target, or empty if that was removed; empty for other changes.
     pub body: Bytes,
     /// For a change, the seq of the message that it changes; 0 for a message.
     pub target: Seq,

@@ -63,7 +63,7 @@ tables! {
     pub struct Fenced: Response<FencedArgs> {
         /// The id of the request that this answers.
         pub request: RequestId,
-        /// The group version that the change created.
+        /// The group version that the change created; an existing version if the request changed nothing.
         pub version: u64,
         /// The channels in which the change is not in effect yet; empty if it is in effect everywhere.
         pub pending: Vec<ChannelId> = PENDING,
