@@ -465,7 +465,7 @@ pub(crate) const READS_INTERVAL: Duration = Duration::from_secs(1);
 /// Read positions queued per shard, at about 200 bytes each: ten commands. Further ones are refused, and clients retry.
 pub(crate) const READS_WAITING_MAX: usize = 10_000;
 
-/// Bytes of one list with its version and all names: below the largest frame, with room for the envelope.
+/// The maximum size of a channel list response, including its version and group names. Leaves room for the envelope in the largest frame.
 pub(crate) const LIST_BYTES_MAX: usize = 176 * 1024;
 
 /// The maximum number of rows in a list that include the content of their last message: three screens of a phone.

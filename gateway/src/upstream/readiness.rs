@@ -492,7 +492,7 @@ mod tests {
         }
         let mapless = text(reports.lack(None, &seeds, at(0)));
         assert!(mapless.contains("map"), "{mapless}");
-        // Signs of life without a report of leaders.
+        // Packets still arrive from node 1, but no new report of the shards that it leads.
         let signs = |bytes_received| PathStats {
             bytes_received,
             ..PathStats::default()
@@ -567,7 +567,7 @@ mod tests {
             (serves, reports.is_lost(Some(&map), &[], at(ms)))
         };
         assert_eq!(after(2_900), (true, false));
-        // The election, the next poll, and an intercontinental reply.
+        // After a slow election (2,900 ms), the next poll (500) and an intercontinental reply (300), the core does not yet count as lost.
         assert_eq!(after(2_900 + 500 + 300), (false, false));
         assert_eq!(after(4_600), (false, true));
     }

@@ -39,7 +39,7 @@ async fn a_clock_step_applies_to_new_sessions_and_ends_none() {
         edge.core.first_attempt_ms.load(Ordering::SeqCst)
     };
     assert_eq!(first_attempt(&mut before, 1).await, 1);
-    // A step beyond both the token's lifetime of an hour and the session's idle timeout.
+    // Step the clock forward by more than the token's lifetime (an hour) and the session's idle timeout.
     AHEAD_S.store(7_200, Ordering::SeqCst);
     let mut client = Client::greet(&edge).await;
     let mut claims = claims("app", "ann", 7_200 + 60);

@@ -644,7 +644,7 @@ impl History {
     }
 }
 
-/// 64-bit FNV-1a with a final mixing step. Unlike the standard library's hasher, it has no random keys.
+/// 64-bit FNV-1a with a final mixing step. Unlike that of `DefaultHasher`, its algorithm cannot change between Rust releases.
 #[derive(Clone, Debug)]
 pub struct StableHasher(u64);
 

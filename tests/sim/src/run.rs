@@ -300,7 +300,8 @@ fn seen_in<'a>(
     })
 }
 
-/// Restores the original body hash of entries without content: that of the acked send with the same key, or else of the first such send.
+/// Restores the body hash of entries without content, from the acked send with the same key or, if none was acked, the first send
+/// with that key.
 fn name_what_is_gone(history: &mut History, logs: &mut FinalLogs) {
     let mut asked: BTreeMap<Op, (Key, BodyHash)> = BTreeMap::new();
     let (mut acked, mut sent): (BTreeMap<Key, BodyHash>, BTreeMap<Key, BodyHash>) = Default::default();

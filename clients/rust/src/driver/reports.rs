@@ -15,8 +15,8 @@ use super::{Driver, Key, Reply};
 
 /// The minimum interval between reports while the user keeps reading a channel.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// The response to a report can reveal that another device has marked messages as unread. A read call without a generation overrides that
-/// mark if the call is at most this old: time to connect plus a round trip. An older call may well have preceded the mark.
+/// How long a call that marks messages as read, without naming a generation, can override another device's "mark as unread":
+/// time to connect plus a round trip. The response to a report reveals such a mark; an older call may have preceded it.
 const RECENT: Duration = Duration::from_secs(3);
 /// The maximum number of reports in flight: a quarter of an edge's limit on requests, so that sends never wait for them.
 const REPORTS_MAX: usize = 16;

@@ -77,7 +77,7 @@ fn was_replaced(kill: &Kill) -> bool {
     !kill.led.is_empty() && kill.led.iter().all(|led| led.term_after > led.term)
 }
 
-/// Whether the operation was in flight at a time.
+/// Whether the operation was in flight at `at_us`.
 fn is_open(call: &Call, at_us: u64) -> bool {
     overlaps(call, at_us, at_us)
 }
