@@ -29,9 +29,12 @@ const ALL: &[(&str, Script)] = &[
     ("emptied_disk", replication::emptied_disk),
     ("kick_in_flight", rules::kick_in_flight),
     ("late_fence", rules::late_fence),
+    ("lost_access", rules::lost_access),
     ("power_loss", replication::power_loss),
+    ("refreshed_list", rules::refreshed_list),
     ("restarted_leader", replication::restarted_leader),
     ("restarted_replica", replication::restarted_replica),
+    ("retry_after_removal", rules::retry_after_removal),
     ("rights", rules::rights),
     ("unread_counts", rules::unread_counts),
 ];

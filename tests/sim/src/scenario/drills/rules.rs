@@ -1,19 +1,22 @@
-//! Drills for fences, rights and unread counts.
+//! Drills for fences, rights, unread counts and retention.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use throng_protocol::ids::Seq;
 
 use super::{CHANNEL, Drill, GROUP, MEMBER, OWNER, TWIN, USER, page};
 use crate::changes::Deed;
-use crate::history::{Ask, From, Group, Sub};
+use crate::history::{Answer, Ask, From, Group, Sub};
 use crate::host::EPOCH_MS;
 use crate::net::Us;
 use crate::places::Placing;
 use crate::scenario::kit::{MS, SECOND};
-use crate::world::PRIVATE;
+use crate::world::{PRIVATE, RETAINED};
 
 /// Longer than the invariants allow for a late copy of a join, which would excuse a send after a kick.
 const AFTER_JOIN: Us = 5_200 * MS;
+
+/// Puts an answer strictly before the next request, and lets deliveries arrive.
+const PAUSE: Us = 200 * MS;
 
 const KICK: Ask = Ask::Kick {
     group: GROUP,
@@ -128,6 +131,24 @@ fn use_private(drill: &mut Drill) -> Result<()> {
     Ok(())
 }
 
+/// A member is removed from the access list of the private channel while subscribed to it, and the owner keeps writing.
+pub(super) fn lost_access(drill: &mut Drill) -> Result<()> {
+    let (sub, channel, from) = (Sub(1), PRIVATE, From::Start);
+    let list = |placing| Ask::Place { channel, placing };
+    let [before, after] = [OWNER; 2].map(|client| drill.message(client, channel));
+    for (client, ask) in [
+        (OWNER, list(Placing::LetIn(USER))),
+        (MEMBER, Ask::Subscribe { sub, channel, from }),
+        (OWNER, before),
+        (OWNER, list(Placing::PutOut(USER))),
+        (OWNER, after),
+    ] {
+        drill.achieve(client, ask)?;
+        drill.run_for(PAUSE);
+    }
+    Ok(())
+}
+
 /// Counts follow the recall of an own message, a read position from before a mark as unread, and hidden messages.
 pub(super) fn unread_counts(drill: &mut Drill) -> Result<()> {
     let channel = CHANNEL;
@@ -163,4 +184,36 @@ pub(super) fn unread_counts(drill: &mut Drill) -> Result<()> {
         drill.achieve(client, Ask::Unread { channel })?;
     }
     Ok(())
+}
+
+/// Only messages change between the refreshes of a list. A new group version or read position would have the row sent regardless.
+pub(super) fn refreshed_list(drill: &mut Drill) -> Result<()> {
+    for _ in 0..3 {
+        drill.send(OWNER)?;
+        drill.run_for(PAUSE);
+        drill.achieve(MEMBER, Ask::Listed { channel: CHANNEL })?;
+    }
+    Ok(())
+}
+
+/// A member's other device retries a message that retention has removed.
+pub(super) fn retry_after_removal(drill: &mut Drill) -> Result<()> {
+    let channel = RETAINED;
+    let placing = Placing::Retain {
+        entries: 2,
+        age_ms: 0,
+    };
+    drill.achieve(OWNER, Ask::Place { channel, placing })?;
+    let messages = [MEMBER; 4].map(|client| drill.message(client, channel));
+    for message in messages {
+        drill.achieve(MEMBER, message)?;
+    }
+    // Long enough for several retention passes.
+    drill.run_for(2 * SECOND);
+    let answer = drill.achieve(MEMBER, page(channel))?;
+    ensure!(
+        matches!(answer, Answer::Page(kept) if kept.oldest > Seq(1)),
+        "retention has not removed the first message"
+    );
+    drill.achieve(TWIN, messages[0]).map(drop)
 }
