@@ -33,7 +33,7 @@ pub struct LockedDir {
     _lock: Lock,
 }
 
-/// Unlocks explicitly, because a child between its fork and its exec would keep a closed file locked.
+/// A locked file that is unlocked explicitly on drop. Closing it may not suffice: a child shares it between its fork and its exec.
 #[derive(Debug)]
 struct Lock(File);
 

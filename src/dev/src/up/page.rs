@@ -31,7 +31,7 @@ use super::api::Api;
 use super::demo::Entrance;
 use super::layout::{LockedDir, Page};
 
-/// Size limit of a request body: two full lists of names fit.
+/// The maximum size of a request body. It leaves room for two full lists of names.
 const BODY_BYTES_MAX: usize = 16 * 1024;
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -54,7 +54,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     page_file!("/", "text/html; charset=utf-8", "index.html"),
     page_file!("/app.js", "text/javascript; charset=utf-8", "app.js"),
     page_file!("/worker.js", "text/javascript; charset=utf-8", "worker.js"),
-    // At the root, so that its scope covers the page.
+    // The service worker is served from the root path, so that its scope covers the page.
     page_file!(
         "/service-worker.js",
         "text/javascript; charset=utf-8",
@@ -191,7 +191,7 @@ impl Site {
                 )),
             };
         }
-        // Evaluated by each route, so that an unknown path is a 404 with or without the key.
+        // Each route checks this result itself, so that an unknown path gets a 404 with or without the key.
         let back_end = self.authorize(request.headers());
         let json = match (method, uri.path()) {
             (Method::GET, "/connect") => back_end?.connect()?,
@@ -239,7 +239,7 @@ impl Site {
         let given = headers
             .get(header::AUTHORIZATION)
             .map_or(&b""[..], HeaderValue::as_bytes);
-        // The time to compare hashes reveals nothing about the key.
+        // Compare hashes, so that the duration of the comparison reveals nothing about the key.
         if Sha256::digest(given) != Sha256::digest(format!("Bearer {}", self.page.key)) {
             let sentence = "This link has the wrong key: open the link that `throng up` printed.";
             return Err(Refusal::new(StatusCode::UNAUTHORIZED, sentence));

@@ -27,7 +27,7 @@ const TRIES: usize = 1_000;
 /// How long the children of a killed `up` may take to exit.
 const PREDECESSOR: Duration = Duration::from_secs(5);
 
-/// Polling interval while waiting for them.
+/// The polling interval while waiting for the children of a killed `up` to exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Finds a loopback port that is free for both UDP and TCP, and not in `taken`.
@@ -249,7 +249,7 @@ mod tests {
         let before = held.layout.clone();
         let edge = UdpSocket::bind(before.edges[0].addr).expect("free");
         let api = TcpListener::bind(before.cores[0].server_api.expect("one")).expect("free");
-        // This is a TCP port, so its use for UDP is no conflict.
+        // `observe` is a TCP port, so a UDP socket with the same port number does not conflict with it.
         let _udp = UdpSocket::bind(before.edges[0].observe).expect("free");
         let lines = settle(&mut held).await.expect("settled");
         assert_eq!(lines.len(), 2, "{lines:?}");

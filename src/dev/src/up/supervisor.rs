@@ -177,7 +177,7 @@ fn start(plan: &Plan) -> Result<(Child, Option<ChildStdin>), Failure> {
     let binary = crate::invocation::binary()?;
     let mut command = Command::new(&binary);
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_nodes(name)) {
-        // Each child has a configuration of its own. Settings for one node would reach them all.
+        // Each child has its own configuration file. An inherited variable that is meant for one node would apply to all of them.
         command.env_remove(name);
     }
     command.env(threads::VARIABLE, plan.threads.to_string());
@@ -252,7 +252,7 @@ mod tests {
             .args(["-c", "echo started; exec cat"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
-        // A handler here resets the child's to the default, even under `nohup`.
+        // With a SIGHUP handler in this process, the child starts with the default action (termination), even under `nohup`.
         let _handler = throng_output::signals::Hangups::listen().unwrap();
         let mut child = command.spawn().unwrap();
         let _stdin = child.stdin.take();
