@@ -67,7 +67,7 @@ pub fn to_stderr(format: Format) {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
-        // Drop lines that cannot be written. The default panics, so a full disk would kill the threads that report it.
+        // Drop lines that cannot be written. By default a write error panics, so a full disk would kill the threads that report it.
         .log_internal_errors(false)
         .with_ansi(std::io::stderr().is_terminal())
         .init();
