@@ -43,7 +43,7 @@ use crate::{push, server_api, tls};
 /// Timeout of a graceful shutdown. A second signal ends it at once.
 const DRAIN: Duration = Duration::from_secs(8);
 
-/// The same under `up`, which drains edges and core nodes one after the other.
+/// Timeout of a graceful shutdown under `up`. It is shorter because `up` drains edges and core nodes one after the other.
 const DRAIN_SUPERVISED: Duration = Duration::from_secs(3);
 
 /// How long a supervised node waits for its predecessor to release the ports and the store: after a `kill -9` of `up`, the old
@@ -213,12 +213,12 @@ async fn drain_core(
     back_ends: Option<server_api::Serving>,
     timeout: Duration,
 ) {
-    // First, while the node still leads the shards that store their progress.
+    // Stop push and webhook delivery first, while the node still leads the shards that store their progress.
     let began = Instant::now();
     let push = futures_util::future::OptionFuture::from(push.map(push::Running::stop));
     tokio::join!(push, webhooks.stop());
     let timeout = timeout.saturating_sub(began.elapsed());
-    // Concurrently: the node still answers the requests in flight, and a slow one delays nothing.
+    // Stop the Server API during the drain: the node still answers requests in flight, and a slow one does not delay the drain.
     let served = async {
         if let Some(serving) = back_ends {
             serving.stop().await;
@@ -268,7 +268,7 @@ async fn run_gateway(args: NodeArgs) -> Result<Exit, Failure> {
     let config = gateway_config(&file, &ports).map_err(naming_path)?;
     let mut settings = file.settings.clone();
     if args.supervised && settings.workers.is_none() {
-        // It shares the machine with the other nodes of `up`, which has set its share of threads.
+        // The edge shares the machine with the other nodes of `up`, so use the thread count that `up` has assigned to it.
         settings.workers = throng_output::threads::configured()?.map(|threads| threads.min(WORKERS_MAX));
     }
     let until = Instant::now() + args.take_over();
@@ -476,7 +476,7 @@ fn core_failure(error: &CoreError, ports: &Ports) -> Failure {
         CoreError::AddressInUse { address } => ports.in_use(*address),
         CoreError::Listen { address, reason } => ports.unusable(*address, reason),
         CoreError::Tls(error) => tls::failure(error),
-        // No advice to use another directory: the node would run twice, once without its votes and log.
+        // Do not suggest another directory: the same node would then run twice, once without its votes and log.
         CoreError::Locked { path } => Failure::new(
             "another throng process is running on this data directory",
             path.display().to_string(),

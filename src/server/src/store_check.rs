@@ -24,7 +24,7 @@ pub struct Found {
     pub holds: Option<Contents>,
 }
 
-/// Serde cannot read the integer keys of a flattened struct from JSON.
+/// Deserializes [`Contents`] by hand, because serde cannot read the integer keys of a flattened struct from JSON.
 fn contents<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Contents>, D::Error> {
     let parse = |value: serde_json::Value| -> serde_json::Result<Contents> {
         let mut contents = Contents::default();
@@ -69,7 +69,7 @@ impl fmt::Display for Counts<'_> {
     }
 }
 
-/// Warns on stderr of the shards that were gathered without a quorum.
+/// Warns on stderr about the shards that had no quorum when the backup was made.
 pub fn warn_without_quorum(holds: &Contents) {
     if !holds.without_quorum.is_empty() {
         tell::note(format_args!(

@@ -35,7 +35,7 @@ pub struct Owner {
     node: u64,
     /// The configured path of the cluster's CA. Symbolic links are not resolved, because their target changes when the CA is rotated.
     ca: PathBuf,
-    /// SHA-256 of each certificate in it.
+    /// The SHA-256 of each certificate in the CA file.
     ca_certificates: BTreeSet<String>,
 }
 
@@ -203,7 +203,7 @@ mod tests {
             let refused = other.check(&data).expect_err("refused");
             assert!(refused.what.contains(what), "{refused}");
             assert!(format!("{refused}").contains(next), "{refused}");
-            // No advice to use another directory: a voter with an empty store would forget the entries that it has acknowledged.
+            // The error must not suggest another directory: a voter with an empty store would forget the entries that it has acknowledged.
             assert!(!format!("{refused}").contains("another directory"), "{refused}");
         }
     }

@@ -135,7 +135,7 @@ impl Ports {
 /// The keys of a core node's QUIC and health endpoints.
 const OF_CORE: [&str; 2] = ["nodes.addr", "nodes.observe"];
 
-/// The same for an edge.
+/// The configuration keys of an edge's QUIC and health endpoints.
 const OF_EDGE: [&str; 2] = ["edges.listen", "edges.observe"];
 
 /// The key of the Server API's address.
@@ -288,7 +288,7 @@ mod tests {
         };
         let ports = Ports::of_core(&entry("localhost:7101")).await.expect("known");
         assert!(ports.listen.ip().is_loopback() && ports.listen.port() == 7101);
-        // Longer than a DNS label may be, so the lookup fails without a query.
+        // The name is longer than a DNS label can be, so the lookup fails without sending a query.
         let unknown = format!("{}:7101", "a".repeat(64));
         let failure = Ports::of_core(&entry(&unknown)).await.expect_err("unknown");
         assert_eq!(failure.place, format!("{unknown} (nodes.addr)"));

@@ -414,7 +414,7 @@ async fn refuse_running_original(
     ))
 }
 
-/// The unreachable ones among the other `nodes`. Fails if one is running and has data.
+/// Returns those of the other `nodes` that are unreachable. Fails if one of them is running and has data.
 async fn unreachable_nodes(
     file: &CoreFile,
     client: Option<&PeerClient>,
@@ -457,7 +457,7 @@ fn take(copy: &Path, data: &Path) -> io::Result<()> {
         fs::remove_dir_all(&copying)?;
     }
     if half.exists() {
-        // Renamed first, so that a partly removed store is never resumed.
+        // Rename the unfinished store before deleting it, so that a later recovery never resumes from a partly deleted one.
         rename(&half, &copying, data)?;
         fs::remove_dir_all(&copying)?;
     }

@@ -29,9 +29,9 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Which certificates are reloaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Which {
-    /// Those in named files, and those of a development CA.
+    /// The certificates in configured files, and those issued by a development CA.
     All,
-    /// Those of a development CA, which only nodes renew.
+    /// Only the certificates issued by a development CA, which the nodes have to renew themselves.
     Development,
 }
 
@@ -114,7 +114,7 @@ fn report_rejected(why: &str) {
     );
 }
 
-/// Appends the last step to a fix, which may end in a question.
+/// Appends "then send SIGHUP again" to a suggested fix, as a new sentence if the fix ends in a question mark.
 fn with_retry(fix: &str) -> String {
     let then = if fix.ends_with('?') { " Then" } else { "; then" };
     format!("{fix}{then} send SIGHUP again")

@@ -55,7 +55,7 @@ mod tests {
     fn only_certificates_from_configured_files_get_expiry_warnings() {
         let folder = tempfile::tempdir().expect("a folder");
         let ca = DevCa::open(folder.path()).expect("made");
-        // It expires in a few minutes less than two weeks.
+        // This certificate expires a few minutes short of two weeks from now.
         let files = ca.server("public", &[]).expect("issued");
         let tls = ServerTls::load(&files.cert, &files.key).expect("valid");
         let in_use = CertificatesInUse::default();
