@@ -32,7 +32,7 @@ impl BackEnd {
         self.request(method, path, &[], body)
     }
 
-    /// The same with an idempotency key.
+    /// Like [`Self::call`], with the idempotency key `key`.
     pub fn call_keyed(&self, method: &str, path: &str, key: &str, body: &Value) -> Value {
         self.request(method, path, &["-H", &format!("Idempotency-Key: {key}")], body)
     }

@@ -41,7 +41,7 @@ fn a_cluster_is_restored_by_copying_one_backup_to_all_core_nodes() {
         .permissions()
         .mode();
     assert_eq!(mode & 0o777, 0o700, "secrets are in it");
-    // The target is no longer empty.
+    // A second backup is refused, because the target directory is no longer empty.
     back_up().exits(2);
     post(&cluster, "after");
     assert_eq!(messages(&cluster), 2);
@@ -98,7 +98,7 @@ fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let (methods, seen) = std::sync::mpsc::channel();
     let bucket = dir.path().join("s3");
-    // The store ignores the checksum, and reports the MD5 of other bytes.
+    // The S3 store answers each `PUT` with an ETag that is not the MD5 of the uploaded bytes.
     let store = runtime.block_on(s3::serve_with(&bucket, "copies", move |request| {
         methods.send(request.method().to_string()).expect("recorded");
         let etag = ("etag", "\"0123456789abcdef0123456789abcdef\"");

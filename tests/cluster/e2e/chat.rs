@@ -77,7 +77,7 @@ fn direct_chats_are_opened_by_name_listed_and_blocked(cluster: &Cluster) {
     direct("ida", "joe", "").fails("does not accept");
     assert!(notes("/unblock ida\n").contains("ida is unblocked"));
     direct("ida", "joe", "hello\n").ok();
-    // The list follows the ack asynchronously.
+    // The channel list is updated asynchronously after the ack, so poll it.
     let list = || direct("joe", "ida", "/list\n").stderr;
     until(list, |list| list.contains(" ida (direct): ida: hello"));
     let opened = cluster.api("PUT", "direct/ida/joe", json!({}));
@@ -115,7 +115,7 @@ fn pasted_lines_and_commands_take_effect_in_order(town: Town<'_>) {
     let stored: Vec<&str> = stored.filter_map(|message| message["text"].as_str()).collect();
     assert_eq!(stored, lines);
 
-    // Each line depends on the one before: the last unmute must win, and a command refers to the message just sent.
+    // Lines must run in order: the last unmute must win, and `/react` and `/recall` refer to the message sent just before.
     let mutes = "/mute bob 600\n/mute bob 0\n".repeat(10);
     let lines = format!("{mutes}hello\n/react 1 👍\n/recall 1\n");
     let reported = chat(town, "ann", "order", &lines).ok();
@@ -158,7 +158,7 @@ fn the_initial_history_pages_past_invisible_entries(town: Town<'_>) {
     }
     // Eve sets the reaction key of Ann, who has not reacted.
     chat(town, "eve", "hall", "/set 1 👍/ann yes\n").ok();
-    // More than a page of entries that Bob does not see: hidden, recalled and targeted messages.
+    // Create more than a page of entries that Bob does not see: hidden, recalled and targeted messages.
     let hides: String = (44..74).map(|seq| format!("to hide\n/hide {seq}\n")).collect();
     chat(town, "bob", "hall", &hides).ok();
     let recalls: String = (0..30)
@@ -278,7 +278,7 @@ fn a_chat_started_during_traffic_shows_each_message_once(town: Town<'_>) {
     };
     std::thread::scope(|scope| {
         scope.spawn(|| chat(town, "ann", "hall", &lines.join("\n")).ok());
-        // Their startup times vary, so they subscribe at different points of the log.
+        // The startup times of these chats vary, so they subscribe at different points of the log.
         for _ in 0..4 {
             scope.spawn(join_late);
         }

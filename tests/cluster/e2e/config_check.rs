@@ -40,7 +40,7 @@ impl Directory {
         self.run(&[&["config", "check", "node.toml"], flags].concat(), &[])
     }
 
-    /// The exit code and the error of a check, after comparing them with those of a start.
+    /// Asserts that `config check` fails exactly as starting the node does. Returns the exit code and stderr.
     fn rejected_like_a_start(&self, kind: &str) -> (Option<i32>, String) {
         let checked = self.check(&[]);
         assert_ne!(checked.0, Some(0), "{checked:?}");
@@ -190,7 +190,7 @@ fn every_node_of_a_shared_file_is_checked() {
         dir.run(&["core", "--config", "node.toml", "--id", "3"], &[]).2,
         error
     );
-    // Node 1 would start.
+    // Node 1 would start with this file, so the check for node 1 passes.
     let (code, confirmation, warning) = dir.check(&["--id", "1"]);
     assert!(
         code == Some(0) && confirmation.contains("core nodes 1, 2 ("),

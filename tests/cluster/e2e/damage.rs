@@ -73,7 +73,7 @@ fn nodes_with_corrupt_stores_resync_from_the_others() {
     let before = exported(&nodes.cluster(), "town");
     let data = |id: usize| dir.path().join(format!("throng-data-by-hand/core-{id}"));
 
-    // Corrupted while the node is down: it detects that at startup.
+    // Corrupt the store of node 2 while it is down. The node detects that at startup.
     nodes.cores[1].kill().expect("killed");
     let second = data(2);
     flip(&second.join("store"), |_| vec![0]);
@@ -85,7 +85,7 @@ fn nodes_with_corrupt_stores_resync_from_the_others() {
     nodes.start_core(2).expect("it starts and resyncs");
     repaired(&second);
 
-    // Corrupted while the node runs: all records, so that its next read hits one.
+    // Corrupt the store of node 3 while it runs. All records are damaged, so that its next read hits one.
     let third = data(3);
     flip(&third.join("store"), |bytes| {
         let pages = bytes.chunks_exact(PAGE).enumerate();

@@ -11,7 +11,7 @@ pub async fn open_and_block(cluster: &Cluster, ann: &Client, bob: &Client) {
     assert_refused(open(ann, "bob").await, Code::Forbidden, "direct_chats");
     cluster.api("PATCH", "settings", json!({"direct_chats": true}));
     assert_refused(open(ann, "ann").await, Code::InvalidField, "different users");
-    // None of these registers the name.
+    // Eve is an unknown user, and none of these requests registers her name.
     assert_refused(ann.block(&user("eve")).await, Code::TargetUnknown, "eve");
     ann.unblock(&user("eve")).await.expect("nothing to do");
     assert_refused(open(ann, "eve").await, Code::TargetUnknown, "eve");
@@ -33,7 +33,7 @@ pub async fn open_and_block(cluster: &Cluster, ann: &Client, bob: &Client) {
 }
 
 async fn block(ann: &Client, bob: &Client, (group, channel): &(GroupId, ChannelId)) {
-    // Bob's edge caches his grant.
+    // This send makes Bob's edge cache his grant before he is blocked.
     bob.send(group, channel, "hello").await.expect("sent");
     ann.block(&user("bob")).await.expect("blocked");
     assert_eq!(ann.blocked().await.expect("read"), [user("bob")]);
@@ -43,7 +43,7 @@ async fn block(ann: &Client, bob: &Client, (group, channel): &(GroupId, ChannelI
         "has blocked",
     );
     for place in [None, Some(channel)] {
-        // The SDK never retries a signal, and the edge gives it little time.
+        // Retry here, because the SDK never retries a signal, and the edge's timeout for one is short.
         let decided = async {
             loop {
                 match bob.signal(group, place, Signal::new("wave")).await {

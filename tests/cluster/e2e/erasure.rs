@@ -17,11 +17,11 @@ use self::stage::Stage;
 use crate::support::{Cluster, channel, close_reason, group, position, until, user};
 use crate::throng;
 
-/// The user whose messages are deleted too, and the text of those.
+/// The user who is erased together with their messages. Those messages have the text [`TEXT`].
 const NAME: &str = "zebedee-quux";
 const TEXT: &str = "words of the first erased user";
 
-/// The user whose messages stay.
+/// The user who is erased, but whose messages are kept.
 const KEPT_NAME: &str = "yolanda-quux";
 
 fn size() -> (usize, usize) {
@@ -62,7 +62,7 @@ async fn history(client: &Client, group: &GroupId, channel: &ChannelId) -> Vec<E
     }
 }
 
-/// Each channel gets one message of ann and of `kept`, and its share of those of `gone`.
+/// Sends one message from `ann` and one from `kept` to each channel, and spreads the messages of `gone` over all channels.
 async fn converse([ann, kept, gone]: [&Client; 3], group: &GroupId, channels: &[ChannelId]) {
     for channel in channels {
         let greeting = OutgoingMessage::new("hello").mention_users([user(NAME), user(KEPT_NAME)]);
@@ -78,7 +78,7 @@ async fn converse([ann, kept, gone]: [&Client; 3], group: &GroupId, channels: &[
     let sends = stream::iter(channels.iter().cycle().take(size().0).enumerate());
     sends
         .for_each_concurrent(32, |(number, channel)| async move {
-            // Each mention costs a commit on the session shard, and so does its removal.
+            // Only every 50th message has a mention, because storing and removing one each cost a commit on the session shard.
             let message = match number % 50 {
                 0 => OutgoingMessage::new(TEXT).mention_users([user("ann")]),
                 _ => OutgoingMessage::new(TEXT),
@@ -153,7 +153,7 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
         }
         gone.create_channel(&group, channel).await.expect("created");
     }
-    // Fills the edge's hot ring. The reads below fill its history cache.
+    // This subscription fills the edge's hot ring. The reads below fill its history cache.
     let _live = kept
         .subscribe(&group, &channels[0], From::Head)
         .await

@@ -85,7 +85,7 @@ async fn a_read_position_reaches_the_other_device_before_it_is_stored(cluster: &
     let hall = &Room::create("club", &dan, &[&phone]).await;
     let mut laptop = LiveList::new(&laptop);
     laptop.until_row(hall, |_| true).await;
-    // The first report goes to the session shard at once, and the next ones wait for a second.
+    // The first read position is sent to the session shard at once. Later ones are delayed by up to a second.
     for text in ["one", "two", "three"] {
         let position = hall.send(&dan, text).await;
         laptop.until_row(hall, |row| row.unread == 1).await;
@@ -113,9 +113,9 @@ async fn new_and_deleted_channels_need_no_request(cluster: &Cluster) {
     let hall = Room::create("house", &eve, &[&fay]).await;
     let mut live = LiveList::new(&fay);
     live.until_row(&hall, |_| true).await;
-    // The notification of the join may follow the first response, and cause a request.
+    // The notification of Fay's join may arrive after the first list response and cause another request, so wait for a later update.
     live.until_row(&hall.add(&eve, "porch").await, |_| true).await;
-    // Each response has another version.
+    // Every list response changes the version, so an unchanged version shows that no request was made.
     let version = live.list.version().clone();
     let attic @ Room { group, channel } = &hall.add(&eve, "attic").await;
     live.until_row(attic, |_| true).await;

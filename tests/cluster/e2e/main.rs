@@ -90,7 +90,7 @@ fn throng() -> Binary {
 /// How long a cluster may take to start on a busy machine.
 const START: Duration = Duration::from_secs(90);
 
-/// Waits between two polls for a state of which there is no notification. A loop without it takes a core from the system under test.
+/// Sleeps between two polls. A polling loop without this pause would take a CPU core away from the system under test.
 fn pause() {
     std::thread::sleep(Duration::from_millis(100));
 }

@@ -8,7 +8,7 @@ use crate::support::{TempCluster, group};
 async fn a_user_finds_all_groups_on_a_new_device() {
     let cluster = TempCluster::up(2);
     let [phone, laptop] = cluster.devices("ann").await;
-    // More than one page of the SDK.
+    // Create more groups than the SDK fetches in one page.
     let names: Vec<String> = (0..104).map(|number| format!("group {number:03}")).collect();
     let groups: Vec<_> = names.iter().map(|name| group(name)).collect();
     for group in &groups {

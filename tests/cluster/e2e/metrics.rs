@@ -104,7 +104,7 @@ const DEPLOYED: [&str; 2] = [
     include_str!("../../../deploy/grafana.json"),
 ];
 
-/// Series that appear with their first count; the test of `ctl limits` checks them.
+/// Rate limit series, which are exported only after their first increment. The test of `ctl limits` checks them.
 pub const RATE_LIMIT_SERIES: [&str; 3] = [
     "throng_core_rate_limit_admitted_total",
     "throng_core_rate_limit_refused_total",
@@ -272,9 +272,9 @@ pub fn check_all(system: &[Process]) {
         }
     }
     samples.extend(RATE_LIMIT_SERIES.map(String::from));
-    // They need a webhook; `check_webhooks` checks them.
+    // These gauges exist only with a webhook; `check_webhooks` checks them.
     samples.extend(WEBHOOK_GAUGES.iter().map(|name| (*name).to_owned()));
-    // It needs a flood; gateway/tests/edge/rate_limits/refusals.rs checks it.
+    // This counter appears only under a flood of requests; gateway/tests/edge/rate_limits/refusals.rs checks it.
     samples.insert("throng_gateway_rate_limit_cached_total".to_owned());
     let used: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();
     assert!(used.len() > 15, "{used:?}");

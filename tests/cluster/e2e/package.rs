@@ -21,7 +21,7 @@ fn run(command: &mut Command) -> String {
 fn installed(dir: &Path) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/package.sh");
     let built = run(Command::new(script)
-        // The default level takes several times as long.
+        // The default compression level takes several times as long.
         .env("DPKG_DEB_COMPRESSOR_LEVEL", "1")
         .arg("--binary")
         .arg(throng().path())

@@ -17,11 +17,12 @@ use tokio::time::timeout;
 use crate::START;
 use crate::support::{App, Room, TempCluster};
 
-/// The longest time from a new address to the next message, as the median of ten moves. It is checked with `THRONG_TIMED=1`.
+/// The limit on the median time from an address change to the next message, over ten changes. Checked only with `THRONG_TIMED=1`.
 const MOVED: Duration = Duration::from_secs(1);
 /// How long a phone in the background is watched.
 const WATCHED: Duration = Duration::from_secs(3);
-/// The silence after which a closed connection's last packets have arrived: 2 s, in steps, so that a stall counts as only one.
+/// The number of consecutive [`STEP`]s without a packet (2 s in total) after which a closed connection counts as silent.
+/// Counting steps keeps a stall of the machine from being mistaken for a long silence.
 const SILENT_STEPS: u32 = 20;
 const STEP: Duration = Duration::from_millis(100);
 /// Larger than any UDP packet.

@@ -12,7 +12,7 @@ use crate::support::{Cluster, assert_refused, channel, eventually, group, until,
 /// How long a delivery, or a change of presence, may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The messages of a burst: too few to be skipped under the default policy.
+/// The number of messages in a burst. It is small enough that the default policy skips none of them.
 const BURST: u64 = 20;
 
 /// The group of these steps, which Ann has created before the upgrade.

@@ -48,7 +48,7 @@ fn a_lost_quorum_is_reported_by_health_checks_status_and_logs() {
     let log = dir.path().join("logs/core-3.log");
     all[2].await_logged(&log, "status_log: ready: ", 1, PROMPTLY);
 
-    // Paused and not killed, because `up` would restart them.
+    // Pause the nodes instead of killing them, because `up` would restart them.
     all[0].signal(Signal::STOP);
     all[1].signal(Signal::STOP);
     let (core, edge) = (&all[2], &all[3]);
@@ -128,11 +128,11 @@ fn a_cluster_stays_ready_without_one_node_and_status_reports_a_total_outage() {
     }
     let leader = others.iter().position(|process| process.leads() > Some(0));
     let stopped = others.remove(leader.expect("some node leads"));
-    // Paused and not killed, because `up` would restart it, possibly before any election.
+    // Pause the node instead of killing it, because `up` would restart it, possibly before any election.
     stopped.signal(Signal::STOP);
     let led = || others.iter().filter_map(Process::leads).sum::<usize>();
     until(led, |led| *led >= SHARDS);
-    // They may have been unready during the elections, but must recover.
+    // The other processes may have been unready during the elections, but must recover.
     for process in &others {
         assert_eq!(process.await_ready(200, START), "ready\n", "{}", process.name);
     }

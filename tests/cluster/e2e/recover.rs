@@ -46,7 +46,7 @@ fn status_names_an_old_node(nodes: &mut Nodes, data: &Path) {
     std::fs::remove_dir_all(data).expect("removed");
 }
 
-/// Core node 3 has halted, and is the first Server API in the file.
+/// `ctl api` succeeds even if the first Server API in `cluster.json` is that of core node 3, which has halted.
 fn ctl_api_skips_core_3(cluster: &Cluster) {
     let mut file = cluster.file();
     let listed = file["nodes"].as_array().expect("nodes");

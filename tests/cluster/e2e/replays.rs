@@ -238,7 +238,7 @@ fn topics_as_capped_groups_reach_inboxes_and_lists_through_changes_and_kicks() {
     let (code, report) = embedded(300, 1, "--group-kind=capped --changes=0.2 --kicks=3");
     assert_eq!(report["capped_groups"], 6, "{report}");
     assert_eq!(report["unread_checked"], 60, "{report}");
-    // The scheduler decides whether a kick meets a send in flight. No other check may fail.
+    // The replay's check that a kick overlapped a send depends on timing, and so can fail. All other checks must pass.
     let failures = u8::from(report["kicks_inflight"] == 0);
     assert_eq!(
         report["broken"].as_array().map(Vec::len),

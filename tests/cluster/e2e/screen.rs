@@ -15,7 +15,7 @@ async fn a_chat_view_shows_the_local_store_and_then_remote_changes() {
     the_newest_messages_arrive_after_a_long_absence_despite_scrolling(&cluster).await;
 }
 
-/// Installs the app of a user who has created a group of the same name. Returns it with the client of a member.
+/// Creates a group named after `creator`, with `member` in it. Returns the creator's stopped app, the member's client and the channel.
 async fn meet(cluster: &Cluster, creator: &str, member: &str) -> (App, Client, Room) {
     let app = App::install(cluster, creator, "phone");
     let (client, other) = (app.start(), App::install(cluster, member, "phone").start());

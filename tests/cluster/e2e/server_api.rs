@@ -31,7 +31,7 @@ fn the_manuals_back_end_runs_verbatim(cluster: &Cluster) {
     }
     let script = lines_of_curl().replace("dir=throng-data", &format!("dir='{}'", cluster.dir.display()));
     assert!(script.lines().count() <= 10, "the page says ten lines");
-    // Twice, because every request must be idempotent.
+    // Run the script twice, because every request in it must be idempotent.
     for round in 0..2 {
         let printed = Finished::of(Command::new("sh").args(["-e", "-c", &script])).ok();
         let answers: Vec<Value> = printed

@@ -53,7 +53,8 @@ impl Town {
         fresh_list(&self.phone).await
     }
 
-    /// Waits until a message reaches the live list without a request: no `ListChanged` is pending then that could mask a missed update.
+    /// Sends messages until one reaches the live list without a list request. After that, no pending `ListChanged` can cause a request
+    /// that would hide a missed update.
     async fn settle(&mut self) {
         for _ in 0..10 {
             let version = self.laptop.list.version().clone();
@@ -93,7 +94,7 @@ async fn old_list_versions_yield_exactly_the_changes() {
     let cluster = TempCluster::up(1);
     a_mark_with_an_old_version_and_newer_updates_reaches_other_lists(&cluster).await;
     a_join_does_not_resend_the_group_to_a_live_list(&cluster).await;
-    // Last, because it closes all other message shards.
+    // This scenario runs last, because it closes all message shards except the one that it adds.
     a_version_from_before_an_added_shard_gets_its_channels_and_marks_none_as_read(&cluster).await;
 }
 
@@ -231,7 +232,7 @@ async fn after_random_changes_live_and_stored_lists_equal_a_fresh_one() {
             cluster.request("POST", "groups/town/members", json!({"users": ["bob"]}));
             drop(town.ann.create_channel(&group, &names[0]).await);
         }
-        // Mostly single steps: a step that causes a list request hides a missed update of the steps before it.
+        // Usually take only one step, because a step that causes a list request would hide an update missed in the steps before it.
         for _ in 0..*[1, 1, 1, 5].choose(&mut random).expect("four") {
             let name = names.choose(&mut random).expect("three");
             let is_listed = town.laptop.list.get(&group, name).is_some();

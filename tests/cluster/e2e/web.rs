@@ -41,7 +41,7 @@ fn in_a_browser(file: &str, test: &str) {
     in_a_browser_with(file, test, &[], &[]);
 }
 
-/// The same, with further flags of `up` and further environment variables of the tests.
+/// Like [`in_a_browser`], with additional flags for `up` and additional environment variables for the tests.
 fn in_a_browser_with(file: &str, test: &str, flags: &[&str], variables: &[(&str, &str)]) {
     if !*PACKAGES || !throng_tools::has("chromium") {
         return;

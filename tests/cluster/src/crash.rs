@@ -36,7 +36,7 @@ const USERS: usize = 4;
 /// The number of channels: on average two per message shard.
 const CHANNELS: usize = 4;
 
-/// A fault is injected after a random number of acks per channel, up to this.
+/// The maximum of the random number of acks per channel that are awaited before and after a fault.
 const WAIT_ACKS_MAX: usize = 8;
 
 const SHAPE: Shape = Shape::SHORT_LOGS;
@@ -80,7 +80,7 @@ pub struct Report {
     pub stale_disks: u64,
     /// Nodes started on the data directory of another cluster.
     pub foreign_disks: u64,
-    /// Nodes on such a directory that were ready although they could not serve.
+    /// Nodes on an older or foreign data directory that reported ready although they could not serve.
     pub falsely_ready: u64,
     /// Packets that the proxy dropped.
     pub packets_lost: u64,

@@ -15,7 +15,7 @@ use crate::process::{Binary, Running, log_file};
 use crate::system::{AddressPlan, blocking};
 use crate::{PATIENCE, sdk};
 
-/// Two is the minimum that lets one shard of a plane fail while another keeps serving.
+/// The number of shards per plane. Two is the minimum that lets one shard fail while another keeps serving.
 pub const SHARDS_PER_PLANE: u32 = 2;
 
 pub const EDGES: usize = 2;
@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Deployment {
     /// Each core node's own top-level settings as TOML, which apply at its next start.
     pub roles: Vec<&'static str>,
-    /// Further tables of all core nodes.
+    /// Additional TOML tables for the configuration of every core node.
     tables: String,
     binary: Binary,
     dir: PathBuf,

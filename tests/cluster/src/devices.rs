@@ -28,7 +28,7 @@ const DEVICES_PER_USER: usize = 10;
 /// Users who claim each token at the same time.
 const CLAIMANTS: usize = 3;
 
-/// Clients that connect at the same time, which stays below an edge's limit of handshakes per network.
+/// The maximum number of clients that connect at the same time. It is below an edge's limit on handshakes per network.
 const CONNECTING_MAX: usize = 50;
 
 /// The id of the first session shard.
@@ -56,7 +56,7 @@ pub struct Orders {
     pub dir: PathBuf,
 }
 
-/// The report; its fields are stable.
+/// The result of a device test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     pub seed: u64,
@@ -64,7 +64,7 @@ pub struct Report {
     pub reconnected: usize,
     /// Log entries of all session shards during the first registrations.
     pub first_commands: u64,
-    /// The same during the reconnects; must be 0.
+    /// Entries appended to the session shards' logs during the reconnects; must be 0.
     pub reconnect_commands: u64,
     pub kills: usize,
     /// Kills during which claims were unanswered.
@@ -97,7 +97,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         seed: orders.seed,
         ..Report::default()
     };
-    // Before the kills, because every new leader appends an entry.
+    // Count log entries before any leader is killed, because every new leader appends an entry.
     reconnect(&system, orders.clients, &mut report).await?;
     contest(&mut system, orders, &mut random, &mut report).await?;
     report.wall_s = began.elapsed().as_secs_f64();
@@ -119,7 +119,7 @@ async fn reconnect(system: &System, clients: usize, report: &mut Report) -> Resu
     Ok(())
 }
 
-/// Each client connects, reports activity, registers its device and closes. Returns their number.
+/// Makes each client connect, report activity, register its device and close. Returns the number of clients that did so.
 async fn visit(system: &System, tokens: &[String], clients: usize) -> Result<usize> {
     let (mut running, mut done) = (JoinSet::new(), 0);
     for number in 0..clients {
@@ -142,7 +142,7 @@ async fn visit(system: &System, tokens: &[String], clients: usize) -> Result<usi
     Ok(done)
 }
 
-/// The log entries of all session shards, once their outboxes have stopped appending any.
+/// Waits until the session shards' logs have stopped growing, and returns the sum of their last log indexes.
 fn commands(system: &System) -> Result<u64> {
     let sum = |status: Status| {
         let last = |shard| {
@@ -188,7 +188,8 @@ async fn contest(
         let client = sdk::connect(system.binary(), &system.cluster(), &name, user).await?;
         clients.push(Arc::new(client));
     }
-    // The tokens of a wave go to different teams where possible, because a client sends its device requests in sequence.
+    // A team is the set of clients that claim the same token. The tokens of a wave go to different teams where possible, because a
+    // client sends its device requests in sequence.
     let teams: Vec<&[Arc<Client>]> = clients.chunks(CLAIMANTS).collect();
     let tokens: Vec<usize> = (0..orders.tokens).collect();
     let waves = orders.kills.max(1);
@@ -227,7 +228,7 @@ async fn contest(
             system.start_core(leader)?;
         }
     }
-    // An attempt that a client had given up on may still be handing a token over.
+    // Wait until the logs are idle: a request that a client has given up on may still be transferring a token.
     commands(system)?;
     let mut owners: BTreeMap<String, usize> =
         tokens.iter().map(|token| (format!("token-{token}"), 0)).collect();

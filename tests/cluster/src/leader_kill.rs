@@ -23,7 +23,7 @@ const USERS: usize = 2;
 
 const CHANNELS_PER_SHARD: usize = 1;
 
-/// A leader is killed after a random number of acks per channel, up to this.
+/// The maximum of the random number of acks per channel that are awaited before a leader is killed.
 const WAIT_ACKS_MAX: usize = 6;
 
 /// The documented bound on the 99th percentile of the failover time.
@@ -46,7 +46,7 @@ pub struct Orders {
     pub dir: PathBuf,
 }
 
-/// The report; its fields are stable.
+/// The result of a failover test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     pub seed: u64,

@@ -38,7 +38,7 @@ pub struct Orders {
     pub dir: PathBuf,
 }
 
-/// The report; its fields are stable.
+/// The result of a linearizability test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     pub seed: u64,

@@ -107,7 +107,7 @@ impl Compared {
         let first = |replica: &Replica| replica.log.first().map(|entry| entry.at.index);
         let both = first(one).max(first(other)).unwrap_or(u64::MAX);
         let committed = one.committed.min(other.committed).map_or(0, |at| at.index);
-        // Backwards: all entries up to the last one that is committed, or has the same term in both logs, must be equal.
+        // Walk backwards to the last entry that is committed or has the same term in both logs. It and all earlier ones must be equal.
         let mut same_before = false;
         let last = one.log.last().map_or(0, |entry| entry.at.index);
         for index in (both..=last).rev() {

@@ -12,7 +12,8 @@ use crate::ctl::{Addresses, Ctl};
 use crate::disk::Disk;
 use crate::process::{Binary, NODE_PATIENCE, Running};
 
-/// The ports in the examples: three per core node and two per edge. The first three are the core nodes' own, and the edges' start at 6.
+/// The ports in the example configurations: three per core node and two per edge. Indexes 0 to 2 are the core nodes' cluster wire
+/// ports, and the edges' ports start at index 6.
 const EXAMPLE_PORTS: [u16; 13] = [
     7101, 7102, 7103, 7201, 7202, 7203, 7443, 7444, 7301, 7302, 7401, 7402, 7403,
 ];
@@ -90,7 +91,7 @@ impl Nodes {
             binary: binary.clone(),
             dir: dir.to_owned(),
         };
-        // Sequentially, as a script would: the first node must print `ready` before it has a quorum.
+        // Start the nodes one after another, as a script would. The first must therefore print `ready` before it has a quorum.
         for id in 1..=nodes.at.len() {
             let mut core = nodes.spawn_core(id, disks.get(id - 1))?;
             core.await_ready()?;

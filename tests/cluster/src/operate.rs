@@ -31,7 +31,7 @@ const CHANNELS: usize = 4;
 /// Acks per channel that are awaited before and after each change.
 const WAIT_ACKS: usize = 10;
 
-/// During a change, a leader is killed after a random number of acks per channel, up to this.
+/// The maximum of the random number of acks per channel that are awaited before a leader is killed during a change.
 const WAIT_ACKS_MAX: usize = 40;
 
 /// The bound on the time that a channel goes without an ack during a change.
@@ -52,7 +52,7 @@ pub struct Orders {
     pub dir: PathBuf,
 }
 
-/// The report; its fields are stable.
+/// The result of a membership change test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     pub seed: u64,
@@ -137,7 +137,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     run_with(orders, None).await
 }
 
-/// The same with a replication factor; without a layout, three nodes hold every shard.
+/// Like [`run`], with the nodes and replication factor of `layout`. Without a layout, three nodes hold every shard.
 pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report> {
     let began = Instant::now();
     let mut random = StdRng::seed_from_u64(orders.seed);

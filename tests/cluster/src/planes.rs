@@ -34,14 +34,14 @@ const MANAGEMENT_NODES: &[usize] = &[1, 2, 3];
 const MESSAGE_NODES: &[usize] = &[4, 5, 6];
 const SESSION_NODES: &[usize] = &[7, 8, 9];
 
-/// Every group has a channel on each. The second one also fails alone.
+/// The message shards. Every group has a channel on each, and [`Outage::OneMessageShard`] takes down only the second.
 const MESSAGE_SHARDS: [ShardId; 2] = [ShardId(101), ShardId(102)];
 
-/// Ten users in two channels send 50 messages/s.
+/// The number of users. Each sends to two channels once per [`PACE`], which makes 50 messages/s in total.
 const USERS: usize = 10;
 const PACE: Duration = Duration::from_millis(400);
 
-/// Only the management outage has to outlast a timer of minutes.
+/// The maximum length, before the probes, of every outage except the management outage, which has to outlast a timer of minutes.
 const SHORT_OUTAGE: Duration = Duration::from_secs(30);
 
 /// The parameters of a run.
@@ -76,7 +76,7 @@ impl Outage {
         Self::OneMessageShard,
     ];
 
-    /// The heading of its column.
+    /// The heading of this outage's column in the table.
     fn name(self) -> &'static str {
         match self {
             Self::None => "no outage",
@@ -173,7 +173,7 @@ impl Run {
         let mut periods = Vec::new();
         for outage in Outage::ALL {
             if outage == Outage::OneMessageShard {
-                // This needs the planes strictly apart.
+                // Check kicks first: that needs each node to serve only one plane, and `separate_shard` gives node 7 a second one.
                 self.report.kicks = kicks::check(self).await.context("kicks")?;
                 self.separate_shard().await?;
             }
@@ -205,7 +205,7 @@ impl Run {
         Ok(())
     }
 
-    /// Checks one column. Returns the period in which the nodes were down.
+    /// Causes an outage, and checks its column of the table. Returns the period in which the nodes were down.
     async fn outage(&mut self, outage: Outage, length: Duration, table: &[Row]) -> Result<Range<Instant>> {
         let mut actors = Vec::new();
         for probe in table.iter().flat_map(|row| row.probes) {
@@ -243,7 +243,7 @@ impl Run {
         self.cluster.start_cores(nodes)?;
         status::await_whole(&self.app.ctl.binary, &self.app.ctl.cluster, PATIENCE)?;
         let (restored, senders) = (Instant::now(), USERS * MESSAGE_SHARDS.len());
-        // A sender that still backs off from this outage would count against the next one.
+        // Wait until every sender has an ack again. One that is still backing off would distort the next outage's measurements.
         eventually(async || {
             let recent = self
                 .load
@@ -261,7 +261,8 @@ impl Run {
         .await
     }
 
-    /// Three nodes lose all their shards together. With shard 102 on nodes 5, 6 and 7, it is the only one that needs node 6 or 7.
+    /// Places shard 102 on nodes 5, 6 and 7, so that killing nodes 6 and 7 takes down only that shard. While a plane has just three
+    /// nodes, all of its shards lose their quorum together.
     async fn separate_shard(&mut self) -> Result<()> {
         self.cluster.kill(&[7]);
         self.cluster.roles[6] = "planes = ['message', 'session']";

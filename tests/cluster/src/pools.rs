@@ -24,23 +24,24 @@ const POOL_NODES: [usize; 3] = [4, 5, 6];
 const SHARED_EDGE: usize = 0;
 const DEDICATED_EDGE: usize = 1;
 
-/// Channels per app, and again during the outage: enough that a hash which ignored pools would misplace some.
+/// The number of channels per app; the other app creates as many again during the outage. There are enough that a placement hash
+/// which ignored pools would misplace some.
 const CHANNELS: usize = 10;
 
-/// The pool's app sends up to 2,000 messages/s.
+/// The number of users of the pool's app. Each sends to every channel once per [`POOL_PACE`]: up to 2,000 messages/s in total.
 const POOL_USERS: usize = 4;
 const POOL_PACE: Duration = Duration::from_millis(20);
 
-/// The other app's one user sends 50 messages/s.
+/// The interval at which the other app's only user sends to each channel, which makes 50 messages/s in total.
 const OTHER_PACE: Duration = Duration::from_millis(200);
 
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Orders {
     pub binary: Binary,
-    /// The least number of messages that the pool's app sends.
+    /// The minimum number of messages that the pool's app sends.
     pub messages: usize,
-    /// How long the other app sends without the pool, before it manages its group.
+    /// How long the other app only sends messages while the pool is down, before it also manages its group.
     pub outage: Duration,
     /// The seed of the message bodies.
     pub seed: u64,
@@ -48,7 +49,7 @@ pub struct Orders {
     pub dir: PathBuf,
 }
 
-/// The report; its fields are stable.
+/// The result of a pool isolation test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     /// The app that is assigned to the pool.
@@ -147,7 +148,7 @@ async fn check(
     cluster.kill(&POOL_NODES);
     let killed = Instant::now();
     loop {
-        // The first ack may be of a send from before the kill.
+        // Wait for two acks, because the first may belong to a send from before the kill.
         other_load.served(2).await?;
         if killed.elapsed() >= orders.outage {
             break;

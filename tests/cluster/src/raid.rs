@@ -20,7 +20,7 @@ use crate::progress;
 use crate::proxy::{Party, Weather};
 use crate::system::{CORES, Shape, System};
 
-/// The threshold for the mean size of an outbox batch.
+/// The minimum for the mean number of records per outbox batch.
 const RECORDS_PER_ROUND_TRIP_MIN: f64 = 50.0;
 
 /// With one management shard, both groups share it.
@@ -59,7 +59,7 @@ pub struct Orders {
     pub dir: PathBuf,
 }
 
-/// The report; its fields are stable.
+/// The result of a raid test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     /// Users who joined in the raid.
@@ -78,7 +78,7 @@ pub struct Report {
     pub outbox_records: u64,
     /// The requests that carried them, including failed ones.
     pub outbox_round_trips: u64,
-    /// The quotient of the two.
+    /// `outbox_records` divided by `outbox_round_trips`.
     pub records_per_round_trip: f64,
     /// Packets between core nodes that the proxy delayed during the removal.
     pub delayed_packets: u64,
@@ -100,7 +100,8 @@ pub struct Kicks {
 impl Report {
     /// Whether the run met its conditions and thresholds.
     pub fn holds(&self) -> bool {
-        // Fewer records would mean that the raid missed a message shard, and fewer packets or faster kicks that the links were not delayed.
+        // Check that the run measured the intended case. Too few records would mean that the raid missed a message shard. Too few
+        // delayed packets, or kicks faster than a round trip, would mean that the links were not delayed.
         let is_valid = self.leaders_apart
             && self.outbox_records >= self.users as u64 * u64::from(SHAPE.message)
             && (self.latency_ms == 0 || self.delayed_packets >= 2 * self.outbox_round_trips)

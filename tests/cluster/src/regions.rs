@@ -34,7 +34,7 @@ const SHAPE: Shape = Shape {
     ..Shape::LONG_LOGS
 };
 
-/// The same with longer Raft timeouts, for core nodes with round trips of up to 280 ms between them.
+/// [`SHAPE`] with longer Raft timeouts, for core nodes with round trips of up to 280 ms between them.
 const SPREAD: Shape = Shape {
     settings: "[timings]\nheartbeat_ms = 340\nelection_min_ms = 910\nelection_max_ms = 1360\n",
     ..SHAPE

@@ -16,7 +16,7 @@ pub async fn connect(binary: &Binary, cluster: &Path, user: &str, turn: usize) -
     connect_with(cluster, token(binary, cluster, user)?, turn).await
 }
 
-/// The same with a given token.
+/// Like [`connect`], with an existing login token.
 pub async fn connect_with(cluster: &Path, token: String, turn: usize) -> Result<Client> {
     let (mut edges, trust) = reach(cluster)?;
     let first = turn % edges.len();

@@ -447,7 +447,7 @@ impl System {
         self.observe(id, "/readyz").await
     }
 
-    /// The same for any path of its `observe` address.
+    /// Like [`Self::readyz`], for any path at the node's `observe` address.
     pub async fn observe(&self, id: usize, path: &str) -> Option<(bool, String)> {
         let address = self.addresses.observe_core(id).to_string();
         let response = timeout(Duration::from_secs(2), observe::get(&address, path)).await;
@@ -496,7 +496,7 @@ impl System {
         self.await_core(id)
     }
 
-    /// The same for an edge.
+    /// Starts a stopped edge, and waits until it has printed `ready`.
     pub(crate) fn start_edge(&mut self, id: usize) -> Result<()> {
         self.spawn_edge(id)?;
         self.await_edge(id)

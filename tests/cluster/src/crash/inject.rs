@@ -146,7 +146,7 @@ impl Injector<'_> {
         self.kill(id)?;
         self.others_serve(MISSED).await?;
         self.system.spawn_core(id)?;
-        // Wait only until it listens: once it is ready, it has caught up.
+        // Wait only until the node listens. If it were already ready, the kill would not interrupt its catch-up.
         let until = Instant::now() + PATIENCE;
         while self.system.readyz(id).await.is_none() {
             ensure!(Instant::now() < until, "core node {id} does not start");

@@ -13,7 +13,7 @@ const RETRIED_US: u64 = 20_000;
 
 /// The minimum number of successful sends per channel in a meaningful round.
 const SENDS_MIN: usize = 40;
-/// The same for reads.
+/// The minimum number of successful reads per channel in a meaningful round.
 const READS_MIN: usize = 20;
 /// The minimum number of successful joins in the whole round.
 const JOINS_MIN: usize = 2;

@@ -37,12 +37,12 @@ const JOIN_ATTEMPTS: usize = 3;
 /// The range from which the interval between a user's sends to a channel is drawn. It keeps many operations in flight, and the
 /// history small enough for the checker.
 const SEND_PACE_MS: std::ops::Range<u64> = 20..40;
-/// The same for a user's reads.
+/// The range from which the interval between a user's reads is drawn.
 const READ_PACE_MS: std::ops::Range<u64> = 15..30;
 
-/// The same for kicks.
+/// The range from which the interval between kicks is drawn.
 const KICK_PACE_MS: std::ops::Range<u64> = 150..350;
-/// The same for a user's voluntary leaves.
+/// The range from which the interval between a user's voluntary leaves is drawn.
 const LEAVE_PACE_MS: std::ops::Range<u64> = 900..2_000;
 
 /// The entry limit of a history read.

@@ -9,13 +9,14 @@ use super::{Kicks, Outage, PACE, USERS};
 use crate::figures::Gaps;
 use crate::load::Timing;
 
-/// Longer than an election and a reconnect, and shorter than the probes, so that no send can wait for the end of an outage.
+/// The maximum allowed ack latency. It is longer than an election plus a reconnect, but shorter than the probes of an outage, so
+/// that a send which waits for the outage to end exceeds it.
 const ACK_LATENCY_MAX: Duration = Duration::from_secs(10);
 
-/// Senders wait for their acks, so slow acks lower the rate.
+/// The minimum percentage of the planned messages that must be sent. Senders wait for their acks, so slow acks lower the rate.
 const RATE_PERCENT_MIN: u64 = 80;
 
-/// The report; its fields are stable.
+/// The result of a plane outage test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     /// The control run without an outage, then each column of the table.
@@ -30,9 +31,9 @@ pub struct Report {
     pub doubled: u64,
     /// Messages that were delivered after a later one.
     pub reordered: u64,
-    /// Lists that were live throughout.
+    /// The number of channel lists that received live updates throughout the run.
     pub lists: usize,
-    /// Those that equal a fresh list at the end.
+    /// The number of those lists that equal a freshly loaded one at the end.
     pub lists_equal: usize,
     /// Other failures.
     pub violations: Vec<String>,
@@ -40,10 +41,10 @@ pub struct Report {
     pub wall_s: f64,
 }
 
-/// One outage. The figures of the load cover the channels whose shard is up.
+/// The result of one outage. The load statistics cover only the channels whose shard is up.
 #[derive(Debug, Default, Serialize)]
 pub struct OutageReport {
-    /// The heading of its column.
+    /// The heading of the outage's column in the table.
     pub outage: &'static str,
     /// Its length, including the probes.
     pub seconds: u64,

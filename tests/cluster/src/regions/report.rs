@@ -14,7 +14,7 @@ const RECOVERED_MS_MAX: u64 = 1_000;
 /// The bound on the time until clients of an edge that has lost the core are served by another.
 const LEFT_MS_MAX: u64 = 5_000;
 
-/// The same for the clients of a killed edge.
+/// The bound on the time until clients of a killed edge are served by another.
 const KILLED_MS_MAX: u64 = 3_000;
 
 /// The minimum share of clients that connect to their nearest edge.
@@ -78,7 +78,7 @@ impl Shown {
     }
 }
 
-/// The report; its fields are stable.
+/// The result of a multi-region test. Its serialized field names are a stable interface.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     pub seed: u64,

@@ -47,7 +47,7 @@ pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()>
     let is_older = orders.released.release.level < Level::NEWEST;
     let mut system = match is_older {
         true => orders.start_released(dir, random.random(), SHAPE).await?,
-        // Stays at the first cluster version, so that there is a higher one to raise it to.
+        // Leave the cluster at the first cluster version, so that there is a higher one to raise it to.
         false => System::start(old, &dir.join("system"), random.random(), SHAPE).await?,
     };
     let traffic = Traffic::start(new, &system.cluster(), random.random()).await?;
@@ -76,7 +76,7 @@ pub async fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()>
 /// Upgrades all nodes and raises the cluster version. Until then, each older or unreachable node must be named as blocking it.
 async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut Finish) -> Result<()> {
     let is_older = released < Level::NEWEST;
-    // Installed, but no node restarted yet. The first release cannot be surveyed at all.
+    // Try the new tool before any node is restarted. Skip this for the first release, whose nodes it cannot query for their versions.
     if is_older && released > Level::FIRST {
         let cores = ["core-1", "core-2", "core-3"].map(|core| (core, "older"));
         held_back(new, &system.cluster(), &cores)?;
@@ -199,7 +199,7 @@ fn await_logged(system: &System, new: &Binary, process: &str, text: &str) -> Res
             Instant::now() < deadline,
             "{process} has not logged `{text}`: {log}"
         );
-        // The query only paces the polling.
+        // The result is not needed: the query only serves as a pause between polls.
         Status::ask(new, &system.cluster())?;
     }
 }

@@ -40,7 +40,7 @@ pub fn run(orders: &Orders, dir: &Path, report: &mut Report) -> Result<()> {
     for programs in ["examples", "tests"] {
         copy(&source.join(programs), &package.join(programs))?;
     }
-    // A test compares it with an example.
+    // Copy the README too, because one of the SDK's tests compares it with an example.
     if source.join("README.md").is_file() {
         fs::copy(source.join("README.md"), package.join("README.md")).context("copying the README")?;
     }
@@ -74,7 +74,7 @@ fn workspace(shared: &str, repository: &Path) -> String {
 /// Turns the SDK's manifest into that of a package which depends on the SDK.
 fn dependent_manifest(manifest: &str) -> String {
     let manifest = manifest.replace("name = \"throng-client\"", "name = \"programs\"");
-    // With their default features, as a package outside of our workspace gets them.
+    // Enable the default features of throng's crates, as a package outside our workspace would get them.
     let defaults = |name: &str| format!("{name} = {{ workspace = true, features = [\"default\"] }}");
     let manifest = manifest.replace("throng-transport.workspace = true", &defaults("throng-transport"));
     let client = defaults("throng-client");

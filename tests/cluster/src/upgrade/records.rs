@@ -118,7 +118,8 @@ fn led_by(status: &Status, nodes: &[u64]) -> u64 {
     leaders.filter(|leader| nodes.contains(leader)).count() as u64
 }
 
-/// Backs up the first `nodes` core nodes at the same applied indexes. A periodic purge may be committed between two backups.
+/// Backs up the first `nodes` core nodes, which flushes their stores. Repeats that until the applied indexes are the same before and
+/// after the backups, because a periodic purge may be committed in between.
 fn flush_at_rest(binary: &Binary, cluster: &Path, dir: &Path, nodes: usize, skips_meta: bool) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     let indexes = || {

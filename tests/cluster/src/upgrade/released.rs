@@ -85,7 +85,7 @@ impl Released {
         }
     }
 
-    /// The same with the release profile, as a baseline for speed.
+    /// Like [`Self::kept_or_built`], but built with the release profile, as a performance baseline.
     pub fn optimised(release: Release) -> Result<Self> {
         Self::with_profile(release, "throng-optimised", "release", "release")
     }

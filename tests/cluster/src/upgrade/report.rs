@@ -67,7 +67,7 @@ pub struct Killed {
     pub traffic: TrafficAudit,
     /// Shards for which the lagging node installed a snapshot, over the store that the released build had left.
     pub snapshots_to_new: u64,
-    /// The same for the node that was rolled back.
+    /// Shards for which the node that was rolled back installed a snapshot.
     pub snapshots_to_old: u64,
     /// Entries and states that differ between replicas, and inconsistent replicas.
     pub divergent: u64,
@@ -131,7 +131,7 @@ pub struct Finish {
     pub divergent: u64,
 }
 
-/// The report; its fields are stable. A phase that did not run is `null`.
+/// The result of an upgrade test. Its serialized field names are a stable interface. A phase that did not run is `null`.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     pub seed: u64,

@@ -26,7 +26,7 @@ impl Injector<'_> {
         self.kill(id)?;
         copy_dir(&data, &earlier)?;
         self.system.start_core(id)?;
-        // Sometimes the copy is older than the oldest entry of the others' logs.
+        // With enough writes, the copy ends before the oldest entry that the other nodes' logs retain.
         let writes = self.random.random_range(2..=MISSED);
         self.others_serve(writes).await?;
         self.system.await_whole()?;
@@ -48,7 +48,7 @@ impl Injector<'_> {
         self.maybe_others_serve().await?;
         fs::remove_dir_all(&data)?;
         copy_dir(&foreign, &data)?;
-        // An open file keeps its inode number from being reused.
+        // The inode number shows below whether the store was replaced. Keep the file open, so that the number cannot be reused.
         let path = data.join("store/data/data.mdb");
         let store = fs::File::open(&path)?;
         self.injected.foreign += 1;
@@ -59,7 +59,7 @@ impl Injector<'_> {
             fs::metadata(&path).ok().map(|now| now.ino()) == Some(store.metadata()?.ino()),
             "core node {id} has discarded the store of another cluster"
         );
-        // The operator's remedy.
+        // Do what an operator would: delete the foreign directory, and start the node again.
         fs::remove_dir_all(&data)?;
         self.system.spawn_core(id)?;
         self.await_resync(id, &before).await
