@@ -42,7 +42,7 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// `[length of the key][key][record]`.
+/// Checks an input of the form `[length of the key][key][record]`.
 fn sealed(bytes: &[u8]) {
     let Some((&length, rest)) = bytes.split_first() else {
         return;
@@ -84,7 +84,7 @@ fn command(bytes: &[u8]) {
     }
 }
 
-/// `[which type][record]`.
+/// Checks an input of the form `[which type][record]`.
 fn stored(bytes: &[u8]) {
     let Some((&which, bytes)) = bytes.split_first() else {
         return;
@@ -130,7 +130,7 @@ fn round_trip<R: Record + PartialEq + Debug>(bytes: &[u8]) {
     }
 }
 
-/// A log of commands, each `[length of two bytes][command]`, applied by two replicas.
+/// Applies a log of commands, each `[two-byte length][command]`, to two replicas, and asserts that they behave identically.
 fn replicas(plane: Plane, mut bytes: &[u8]) {
     let (mut one, mut two) = (MapView::new(plane), MapView::new(plane));
     while let [low, high, rest @ ..] = bytes {
@@ -141,7 +141,7 @@ fn replicas(plane: Plane, mut bytes: &[u8]) {
             (Ok(one), Ok(two)) => assert_eq!(one, two, "effects differ"),
             (Err(one), Err(two)) => {
                 assert_eq!(one.to_string(), two.to_string());
-                // The replica stops.
+                // A real replica stops at a command that it cannot apply.
                 break;
             }
             (one, two) => panic!("one replica stops: {one:?}, {two:?}"),

@@ -72,7 +72,7 @@ impl Cluster {
         }
     }
 
-    /// The start of a subscription that requests this position.
+    /// For a subscription that requests `position`: the seq after which delivery begins, and the kind of start.
     pub fn begin(&self, channel: usize, position: Position) -> (u64, Start) {
         let head = self.head(channel);
         match position {
