@@ -38,7 +38,7 @@ pub struct Ctl {
 }
 
 impl Ctl {
-    /// Does not borrow the system, whose nodes can be killed meanwhile.
+    /// Clones the `Ctl` of a system. The clone does not borrow the system, so its nodes can be killed while the clone is in use.
     pub fn of(system: &dyn AsRef<Self>) -> Self {
         system.as_ref().clone()
     }

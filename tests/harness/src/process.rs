@@ -13,13 +13,13 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::blocking;
 
-/// Unread stdout lines that are buffered per process. Beyond that, the pipe fills and the process blocks.
+/// The maximum number of unread stdout lines that are buffered per process. Beyond that, the pipe fills and the process blocks.
 const LINES_KEPT: usize = 65_536;
 
 /// How long a node may take to start or to drain, on a busy machine.
 pub const NODE_PATIENCE: Duration = Duration::from_secs(60);
 
-/// The same for all nodes of `throng up`.
+/// How long `throng up` may take to start all of its nodes, on a busy machine.
 const UP_PATIENCE: Duration = Duration::from_secs(90);
 
 /// The start of the line that `throng up` prints once it serves.
