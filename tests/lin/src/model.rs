@@ -52,7 +52,7 @@ impl Member {
         self.membership != Membership::Out
     }
 
-    /// A moment outside the group explains the refusals of all requests in flight.
+    /// If the user is not a full member now, records that this justifies the `NotMember` refusal of every request started so far.
     fn explain_refusals(mut self) -> Self {
         if self.membership != Membership::Member {
             self.explained = self.requested;
@@ -155,8 +155,8 @@ pub(crate) enum Step {
     Read { user: Option<User>, head: u64 },
     /// A request starts that will be refused because the user is not a member.
     Requested { user: User, start: u64 },
-    /// That request is refused. As one step with a duration, each of n overlapping refusals would double
-    /// the orders to search; two instants have only one.
+    /// The request that began at `start` is refused. A refusal is modelled as two instants, which have only one possible order.
+    /// As a single step with a duration, each overlapping refusal would double the number of orders to search.
     Refused { user: User, start: u64 },
     /// A user's membership changed.
     Changed { user: User, change: Change },
@@ -172,7 +172,7 @@ type Members = BTreeMap<User, BTreeSet<Member>>;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Channel {
     pub head: u64,
-    /// Shared, because most steps do not change it.
+    /// The users' possible states. They are in an `Arc` because most steps do not change them.
     pub members: Arc<Members>,
 }
 

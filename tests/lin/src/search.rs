@@ -249,7 +249,7 @@ impl<'a> Translation<'a> {
         }
     }
 
-    /// Drops a read if an identical one lies within its interval: the moment that explains that one explains both.
+    /// Drops each read whose interval contains an identical read. Any instant that is valid for the inner read is valid for both.
     fn drop_implied(&mut self) {
         let all = &self.intervals;
         let is_implied = |(at, one): (usize, &Interval)| {
@@ -307,7 +307,7 @@ impl<'a> Translation<'a> {
         });
     }
 
-    /// Adds a step without a duration, once: identical ones would be searched in every order.
+    /// Adds a step without a duration, unless the same step exists at that time. Duplicates would be searched in every order.
     fn refusal_step(&mut self, at: u64, step: Step) {
         let is_same = |other: &Interval| other.start == at && other.step == step;
         if !self.intervals.iter().any(is_same) {
