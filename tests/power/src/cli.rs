@@ -16,7 +16,7 @@ use crate::{capture, load, workers};
 /// each change gets several points.
 const POINTS_PER_ROUND: u64 = 30;
 
-/// With fewer rounds, some shards get no log truncation or no snapshot.
+/// The minimum number of workload rounds. With fewer, some shards get no log truncation or no snapshot.
 const ROUNDS_MIN: u64 = 120;
 
 /// A tmpfs, where images are written quickly.

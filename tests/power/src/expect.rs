@@ -174,7 +174,7 @@ impl Owing {
             } => {
                 let owed = self.of(*shard);
                 for index in *first..=*last {
-                    // Unless the entry was truncated in the meantime.
+                    // The entry counts as acknowledged, unless it was truncated in the meantime.
                     if owed.latest.get(&index) == Some(term) {
                         owed.acked.insert(index, *term);
                     }
