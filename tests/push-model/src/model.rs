@@ -30,7 +30,7 @@ pub struct Model {
     providers: [Provider; 2],
 }
 
-/// The state that survives a leader.
+/// The state that is saved, and so survives a change of leader.
 #[derive(Debug, Clone)]
 struct Progress {
     /// The number of polled entries, by group.
@@ -56,12 +56,12 @@ struct Lane {
 struct Provider {
     failures: u32,
     retry_ms: u64,
-    /// The end of its `Retry-After`.
+    /// When the delay that the provider requested with `Retry-After` ends.
     requested_ms: u64,
     /// The lane of the last failure.
     last_failed: Option<usize>,
     was_paused: bool,
-    /// The lanes whose last batch has failed: how often, and the end of their own backoff.
+    /// For each lane whose last batch has failed: its number of failures, and the end of its own backoff.
     failed: BTreeMap<usize, (u32, u64)>,
     rechecks: VecDeque<Recheck>,
 }
@@ -154,7 +154,7 @@ impl Model {
         all.map(|(due_ms, work)| (due_ms.max(provider.retry_ms).max(provider.requested_ms), work))
     }
 
-    /// Ends the pages that end now, and then starts the work that is due.
+    /// Finishes the pages of users whose processing ends now, and then starts the work that is due.
     pub fn step(&mut self, world: &World, started: &[Started], pushes: &mut Vec<Pushed>) {
         for (provider, state) in self.providers.iter_mut().zip(&world.providers) {
             if std::mem::replace(&mut provider.was_paused, state.paused) && !state.paused {
@@ -262,7 +262,7 @@ impl Model {
 }
 
 impl Provider {
-    /// Applies the response to a batch; false if it has failed.
+    /// Updates the provider's backoff from the response to a batch. Returns `false` if the batch has failed.
     fn send(&mut self, world: &World, (id, lane): (usize, usize), batch: &[(Place, Pushed)]) -> bool {
         let Some((_, first)) = batch.first() else {
             return true;
@@ -271,7 +271,7 @@ impl Provider {
             (self.failures, self.retry_ms) = (0, 0);
             return true;
         }
-        // Neither batches that were in flight together nor one round that keeps failing double the provider's backoff.
+        // The backoff does not double for a failure within the current backoff, nor for another failure of the lane that failed last.
         if world.now_ms >= self.retry_ms.max(self.requested_ms) {
             self.failures += u32::from(self.last_failed.replace(lane) != Some(lane) || self.failures == 0);
             self.retry_ms = world.now_ms + backoff_ms(self.failures);

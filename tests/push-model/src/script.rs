@@ -17,13 +17,13 @@ use throng_protocol::push::PushPolicy;
 
 use super::world::{Channel, Group, User, World};
 
-/// The trace's users are padded with silent ones, so that a walk has at least three pages.
+/// The minimum number of users. Silent users are added to the trace's, so that a walk over all users has at least three pages.
 const USERS_MIN: usize = 1_100;
-/// Each addition occurs about this often, or more often in a long trace.
+/// The target number of times that each kind of added event occurs. The resulting rate is clamped, so a long trace gets more.
 const ADDITIONS: f64 = 300.0;
 /// All times are multiples of this, so that events often coincide with polls, pages and the ends of windows.
 const STEP_MS: u64 = 100;
-/// The first group is large, and the others are small.
+/// The number of groups. The first is large, and the others are small.
 const GROUPS: usize = 3;
 /// The year 2500, well within the range of a timestamp.
 const TIME_S_MAX: u64 = 16_725_225_600;
@@ -40,7 +40,7 @@ pub struct Line {
     m: Vec<String>,
 }
 
-/// The additions that have occurred.
+/// Counts of the events that the script has added to the trace.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub struct Added {
     everybody: u64,
@@ -58,7 +58,7 @@ pub struct Added {
 /// A change of the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Takeover {
-    /// The old one saves first.
+    /// The old leader saves its progress before the new one takes over.
     Transfer,
     Crash,
 }
@@ -111,12 +111,12 @@ pub struct Script {
     /// By time, then by order of creation.
     events: BTreeMap<(u64, u64), Event>,
     created: u64,
-    /// The probability of each addition, per message.
+    /// The probability of each kind of added event, per message.
     rate: f64,
     /// The roles and user groups.
     audiences: Vec<Audience>,
     roles: Vec<RoleId>,
-    /// By group: the user whom added mentions and targets name. It changes slowly, so that several meet in one round.
+    /// For each group, the user that added mentions and targets name. It rarely changes, so that a round often has several for one user.
     addressed: [usize; GROUPS],
     pub added: Added,
 }
@@ -294,7 +294,8 @@ impl Script {
         let was_paused = std::mem::replace(&mut world.providers[provider].paused, paused);
         if paused && !was_paused {
             self.added.pauses += 1;
-            // The long ones end around the time at which their first messages expire. A short trace would lose most of its rounds.
+            // A long pause ends at about the time when its first messages expire. Long pauses are less likely in a short trace, which
+            // would otherwise lose most of its rounds.
             let length_s = match self.rng.random_bool(0.002 / self.rate) {
                 true => self.rng.random_range(5 * 3_600..8 * 3_600),
                 false => self.pick(&[1, 30, 600]),

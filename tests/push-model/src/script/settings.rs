@@ -9,7 +9,7 @@ use throng_protocol::push::{Grouping, PushPolicy};
 use super::{Event, STEP_MS, Script};
 use crate::world::{Member, World, channel_number};
 
-/// A join to a small group beyond this size kicks another member.
+/// The size at which a join to a small group first kicks a random member.
 const SMALL_GROUP_MEMBERS: usize = 60;
 /// A user has settings for at most this many channels of a group, so that they do not accumulate for all channels in a long trace.
 const CHANNEL_SETTINGS_MAX: usize = 3;
@@ -28,7 +28,7 @@ impl Script {
         }
     }
 
-    /// Does nothing for a member.
+    /// Adds a user to a group, unless the user is already a member.
     pub(super) fn join(&mut self, world: &mut World, group: usize, user: usize) {
         let members = &mut world.groups[group].members;
         if members.contains_key(&user) {
@@ -129,7 +129,8 @@ impl Script {
         hours
     }
 
-    /// Replaces a policy or a default level. The built-in values prevail, because `all` for a large group makes a run slow.
+    /// Replaces a push policy or a default notification level. Most values are left unset, so that the built-in ones apply, because the
+    /// level `all` in a large group makes a run slow.
     pub(super) fn change_policy(&mut self, world: &mut World, channel: usize) {
         let level = self.pick(&NotifyLevel::LEVELS);
         let level = self.one_in(5).then_some(level);
