@@ -108,7 +108,7 @@ async fn handle(
     let Some(replacement) = replacement else {
         return Ok(served);
     };
-    // A completion runs while its response is streamed.
+    // Read the real response to its end, because `CompleteMultipartUpload` is executed while its response is streamed.
     served
         .into_body()
         .collect()
