@@ -17,7 +17,7 @@ use crate::stage::{Stage, built};
 /// How long the checks may take together on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// More channels than fit in one page.
+/// The number of channels to create: more than fit in one page.
 const CHANNELS: usize = 101;
 
 /// The scenario's driver, without its arguments.

@@ -37,7 +37,7 @@ fn back_end_sees(cast: &Cast, peer: &Peer, wanted: &Value) {
     }
 }
 
-/// One push token passes around the ring, and has one owner at a time.
+/// The peers register the same push token in turn, and it must have only one owner at a time. Each then registers its own device.
 pub fn register(cast: &Cast) {
     let (none, resold) = (json!({}), registration("a-phone-that-is-resold-1234"));
     cast.peers[0].call("register_device", &resold);

@@ -96,7 +96,7 @@ pub fn send_with_options(cast: &Cast) -> Hall {
     hall
 }
 
-/// Readers never see a push text or `silent`, but the cluster compares them with those of a retry.
+/// Checks that `push_text` and `silent` reach the cluster. Readers never see them, but a retry with other values is refused.
 pub fn send_with_push_options(cast: &Cast, hall: &Hall) {
     for peer in &cast.peers {
         let message = json!({"id": 5_100, "text": "photo", "push_text": "Ein Foto 📷", "silent": true});
@@ -187,7 +187,7 @@ pub fn change(cast: &Cast, hall: &Hall) {
         let version = next.call("changes", &range)[0]["version"].take();
         next.expect("versions", &range, &json!([{"block": 0, "version": version}]));
 
-        // More than an entry carries inline.
+        // Give a message more expansion data than an entry carries inline.
         let large = send(
             peer,
             &hall.at,
