@@ -32,7 +32,7 @@ use crate::server::HandshakeError;
 /// The ALPN id of HTTP/3 (RFC 9114).
 pub(crate) const ALPN: &[u8] = b"h3";
 
-/// Unidirectional streams that a browser may open: the three of HTTP/3, and spares for its GREASE streams.
+/// The maximum number of unidirectional streams that a browser may open: the three of HTTP/3, and spares for its GREASE streams.
 pub(crate) const UNI_STREAMS: u32 = 8;
 
 /// The prefix of a bidirectional stream. Like the two prefixes below, it ends with the id of the connection's only session, 0.

@@ -30,7 +30,7 @@ const FRAMES_READ_MAX: usize = 16;
 /// After a local close, the client has this long to receive the remaining frames, and as long again for the close handshake.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
-/// The offset of protocol close codes: the start of WebSocket's private-use range.
+/// The offset that is added to the protocol's close codes: the start of WebSocket's private-use range.
 const CLOSE_CODE_OFFSET: u16 = 4_000;
 
 /// WebSocket's limit on a close reason.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// Queued bytes per priority at which writers block: the same as the QUIC send window.
+/// The number of queued bytes of one priority at which its writers block. It equals the QUIC send window.
 const WAITING_BYTES_MAX: usize = 256 * 1_024;
 
 /// The target size of a write, which bounds how much catch-up traffic precedes a new live message.

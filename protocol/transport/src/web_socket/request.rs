@@ -8,10 +8,10 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 
 use super::Stream;
 
-/// Longest request head: the limit of the WebSocket library. Browsers send all cookies of the domain.
+/// The maximum size of a request head, as in the WebSocket library. It is large because browsers send all cookies of the domain.
 const HEAD_BYTES_MAX: usize = 64 * 1_024;
 
-/// Bytes read at once: a typical head.
+/// The buffer space reserved for each read: enough for a typical request head.
 const READ_BYTES: usize = 1_024;
 
 /// The classification of a request.
@@ -37,7 +37,7 @@ impl Request {
         let invalid = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why);
         let mut head = Vec::new();
         loop {
-            // The empty line may begin in the previous read.
+            // Search the last two bytes again, because the empty line that ends the head may have begun in the previous read.
             let searched = head.len().saturating_sub(2);
             head.reserve(READ_BYTES);
             if stream.read_buf(&mut head).await? == 0 {
@@ -105,7 +105,7 @@ impl AsyncRead for Request {
         }
         let bytes = self.head.len().min(buf.remaining());
         buf.put_slice(&self.head[..bytes]);
-        // A new allocation, so that an idle connection keeps none.
+        // Copy the rest instead of draining it, so that the buffer is freed once it is replayed and an idle connection does not keep it.
         self.head = self.head[bytes..].to_vec();
         Poll::Ready(Ok(()))
     }

@@ -27,9 +27,9 @@ use crate::link::{LinkClosed, ReadError, WriteError};
 /// The maximum number of transmits of one connection before the next connection is driven.
 const TRANSMITS_PER_TURN: usize = 4;
 
-/// A datagram up to this size had room for everything pending, so polling again would find nothing: path and
-/// MTU probes have at least 1,200 bytes, and stream data fills a packet. Application datagrams are never
-/// split, so a connection with queued ones is polled until it has nothing to send.
+/// If a connection sends a datagram of at most this size, everything pending fit into it, so polling again would find nothing:
+/// path and MTU probes have at least 1,200 bytes, and stream data fills a packet. Application datagrams are the exception, because they
+/// are never split. A connection that has some queued is polled until it has nothing to send.
 const SMALL_DATAGRAM_BYTES: usize = 600;
 
 pub(super) struct Connection {
@@ -74,7 +74,7 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// `bytes_received` is the size of the first datagram if the address is unvalidated, and otherwise `None`.
+    /// Creates a connection. `bytes_received` is the size of the first datagram if the address is unvalidated, and otherwise `None`.
     pub fn new(
         key: ConnectionHandle,
         quic: quinn_proto::Connection,

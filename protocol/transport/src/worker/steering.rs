@@ -48,7 +48,7 @@ struct Inbox {
 /// The routing state that a port's workers share.
 #[derive(Debug)]
 struct Port {
-    /// Keys the hash from connection id to worker. Without the key, an observer cannot link a client's ids
+    /// The key of the hash that maps a connection id to its worker. Without the key, an observer cannot link a client's ids
     /// across a migration.
     key: RandomState,
     inboxes: Box<[Inbox]>,

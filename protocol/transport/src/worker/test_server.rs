@@ -25,7 +25,7 @@ pub(crate) struct TestServer {
 }
 
 impl TestServer {
-    /// With `validated`, the client's address counts as validated from the start.
+    /// Creates the server. With `validated`, the client's address counts as validated from the start.
     pub fn new(server: ServerConfig, validated: bool) -> Self {
         let config = Arc::new(EndpointConfig::default());
         Self {

@@ -9,7 +9,7 @@
 const SLOTS: usize = 4_096;
 /// Slots per word of the occupancy bitmap.
 const WORD: usize = 64;
-/// The null link.
+/// The null value of a link in a slot's linked list.
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug, Clone, Copy)]

@@ -17,7 +17,7 @@ pub(super) enum Wait {
     Datagram,
 }
 
-/// A connection has only a handful of waiting tasks, so a list is smaller and faster than a map.
+/// The registered wakers. A connection has only a handful of waiting tasks, so a list is smaller and faster than a map.
 #[derive(Debug, Default)]
 pub(super) struct Waits(Vec<(Wait, Waker)>);
 
@@ -26,7 +26,7 @@ impl Waits {
     pub fn add(&mut self, wait: Wait, context: &Context<'_>) {
         let known = |(other, waker): &(Wait, Waker)| *other == wait && waker.will_wake(context.waker());
         if !self.0.iter().any(known) {
-            // An idle connection has two waits, and `push` would allocate four.
+            // Grow by one entry only: an idle connection has two wakers, and `push` alone would allocate room for four.
             self.0.reserve_exact(1);
             self.0.push((wait, context.waker().clone()));
         }

@@ -32,7 +32,7 @@ async fn a_silent_client_receives_at_most_three_times_the_bytes_it_sent() {
     let sends: Vec<Vec<Vec<u8>>> = vec![
         vec![plain.clone()],
         vec![twice.clone(), twice.clone(), twice.clone()],
-        // Two Initial packets in one datagram, and one followed by garbage.
+        // One datagram contains two Initial packets. The next contains one Initial packet followed by garbage.
         vec![[&coalesced[..], &coalesced[..]].concat()],
         vec![[&junk[..], &[0xff; 300]].concat()],
         vec![short[..FIRST_PACKET_BYTES - 1].to_vec()],
@@ -123,7 +123,7 @@ async fn a_reset_is_smaller_than_the_packet_it_answers() {
             assert!(reset.len() < bytes, "{} bytes for {bytes}", reset.len());
             answered += 1;
         }
-        // Wait out the rate limit of resets, or most packets would get none.
+        // Stateless resets are rate-limited. Wait for the interval to pass, or most packets would get no reset.
         let next = tokio::time::Instant::now() + RESET_INTERVAL;
         tokio::time::timeout_at(next, std::future::pending::<()>())
             .await

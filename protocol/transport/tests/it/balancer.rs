@@ -34,7 +34,7 @@ fn v2(command: u8, family: u8, payload: &[u8]) -> Vec<u8> {
     [&b"\r\n\r\n\0\r\nQUIT\n"[..], &[command, family], &length, payload].concat()
 }
 
-/// A version 2 header for [`CLIENT`], with a padding TLV.
+/// A PROXY protocol version 2 header for [`CLIENT`], with a padding TLV.
 fn v2_client(padding: u16) -> Vec<u8> {
     let addresses = [203, 0, 113, 7, 192, 0, 2, 1, 0xc7, 0x38, 1, 187];
     let tlv = [&[4][..], &padding.to_be_bytes(), &vec![0; padding.into()]].concat();
@@ -73,7 +73,7 @@ impl Edge {
         }
     }
 
-    /// Allows each network one open handshake, and `burst` of them in all.
+    /// Limits each network to one handshake in progress at a time, and to `burst` handshakes in total.
     fn limit(&self, burst: u32) {
         self.pair.server.set_limits(Limits {
             network: NetworkLimits {
@@ -120,7 +120,7 @@ impl Edge {
         }
     }
 
-    /// Sends the header in one segment with the first TLS or HTTP bytes.
+    /// Sends the PROXY header in the same TCP segment as the first TLS or HTTP bytes. Returns the response status and the edge's outcome.
     async fn exchange(&self, header: &[u8], is_tls: bool, request: &str) -> (String, Outcome) {
         let client = async {
             let mut stream = BufWriter::new(self.connect().await);
@@ -219,7 +219,7 @@ async fn a_header_from_an_unlisted_address_is_refused() {
             assert_eq!(edge.exchange(&header, true, UPGRADE).await.0, "");
         }
     }
-    // A client's own header, which the balancer has forwarded after the real one.
+    // The client sends a PROXY header of its own, which the balancer forwards after the real one.
     let both = [v1("203.0.113.7"), v1("198.51.100.1")].concat();
     assert_eq!(
         Edge::new(&["127.0.0.1"]).exchange(&both, false, GET).await.0,
@@ -329,7 +329,7 @@ async fn health_checks_report_whether_sessions_are_accepted_and_use_up_no_handsh
                     assert_eq!(edge.exchange(&header, is_tls, request).await, answered(expected));
                 }
             }
-            // A TCP check connects and leaves.
+            // A TCP-level health check connects and disconnects without sending a request.
             edge.connect().await.write_all(&header).await.unwrap();
             assert_eq!(edge.serve(PATIENCE).await, Outcome::Closed);
         }

@@ -56,7 +56,7 @@ impl Browser {
             .with_header("origin".parse().unwrap(), origin.parse().unwrap())
             .encode(&mut bytes)
             .unwrap();
-        // In two writes: the request may arrive fragmented.
+        // Send the request in two writes, because the edge must accept a fragmented one.
         send.write_all(&bytes[..10]).await.unwrap();
         send.write_all(&bytes[10..]).await.unwrap();
         let mut answer = BytesMut::new();

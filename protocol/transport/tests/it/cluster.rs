@@ -69,7 +69,7 @@ async fn a_node_of_another_ca_is_refused_by_either_side() {
         "{accepted:?}"
     );
 
-    // Trusts the right CA, but presents a certificate from the other: only the acceptor can detect that.
+    // The intruder trusts the right CA, but presents a certificate from the other CA. Only the accepting node can detect that.
     let files = DevCa::open(theirs.path()).unwrap().node(CORE_1, "dev").unwrap();
     let trusted = DevCa::open(ours.path()).unwrap().ca_file();
     let tls = ClusterTls::load(&trusted, &files.cert, &files.key, "dev").unwrap();
@@ -235,7 +235,7 @@ fn peers_of_a_restarted_node_get_a_stateless_reset_before_their_timeout() {
     let _two = again.block_on(async { bind(addr) });
     let closed = ours.block_on(connection.closed());
     assert_eq!(closed, LinkClosed::Lost("the peer has restarted".to_owned()));
-    // The idle timeout would have given another reason.
+    // The close reason shows that the restart was detected: the idle timeout would have given a different one.
     let bound = CLUSTER_IDLE_TIMEOUT - Duration::from_secs(1);
     throng_tools::assert_timed("the notice of the restart", started.elapsed(), bound);
 }

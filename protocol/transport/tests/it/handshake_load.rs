@@ -62,7 +62,7 @@ async fn spoofed_addresses_of_a_network_do_not_lock_its_clients_out() {
         ..Limits::default()
     };
     let server = Server::start(limits, HANDSHAKE);
-    // In the network of the honest clients: 127.0.0.0/24.
+    // The attacker is in the same network as the honest clients, 127.0.0.0/24.
     let mut attacker = Raw::at([127, 0, 0, 66], server.addr).await;
     for packet in first_packets(&server.trust, 100).await {
         attacker.send(&packet).await;

@@ -225,7 +225,7 @@ async fn a_slow_reader_blocks_only_its_own_stream_and_buffering_is_bounded() {
             }
             received
         };
-        // The same slice again: it holds the unwritten remainder.
+        // Pass the same slice again: it now holds only the unwritten remainder.
         let write = async {
             lane.write_all_chunks(&mut chunks).await.unwrap();
             lane.finish();
@@ -260,7 +260,7 @@ async fn a_reader_cancelled_inside_a_frame_loses_nothing() {
 #[tokio::test]
 async fn a_silent_handshake_blocks_no_other_and_times_out() {
     for pair in Pair::both() {
-        // Forwards only the first packet of a handshake.
+        // This relay forwards only the client's first packet, so the handshake stalls.
         let relay = tokio::net::UdpSocket::bind(local()).await.unwrap();
         let lone = ClientEndpoint::new(&trust(&pair)).unwrap();
         let at = relay.local_addr().unwrap();

@@ -58,7 +58,7 @@ fn is_accepted(connected: Result<std::sync::Arc<dyn throng_transport::Link>, Con
 async fn without_a_server_name_a_certificate_must_name_the_host_or_localhost() {
     let folder = tempfile::tempdir().unwrap();
     let ca = DevCa::open(folder.path()).unwrap();
-    // Valid for one name, and not for localhost.
+    // A node's certificate is valid only for the node's name, and not for `localhost`.
     let name = node_name(CORE_1, "dev");
     let named = Named::new(&ca.node(CORE_1, "dev").unwrap());
     assert_eq!(named.accepts(&name).await, (true, true));

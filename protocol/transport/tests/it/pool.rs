@@ -123,7 +123,7 @@ async fn a_node_with_two_addresses_is_reached_at_both_over_one_connection() {
     let serving = serve(two.clone());
     let pool = ClusterPool::new(node(folder.path(), CORE_1, "dev"));
     let addrs = [addr, other_address(addr).await];
-    // Both are dialled at once, as after a partition.
+    // Dial both addresses of the node at once, as happens after a partition.
     let connections = join_all(addrs.map(|addr| pool.connection(CORE_2, addr))).await;
     for connection in connections {
         assert!(!connection.unwrap().is_closed());
@@ -142,7 +142,7 @@ async fn callers_fail_fast_after_a_timeout_until_the_node_responds() {
     // A port that never responds, so that connecting times out.
     let addr = throng_tools::free_addresses(1).unwrap()[0];
     let silent = std::net::UdpSocket::bind(addr).unwrap();
-    // A paused clock advances only when all tasks are idle, so a stall cannot expire the cached failure.
+    // Pause the clock. It then advances only when all tasks are idle, so a stall of the machine cannot expire the cached failure.
     pause();
     let failed = PoolError::Connect(ClusterConnectError::Timeout { addr });
     assert_eq!(pool.rpc(CORE_2, addr, 1).await.unwrap_err(), failed);

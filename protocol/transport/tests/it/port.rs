@@ -150,7 +150,7 @@ async fn all_workers_share_the_limits_of_the_port() {
         addr,
         reason: LinkClosed::Refused,
     };
-    // Several attempts, to reach different workers.
+    // Connect several times, so that the attempts reach different workers.
     for _ in 0..8 {
         let client = ClientEndpoint::new(&port.trust).unwrap();
         assert_eq!(client.connect(addr, "localhost").await.unwrap_err(), refused);

@@ -123,7 +123,7 @@ async fn a_call_that_times_out_or_is_dropped_leaves_the_lane_usable() {
             .await
             .is_err()
     );
-    // The late responses find no waiting caller.
+    // Let the handler answer the two abandoned calls. Their responses must not be taken for that of the next call.
     gate.add_permits(2);
     assert_eq!(client.call(number(1), PATIENCE).await, Ok(number(7)));
     serving.abort();

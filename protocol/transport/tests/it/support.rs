@@ -21,7 +21,7 @@ use throng_transport::{
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 
-/// Long enough for a busy machine; no test waits for it to pass.
+/// The timeout of operations that should succeed. It is long enough for a busy machine, and no test waits for it to expire.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 pub const CORE_1: PeerId = PeerId::Core(NodeId(1));
 pub const CORE_2: PeerId = PeerId::Core(NodeId(2));
@@ -44,7 +44,7 @@ impl Pair {
         Self::bound(ServerEndpoint::bind)
     }
 
-    /// One pair with an edge's worker, and one with quinn's endpoint as the reference.
+    /// Two pairs: the server of one runs on an edge's QUIC worker, and that of the other on quinn's endpoint, as the reference.
     pub fn both() -> [Self; 2] {
         [Self::new(), Self::bound(ServerEndpoint::bind_quinn)]
     }
