@@ -53,7 +53,7 @@ const UNFINISHED: &str = "a copy of a store that is not finished";
 #[derive(Debug)]
 pub struct StoreCopy {
     chunks: mpsc::Receiver<io::Result<Bytes>>,
-    /// Starts the copying thread, which waits for the choice of shards.
+    /// Starts the copy. The copying thread waits for this message, which names the only shard to copy, or `None` for all.
     start: Option<oneshot::Sender<Option<ShardId>>>,
     only: Option<ShardId>,
 }

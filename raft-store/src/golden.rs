@@ -31,7 +31,7 @@ const DISK_1: &str = include_str!("../tests/golden/disk-1.txt");
 /// The records that are new or different at cluster version 2.
 const DISK_2: &str = include_str!("../tests/golden/disk-2.txt");
 
-/// Large enough that no number fits into one byte.
+/// The shard of the golden records. Its id is too large to be encoded in one byte.
 const SHARD: ShardId = ShardId(1_000);
 
 /// Asserts that the encodings match a golden file. The failure message explains how to change a format.

@@ -36,10 +36,10 @@ use crate::store::{Batch, LateChanges, Limit, Store, Table, settle, submit_and_w
 pub use size::LogSize;
 use size::Segments;
 
-/// Bytes of durable entries kept in memory per shard.
+/// The maximum size of a shard's cached log tail. Entries that are not durable yet, and the newest entry, are kept even beyond it.
 pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Durable entries kept in memory per shard: several group commits, enough for `apply` and for followers that are up to date.
+/// The maximum number of entries in that tail: several group commits, enough for `apply` and for followers that are up to date.
 const TAIL_ENTRIES_MAX: usize = 1_000;
 
 /// A replication read stops after the entry that reaches this size. The limit keeps an append small for the transport, and
@@ -104,7 +104,7 @@ impl Inner {
         }
     }
 
-    /// Drops durable entries above the budget, oldest first; the last one stays.
+    /// Drops the oldest durable entries while the cached tail exceeds its limits. The newest entry always stays.
     fn evict(&mut self) {
         while (self.tail_bytes > TAIL_BYTES_MAX || self.tail.len() > TAIL_ENTRIES_MAX)
             && self.tail.len() > 1
@@ -460,7 +460,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // Written with a later append or vote. The delay is safe: the position only determines how far a restart reapplies the log.
+        // The position is only written with a later append or vote. That is safe: it only determines how far a restart reapplies the log.
         let mut inner = self.shared.inner.lock();
         inner.committed = committed;
         inner.wrote_committed = false;

@@ -176,7 +176,7 @@ impl NodeStore {
         let _ = settle(&*self.store).await;
     }
 
-    /// The lineages of this store and of its peers' stores.
+    /// The lineages (write histories) of this store and of its peers' stores, which reveal a stale data directory.
     pub fn lineages(&self) -> &Lineages {
         &self.lineages
     }

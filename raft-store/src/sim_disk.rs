@@ -139,7 +139,7 @@ impl SimDisk {
     /// Waits until all writers have ended. After a clean shutdown, everything that was queued is then durable.
     pub async fn closed(&self) {
         let mut writers = self.shared.writers.subscribe();
-        // The sender lives in `self`.
+        // This cannot fail, because `self` keeps the sender alive.
         let _ = writers.wait_for(|writers| *writers == 0).await;
     }
 

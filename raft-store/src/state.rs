@@ -52,9 +52,9 @@ const FLUSH_BYTES: usize = 4 * 1024 * 1024;
 /// searches each of them.
 const BATCHES_MAX: usize = 8;
 
-/// Records deleted per batch when a generation is cleared: a few milliseconds of the writer.
+/// The maximum number of records deleted per batch when a generation is cleared: a few milliseconds of work for the writer.
 const CLEAR_RECORDS: usize = 4_096;
-/// The bytes scanned per batch when a generation is cleared.
+/// The limit on the bytes scanned per batch when a generation is cleared.
 const CLEAR_BYTES: usize = 1024 * 1024;
 
 #[derive(Debug, Default)]

@@ -288,7 +288,8 @@ impl fmt::Debug for LateChanges {
 }
 
 impl LateChanges {
-    /// `make` can run on a thread of the store, so it must not hold a handle of the store: dropping the last one joins that thread.
+    /// Wraps `make`, which builds a batch of about `bytes` bytes. It can run on a thread of the store, so it must not hold a handle of the
+    /// store: dropping the last one joins that thread.
     pub fn new(bytes: usize, make: impl FnOnce() -> Batch + Send + 'static) -> Self {
         Self {
             bytes,

@@ -44,10 +44,10 @@ pub struct Holding {
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct Contents {
-    /// The shards that it has.
+    /// The summary of the shards that the store has.
     #[serde(flatten)]
     pub holding: Holding,
-    /// The shards of the cluster map of which it has no data.
+    /// The shards in the cluster map for which the store has no data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<ShardId>,
     /// Whether it is a backup that was gathered from several nodes.

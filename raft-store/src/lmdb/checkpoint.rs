@@ -42,7 +42,7 @@ const BACKLOG_BYTES_MAX: usize = 4 * CHECKPOINT_BYTES;
 /// The largest group commit that goes to the WAL. Larger ones go straight to LMDB instead of being written twice.
 const RECORD_BYTES_MAX: usize = 1024 * 1024;
 
-/// The bound on the keys of a range delete that goes to the WAL. A Raft log is purged in steps of 256 entries.
+/// A range delete with this many keys or more bypasses the WAL. Raft log purges, in steps of 256 entries, stay below that.
 const RANGE_KEYS_MAX: usize = 1_024;
 
 /// Runs a durability callback with its result.
@@ -55,7 +55,7 @@ pub(super) struct Disk {
     /// Changes that are not checkpointed yet.
     memtable: Memtable,
     wal: Mutex<Option<OpenWal>>,
-    /// Whether `wal` is open. Separate from it because its lock is held during fsync.
+    /// Whether `wal` is open. It is a separate flag because the lock of `wal` is held during fsync.
     has_wal: AtomicBool,
     progress: Mutex<Progress>,
     changed: Condvar,
@@ -339,8 +339,8 @@ impl Disk {
             self.progress.lock().checkpointed = last.lsn;
             self.changed.notify_all();
         }
-        // A separate transaction: until the immutable layer is dropped it shadows LMDB, and a reader must not see its older records
-        // among newer ones.
+        // Late changes get a separate transaction. Until the memtable's immutable layer is dropped it shadows LMDB, and a reader must not
+        // see that layer's older records among newer ones.
         let (changes, waiting): (Vec<_>, Vec<_>) = late.into_iter().unzip();
         let written = written.and_then(|()| self.write_late(changes));
         for on_durable in waiting {

@@ -387,7 +387,8 @@ impl<'a> Walk<'a> {
         drop(pages);
     }
 
-    /// Refuses a file whose newest meta page looks like the older one, which would roll a commit back. The free list reveals it.
+    /// Refuses a file in which corruption makes the newest meta page look like the older one, which would roll a commit back. In that case
+    /// the free list of the seemingly older page, `previous`, has a record of a transaction after `newest`.
     fn check_no_rollback(&self, previous: &Tree, newest: u64) -> Result<(), Corruption> {
         let (mut number, mut depth) = (previous.root, previous.depth);
         while depth > 0 && number <= self.last {

@@ -72,7 +72,7 @@ impl ReadOnlyStore {
         Ok(store)
     }
 
-    /// Each change gets a version of its own, so that a range delete sees all changes before it.
+    /// Replays WAL records into the memtable. Each change gets a version of its own, so that a range delete sees all changes before it.
     fn replay(&self, records: Vec<WalRecord>) -> Result<(), StoreFailure> {
         for (version, op) in (1..).zip(records.into_iter().flat_map(|record| record.ops)) {
             let changes = match op {

@@ -31,7 +31,7 @@ impl NodeStore {
     /// Deletes the log and the state of a stopped replica. After a crash the replica is either complete or empty.
     pub async fn discard(&self, shard: ShardId, plane: Plane) -> io::Result<()> {
         self.flush_previous(shard).await;
-        // The state may be too large for one batch, so that batch only switches to an empty generation.
+        // The state may be too large to delete in one batch. The first batch only switches to an empty generation of state records.
         let empty = Applied {
             generation: self.unused_generation(shard)?,
             ..Applied::default()

@@ -38,11 +38,11 @@ use crate::store::keys::{self, Meta};
 use crate::store::record;
 use crate::store::{Batch, Limit, Table, submit_and_wait};
 
-/// Raft terms per tick of the clock: more than a second has elections.
+/// The number of Raft terms reserved per tick (one second) of the recovery clock: more than the elections that fit into a second.
 const TERMS_PER_TICK: u64 = 1_000;
 
-/// The longest wait for the clock to reach the new counters: the allowed skew and two ticks. Only a clock that was
-/// [trusted](RecoverOptions::trust_clock) against the data is further behind.
+/// The maximum time to wait for the clock to catch up with the new counters: the allowed skew plus two ticks. The clock is further
+/// behind only if [`trust_clock`](RecoverOptions::trust_clock) overrode the check against the data, and the recovery then does not wait.
 const WAIT_MS_MAX: u64 = SKEW_MS_MAX + 2_000;
 
 /// The choices of a recovery.
@@ -157,7 +157,7 @@ pub async fn rebuild_with(
         last = shard;
     }
     if let Some(map) = remains.map().filter(|_| !options.new_cluster) {
-        // The recovered node dials them, in case they return.
+        // Remember the old cluster's nodes: the recovered node dials them, in case they return.
         store.remember_nodes(&map.nodes).await?;
     }
     let rebuild = remains.recover(node, &options.now()).map_err(invalid)?;
@@ -173,7 +173,7 @@ pub async fn rebuild_with(
     // Older releases identify a replica by its node id alone.
     batch.needs(Level::SECOND);
     Lineages::clear(&mut batch);
-    // Shards that were being added, and that no channel uses.
+    // Delete the shards that are not in the new map. They were still being added, and no channel uses them.
     for shard in held.keys().filter(|shard| rebuild.map().shard(**shard).is_none()) {
         for table in [Table::Log, Table::Meta, Table::State] {
             batch.delete_range(
@@ -198,7 +198,7 @@ fn no_map() -> io::Error {
     invalid("it holds no cluster map: its node never joined a cluster")
 }
 
-/// The next shard of the map, which gains message shards while the management shards are read.
+/// The shard after `last` in the cluster map. The map can gain message shards while the management shards are read.
 fn shard_after(remains: &Remains, last: ShardId) -> io::Result<Option<(ShardId, Plane)>> {
     let mut shards = remains.map().ok_or_else(no_map)?.shards.iter();
     Ok(shards

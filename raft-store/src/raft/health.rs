@@ -20,7 +20,7 @@ pub(crate) struct Health {
 pub(crate) type Damage = watch::Sender<Option<String>>;
 
 impl Health {
-    /// `damage` is shared by all shards of the store.
+    /// Creates the state of a healthy replica. `damage` is shared by all shards of the store.
     pub fn new(damage: Damage) -> Self {
         Self {
             reason: OnceLock::new(),

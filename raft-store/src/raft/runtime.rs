@@ -13,7 +13,7 @@ use openraft_rt_tokio::{TokioInstant, TokioRuntime};
 
 use crate::raft::config::ShardTiming;
 
-/// Global because openraft calls its runtime through associated functions, without an instance that could hold the grid.
+/// The process's tick grid. It is global because openraft calls its runtime through associated functions, without an instance.
 static GRID: OnceLock<Grid> = OnceLock::new();
 
 /// Aligns the ticks of all shards in this process to one grid, permanently. A process that simulates hosts with separate clocks must
@@ -25,7 +25,7 @@ pub fn align_ticks(timing: ShardTiming) {
     });
 }
 
-/// Deadlines this close are not rounded: besides its ticks, openraft sleeps for a microsecond to batch IO completions.
+/// Deadlines at most this far away are not rounded: besides its ticks, openraft sleeps for a microsecond to batch IO completions.
 const SOON: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Clone, Copy)]

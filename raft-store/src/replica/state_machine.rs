@@ -299,8 +299,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.finish(pass).await?;
             applied?;
             if is_full {
-                // A replica that catches up has thousands of entries ready at once; the heartbeats of
-                // all shards share these threads.
+                // Yield between chunks. A replica that catches up has thousands of entries ready at once, and would otherwise delay the
+                // heartbeats of all shards, which run on the same threads.
                 tokio::task::yield_now().await;
             }
         }

@@ -38,7 +38,7 @@ type Record = (MapKey, Value);
 /// The result of looking up the last record with a prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lookup<R> {
-    /// A miss, and the first recent lookup.
+    /// A miss for a prefix that has not missed recently.
     First,
     /// A repeated miss.
     Again,
@@ -143,7 +143,7 @@ fn record((key, value): (&[u8], &[u8])) -> Record {
     (MapKey::from_slice(key), Value::from_slice(value))
 }
 
-/// An admission filter, as in TinyLFU: a direct-mapped table of the fingerprints of recent misses. An error costs only a lookup.
+/// An admission filter, as in TinyLFU: a direct-mapped table of the fingerprints of recent misses. A wrong answer costs only a lookup.
 #[derive(Debug, Default)]
 struct Doorkeeper {
     fingerprints: Vec<u16>,

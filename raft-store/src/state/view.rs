@@ -242,7 +242,7 @@ impl View for ApplyView<'_> {
 
     fn get_growing(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         if key.ends_with(&u64::MAX.to_be_bytes()) {
-            // `show_last_numbered` does not see a record with this number.
+            // Bypass the cached last record: `show_last_numbered` does not see a record whose number is `u64::MAX`.
             return self.view.get(key);
         }
         let prefix = &key[..key.len().saturating_sub(NUMBER)];
@@ -326,7 +326,7 @@ mod tests {
                 live.change(&numbered(*number), Some(&value));
             }
         }
-        // The cache is empty after a restart.
+        // Empty the cache, as a restart does.
         cache.clear();
         let view = ApplyView {
             view: LiveView::new(&state, &live),

@@ -278,7 +278,7 @@ mod tests {
             [|dir| lock(dir).unwrap(), |dir| lock_shared(dir).unwrap().unwrap()];
         for take in takes {
             let held = take(dir.path());
-            // As in a forked child.
+            // Duplicate the descriptor, as a fork does.
             let _inherited = held.0.try_clone().unwrap();
             assert!(matches!(lock(dir.path()), Err(OpenError::Locked { .. })));
             drop(held);

@@ -33,8 +33,8 @@ pub const TXN_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// keep the disk busy, and more would only add memory and latency.
 pub const QUEUE_BYTES_MAX: usize = 16 * TXN_BYTES_MAX;
 
-/// How long [lingering](Batch::lingering) batches wait for an urgent one. In a store without a WAL these carry the shards' applied
-/// state, which at ten writes a second then never costs an fsync of its own.
+/// How long [lingering](Batch::lingering) batches wait for an urgent one. In a store without a WAL, the shards' applied state is written
+/// in such batches. At ten or more writes a second, it then always shares the fsync of another write.
 pub const LINGER: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
@@ -60,7 +60,7 @@ enum Next {
 }
 
 impl Jobs {
-    /// `lingered`: the driver has just waited for [`LINGER`].
+    /// Decides the driver's next action. `lingered` says whether the driver has just waited for [`LINGER`].
     fn next(&mut self, lingered: bool) -> Next {
         let due = self.urgent || self.closed || lingered || self.bytes >= TXN_BYTES_MAX;
         self.parked = false;
@@ -296,7 +296,7 @@ fn take_group(jobs: &mut Jobs) -> CommitGroup {
 
 impl Drop for WriteQueue {
     fn drop(&mut self) {
-        // Only reached with jobs if the driver ended early.
+        // Jobs remain only if the driver ended early. Fail them, so that their callbacks still run.
         for (_, on_durable) in self.jobs.get_mut().waiting.drain(..) {
             on_durable(Err(closed()));
         }

@@ -28,11 +28,12 @@ pub(crate) enum Meta {
     Purged = 3,
     Applied = 4,
     Member = 5,
-    /// The node's lineages; only under the meta shard.
+    /// The node's lineages (write histories). Only the meta shard has this record.
     Lineages = 16,
     /// The same, written as a late change.
     LateLineages = 17,
-    /// Only in a gathered backup: one byte, 1 if the shard had a quorum. It must remain the highest tag, because it is appended.
+    /// Exists only in a backup gathered from several nodes. Its value is one byte, 1 if the shard had a quorum. It must remain the highest
+    /// tag, because the record is appended after the shard's other metadata.
     Gathered = 255,
 }
 

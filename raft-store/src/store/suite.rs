@@ -228,7 +228,7 @@ fn a_callback_may_submit_and_may_hold_the_last_handle(stage: &mut impl Stage) {
                 let _ = done.send(result);
             }),
         );
-        // This may drop the last handle; the queued batch must still be written.
+        // Returning from this callback may drop the store's last handle. The queued batch must still be written.
     });
     store.submit(batch_of(Table::State, &[("first", "1")]), again);
     drop(store);
@@ -291,7 +291,7 @@ fn a_reopened_store_has_exactly_the_submitted_writes(stage: &mut impl Stage) {
     let mut batch = batch_of(Table::State, &[("a", "1")]);
     batch.delete(Table::Log, bytes("a"));
     store.submit(batch, Box::new(|result| assert_eq!(result, Ok(()))));
-    // Not awaited: a clean shutdown drains the queue.
+    // The batch is not awaited, because a clean shutdown must drain the queue.
     store.submit(
         batch_of(Table::Meta, &[("b", "2")]),
         Box::new(|result| assert_eq!(result, Ok(()))),

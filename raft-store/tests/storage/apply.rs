@@ -21,7 +21,7 @@ use throng_raft_store::{
 use throng_state::command::ManagementCommand;
 use throng_state::{Command, Outgoing, View};
 
-/// Long enough for an operation that does not block to finish, even on a busy machine.
+/// A wait that is long enough for a non-blocking operation to finish, even on a busy machine.
 const A_WHILE: Duration = Duration::from_millis(100);
 
 #[tokio::test]

@@ -197,7 +197,7 @@ async fn a_simulated_disk_does_not_support_backups() {
 #[tokio::test]
 async fn a_merge_has_the_most_advanced_replica_of_each_shard() {
     let dir = TempDir::new().unwrap();
-    // The key range of shard 255 ends at a shorter key.
+    // Shard 255 is an edge case: its last byte is 0xff, so the exclusive upper bound of its key range is a shorter key.
     let shards = [255, 256].map(ShardId);
     let (mut merge, mut taken_shards) = (Merge::default(), Vec::new());
     for (name, ends) in [("a", [5, 2]), ("b", [3, 4])] {

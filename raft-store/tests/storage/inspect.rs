@@ -11,7 +11,7 @@ use throng_raft_store::store::{Store, settle};
 use throng_raft_store::types::{Vote, log_id};
 use throng_raft_store::{Shard, SimDisk};
 
-/// Entries 1 to 6 of terms 2 and 3, of which 5 are applied and 2 are purged.
+/// Appends entries 1 to 6, of terms 2 and 3. Then applies the first five, and purges the first two.
 async fn fill(shard: &mut Shard, store: &Arc<dyn Store>) {
     shard.log.save_vote(&Vote::new(2, 1)).await.unwrap();
     let mut log = vec![blank(2, 1)];

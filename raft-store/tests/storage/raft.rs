@@ -182,7 +182,8 @@ impl Node {
 
     async fn start(&self, id: u64, network: &Network) -> (Shard, StateReader) {
         let node = NodeStore::over(Arc::clone(&self.store), &self.dir.join("spool")).unwrap();
-        // No leader fails here, and a stall of a busy machine must not depose one. The first election does not wait.
+        // Use long election timeouts: no leader fails here, and a stall of a busy machine must not depose one. The first election does
+        // not wait for them.
         let steady = ShardTiming {
             election_min: Duration::from_secs(4),
             election_max: Duration::from_secs(6),

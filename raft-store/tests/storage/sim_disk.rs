@@ -20,7 +20,7 @@ use tokio::time::Instant;
 fn batch(number: u64) -> Batch {
     let mut batch = Batch::new();
     let key = Bytes::copy_from_slice(&number.to_be_bytes());
-    // Two records, to check that a batch is atomic.
+    // Each batch writes two records, so that tests can check that it is atomic.
     batch.put(Table::State, key.clone(), Bytes::from(number.to_string()));
     batch.put(Table::Log, key, Bytes::from(number.to_string()));
     batch
@@ -65,7 +65,7 @@ async fn a_lingering_batch_shares_the_next_commit_or_is_written_after_a_delay() 
     );
 
     for quiet in [Duration::ZERO, 10 * LINGER] {
-        // Also after an idle period, in which the writer parks without a timeout.
+        // A lingering batch must also be committed after an idle period, during which the writer parks without a timeout.
         tokio::time::sleep(quiet).await;
         let started = Instant::now();
         submit_and_wait(&*store, batch(3).lingering()).await.unwrap();
@@ -238,7 +238,7 @@ async fn no_crash_leaves_an_entry_that_is_newer_than_the_format() {
             .unwrap();
         assert_eq!(disk.durable().level(), Level::FIRST);
         let appending = append(&mut shard.log, vec![normal(1, 2, newer())]);
-        // Up to twice the longest normal fsync, so that the crash hits the format's fsync, the entry's, or neither.
+        // Wait for up to twice the longest normal fsync, so that the crash hits the format's fsync, the entry's, or neither.
         let _ = tokio::time::timeout(Duration::from_micros(seed * 30), appending).await;
         disk.crash();
         let left = inspect::shard(&*disk.durable(), SHARD).unwrap();

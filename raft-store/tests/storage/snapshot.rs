@@ -20,7 +20,7 @@ use throng_raft_store::types::{Entry, Snapshot, log_id};
 use throng_raft_store::{NodeStore, Shard, StateReader, Table};
 use throng_state::Command;
 
-/// Commands of a state of some megabytes: an install takes several batches.
+/// Commands that create a few megabytes of state, so that installing its snapshot takes several batches.
 fn large() -> Vec<Bytes> {
     (0..250).map(|n| put_app(&format!("new{n:03}"), 15_000)).collect()
 }
@@ -300,7 +300,7 @@ async fn stale_overlay_records_do_not_shadow_an_installed_snapshot() {
 async fn a_snapshot_covers_only_durable_state() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
-    // Allow two batches: the state up to entry 1, and the empty batch with which the snapshot hastens it.
+    // The store accepts two batches: the state up to entry 1, and the empty batch that the snapshot submits to force its commit.
     let faulty = FaultyStore::new(Arc::clone(&store), 2);
     let over: Arc<dyn Store> = faulty;
     let mut shard = shard(&over, dir.path()).await;

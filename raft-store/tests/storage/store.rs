@@ -41,7 +41,7 @@ fn writes_survive_reopening() {
 #[test]
 fn a_store_whose_creation_was_interrupted_is_created_again() {
     let dir = TempDir::new().unwrap();
-    // A power cut may leave the initial pages with their length, but zeroed.
+    // Simulate a power cut during creation, which can leave the file of initial pages at its full length but filled with zeros.
     let aside = dir.path().join("store/data.new");
     fs::create_dir_all(&aside).unwrap();
     fs::write(aside.join("data.mdb"), [0; 8192]).unwrap();

@@ -184,7 +184,7 @@ async fn a_bit_flip_in_the_wal_is_detected_or_harmless() {
         if bytes.is_empty() {
             continue;
         }
-        // Most of a file is zeros: the padding of records, and preallocated space.
+        // Flip a bit of a nonzero byte, because most of a file is zeros: the padding of records, and preallocated space.
         let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
         let (at, bit) = (
             used[random.random_range(0..used.len())],
@@ -238,7 +238,7 @@ async fn a_crashed_store_needs_each_wal_file_and_a_cleanly_closed_one_needs_none
     write(&store, &mut random, 5, &mut expected).await;
     kill(store);
     let saved = FILES.map(|name| fs::read(dir.join(name)).unwrap());
-    // Every subset of the files, removed or truncated.
+    // For every non-empty subset of the files, try both removing and truncating them.
     for (subset, truncates) in (1..8).flat_map(|subset| [(subset, false), (subset, true)]) {
         let lost = || (0..3).filter(move |file| subset >> file & 1 == 1);
         for path in lost().map(|file| dir.join(FILES[file])) {
@@ -388,7 +388,7 @@ async fn a_failed_checkpoint_loses_no_acked_write() {
                 acked.push(key);
             }
         }
-        // Too large for the WAL, so it goes straight to LMDB, after a checkpoint that cannot fit.
+        // This batch is too large for the WAL, so it goes straight to LMDB. That first needs a checkpoint, for which there is no room.
         let _ = submit_and_wait(&store, put("c", 1 << 20)).await;
         drop(store);
         let store = HeedStore::open(folder.path(), MAP).unwrap();
@@ -420,7 +420,7 @@ async fn a_backup_finishes_under_continuous_writes() {
     writer.abort();
 }
 
-/// Puts of ascending keys. With LMDB's 10 bytes of overhead, a record takes 50.
+/// Adds a put for each key, in ascending order. Each record takes 50 bytes, including LMDB's 10 bytes of overhead.
 fn put_run(batch: &mut Batch, keys: std::ops::Range<u64>) {
     for key in keys.map(u64::to_be_bytes) {
         batch.put(

@@ -153,7 +153,7 @@ impl Encodable for RaftRequest {
             RaftBody::Join { life } => Body::Join { life: *life },
         };
         let body = match self.life {
-            // No envelope for incarnation 0, the only one that the first release knows.
+            // Incarnation 0 is sent without the `OfLife` envelope, because it is the only one that the first release knows.
             0 => body,
             life => Body::OfLife {
                 life,

@@ -17,8 +17,8 @@ use crate::store::merged::Item;
 /// The length of the prefix that the keys of a run share. For the records of messages, that is the table tag and the channel.
 const RUN_PREFIX: usize = 9;
 
-/// Bytes of a chunk, unless one record needs more: some tens of messages. The rest of a chunk stays empty if the next record does not
-/// fit, so a batch takes at most twice the memory of its records.
+/// The size of an arena chunk, unless one record needs more: enough for some tens of messages. The rest of a chunk stays empty if the
+/// next record does not fit, so a batch takes at most twice the memory of its records.
 const CHUNK_BYTES: usize = 32 * 1024;
 
 /// An ordered map of records, including tombstones.

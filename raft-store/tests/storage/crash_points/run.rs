@@ -54,7 +54,7 @@ pub struct Recorded {
     pub acks: Vec<(u64, u64)>,
 }
 
-/// The number of a batch. A late batch (see `Store::submit_late`) gets it only when it is built, and an empty batch never does.
+/// The number of a batch. A late batch (see `Store::submit_late`) is numbered only when it is built, and an empty batch never is.
 type Number = Arc<OnceLock<u64>>;
 
 /// The most recently submitted batches.
