@@ -47,7 +47,7 @@ impl About {
         let certificate = |series: &Series<'_>| {
             Some(Certificate {
                 what: series.labels.get("certificate")?.clone(),
-                // Whole seconds, possibly written as 1.8e9.
+                // The value is whole seconds, but may be written as a float, such as 1.8e9.
                 ends_s: series.value.parse::<f64>().ok()? as u64,
                 renews_itself: series
                     .labels

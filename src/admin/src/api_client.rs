@@ -131,7 +131,7 @@ impl Connection {
     }
 }
 
-/// Connects to a Server API that the cluster reports and the file lacks.
+/// Connects to a Server API address that the cluster reports but `cluster.json` does not list.
 async fn connect_to_discovered(file: &ClusterFile) -> Option<(HostPort, TcpLink)> {
     let mut found = Admin::connect(file).await.ok()?.discover().await.members();
     found.server_api = None;

@@ -80,7 +80,7 @@ pub enum Silence {
     Older,
     /// The node is unknown, down, unreachable or too slow, or its response is unusable.
     NoAnswer,
-    /// It has the data of another cluster or incarnation. Holds cause and remedy, worded to follow the node's name.
+    /// The node has the data of another cluster or incarnation. The text gives cause and remedy, and is worded to follow the node's name.
     Stranger(String),
 }
 
@@ -483,7 +483,7 @@ impl Admin {
     }
 }
 
-/// Queries one core node. The limit includes the lookup of its address.
+/// Queries one core node. The timeout `limit` includes the lookup of its address.
 pub async fn ask_node<E>(
     pool: &ClusterPool,
     id: NodeId,

@@ -19,7 +19,7 @@ use crate::host_port::HostPort;
 /// The name of the file in DIR.
 pub const NAME: &str = "cluster.json";
 
-/// The reason in a failure to load the CA.
+/// The reason to show when the CA certificate cannot be loaded: it says where the path comes from.
 pub const CA_CERT_SOURCE: &str = "the path is set by `ca_cert` in cluster.json";
 
 /// The contents of `cluster.json`. The fields and their names are a stable interface.
@@ -55,7 +55,8 @@ pub struct ClusterFile {
     pub api_key: Option<String>,
     /// The cluster name, as in the nodes' certificates.
     pub cluster: String,
-    /// The cluster's id; commands refuse nodes with any other. Absent if an older release wrote the file or ran the cluster then.
+    /// The cluster's id; commands refuse nodes with any other. Absent if an older release wrote the file, or was running the cluster when
+    /// the file was written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// The directory with the operator's certificate for the cluster wire.

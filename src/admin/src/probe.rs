@@ -9,7 +9,8 @@ use crate::cluster_file::ClusterFile;
 use crate::health;
 use crate::verdict::{Core, Edge, Seen};
 
-/// A recovery advances each log by at least 2^32 entries; no replica lags by half as many.
+/// The lag in log entries that identifies a node from before a recovery. A recovery advances each log by at least 2^32 entries, and no
+/// ordinary replica lags by half as many.
 const RECOVERY_GAP: u64 = 1 << 31;
 
 /// Queries all processes concurrently.
@@ -59,7 +60,7 @@ pub fn look<'a>(file: &'a ClusterFile, admin: &'a Admin) -> BoxFuture<'a, Seen> 
     })
 }
 
-/// Recognizes nodes from before a recovery by their log index. Those that run an older release claim no incarnation.
+/// Marks the nodes whose data is from before a recovery. It goes by their log index, because older releases report no incarnation.
 fn mark_superseded(cores: &mut [Core]) {
     let last_log = |core: &Core| {
         let mut shards = core.status.iter().flat_map(|status| &status.shards);

@@ -65,7 +65,7 @@ pub struct Seen {
     pub cores: Vec<Core>,
     /// The edges, in the same order.
     pub edges: Vec<Edge>,
-    /// The newest map; `None` while every node holds every shard.
+    /// The newest shard map; `None` while every node holds every shard.
     pub placed: Option<ShardsReport>,
 }
 
@@ -74,7 +74,7 @@ pub struct Seen {
 pub struct Verdict {
     /// Whether all shards are available to clients; none if the reachable processes cannot determine that.
     pub serves: Option<bool>,
-    /// A one-line summary. Scripts may match the two that report no problem, so those keep their released wording.
+    /// A one-line summary. Scripts may match the two summaries that report no problem, so their wording must not change.
     pub text: String,
     /// The problems, each with a suggested fix.
     pub problems: Vec<String>,
@@ -153,7 +153,7 @@ impl Seen {
         match waits.is_empty() {
             _ if self.placed.is_some() => problems.extend([self.quorum_problems(&silent), waits].concat()),
             true => problems.extend(self.core_problem(unled, leaders.len(), &silent)),
-            // Waiting replicas already name the missing nodes and the fix.
+            // The reports of waiting replicas already name the missing nodes and the fix.
             false => problems.extend(waits),
         }
         problems.extend(self.cores.iter().filter_map(stopped));
@@ -328,7 +328,8 @@ impl Seen {
         })
     }
 
-    /// Timings that are too short, as reported by the node that needs the longest: all nodes must use the same ones.
+    /// Reports election timings that are too short for the round trips between nodes. It quotes the node that needs the longest timings,
+    /// because all nodes must use the same ones.
     fn distance_problem(&self) -> Option<String> {
         let reported = self
             .cores
@@ -367,7 +368,7 @@ fn no_answer(silent: &[&str]) -> String {
     format!("{} {verb} not answer", silent.join(", "))
 }
 
-/// A node with the data of another cluster or incarnation.
+/// The problem to report if the node has the data of another cluster or incarnation.
 fn stranger(core: &Core) -> Option<String> {
     Some(format!("{} {}", core.name, core.stranger.as_ref()?))
 }
@@ -377,7 +378,7 @@ fn stopped(core: &Core) -> Option<String> {
     let shards = core.status.iter().flat_map(|status| &status.shards);
     let stopped = shards.filter(|shard| shard.waits().is_none());
     let (count, reason) = one_reason(stopped.filter_map(|shard| shard.failed.as_deref()))?;
-    // A node that has halted on an intact store names its own remedy, which a restart is not.
+    // A node that has halted on an intact store names its own remedy. Do not suggest a restart then, because it would not help.
     let remedy = match reason.contains("`throng ctl ") {
         true => "",
         false => ". Fix the cause and restart the node",
@@ -395,7 +396,7 @@ fn waits(core: &Core) -> Option<String> {
     Some(format!("{}: {count} replicas are waiting: {reason}", core.name))
 }
 
-/// The number of reasons and one example; usually they are all the same.
+/// Returns the number of reasons, and a text with one of them as an example. Usually they are all the same.
 fn one_reason<'a>(reasons: impl Iterator<Item = &'a str>) -> Option<(usize, String)> {
     let reasons: Vec<&str> = reasons.collect();
     let different: BTreeSet<&str> = reasons.iter().copied().collect_tree();

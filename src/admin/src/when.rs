@@ -111,7 +111,7 @@ fn parse_moment_at(text: &str, now_ms: u64) -> Result<u64, String> {
     }
 }
 
-/// The zone is required: assuming one would silently shift the time by hours.
+/// Parses a date and time into Unix milliseconds. The zone is required: assuming one would silently shift the time by hours.
 fn parse_date_time(text: &str) -> Option<u64> {
     let (date, rest) = text.split_once([' ', 'T'])?;
     let (clock, zone) = rest.split_at(rest.find([' ', 'Z', 'U', '+', '-'])?);

@@ -24,7 +24,7 @@ type StoredReplicas = (ShardsReport, BTreeMap<ShardId, LogEnd>);
 #[derive(Debug)]
 pub struct BackupLane {
     reader: LaneReader,
-    /// Dropping it ends a hold on erasures.
+    /// Keeps the lane open. If the request on this lane has paused user erasures, dropping the writer lets them resume.
     _writer: LaneWriter,
     /// The wire version of the connection.
     version: u16,
@@ -57,7 +57,7 @@ impl BackupLane {
     }
 }
 
-/// Corrects the survey of a cluster in which no reachable core node runs this release: all of them block the upgrade.
+/// Corrects the version report of a cluster in which no reachable core node runs this release: all core nodes block the upgrade.
 fn from_older_release(mut survey: ClusterVersions) -> ClusterVersions {
     survey.newest = Level::NEWEST.number();
     for node in &mut survey.nodes {
@@ -159,7 +159,7 @@ impl Admin {
         }
     }
 
-    /// A node's own map and the ends of its replicas' logs. It needs no quorum.
+    /// Queries a node's own shard map and the ends of its replicas' logs. This needs no quorum.
     pub fn stored_replicas(&self, node: NodeId) -> BoxFuture<'_, Result<StoredReplicas, Silence>> {
         Box::pin(async move {
             let (_, addr) = self
@@ -170,7 +170,7 @@ impl Admin {
             let request = Request::Node(NodeRequest::Nodes(NodesRequest::Placement));
             let report = match self.ask_node(node, addr, &request, STATUS_TIMEOUT).await? {
                 Ok(Reply::Nodes(NodesReply::Shards(report))) => *report,
-                // It has no map yet.
+                // The node has no shard map yet.
                 _ => ShardsReport::default(),
             };
             let ends = async {
