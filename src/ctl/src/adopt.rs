@@ -49,7 +49,7 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let mut file = adopted(&args)?;
     let key = match args.server_apis.is_empty() {
         true => None,
-        // A new key id, so that the key of an earlier file, which may still be in use, stays valid.
+        // Use a new key id, so that the key in an earlier `cluster.json`, which may still be in use, stays valid.
         false => {
             let kid = format!("adopt-{:08x}", rand::random::<u32>());
             Some(api_key::generate(&file.app_id, &kid)?)

@@ -325,7 +325,7 @@ async fn download(admin: &Admin, node: NodeId, only: Option<ShardId>, folder: &P
 async fn await_applied(admin: &Admin, node: NodeId, wanted: &BTreeMap<u32, u64>) -> Option<String> {
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
-        // The request for the backup reports an unknown or unreachable node.
+        // If the node is unknown or unreachable, stop waiting. The backup request that follows reports the error.
         let shards = admin.status(node).await.ok()?.shards;
         let applied = shards
             .iter()

@@ -37,7 +37,7 @@ struct EdgeLine {
     observed: bool,
     /// `None` if the edge does not respond, or has no `observe` address.
     clients: Option<u64>,
-    /// None also for an edge of an older release.
+    /// `None` in the same cases as `clients`, and also for an edge of an older release.
     history: Option<History>,
     /// Whether its fan-out is late, so that it has halved the allowed rates.
     overloaded: bool,

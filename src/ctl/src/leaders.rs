@@ -97,7 +97,7 @@ struct Leadership {
     reports: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>,
     /// The leader of each shard, if one is known.
     shards: BTreeMap<ShardId, Option<NodeId>>,
-    /// The newest map; `None` while every node holds every shard.
+    /// The newest shard map; `None` while every node holds every shard.
     placed: Option<ShardsReport>,
 }
 

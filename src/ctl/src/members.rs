@@ -96,7 +96,7 @@ async fn fence(
     let before: Group = serde_json::from_slice(&answer).map_err(|error| strange(&error, &group))?;
     let (status, answer) = api_client::ask(&file, method, &path, body).await?;
     if !status.is_success() {
-        // Only a kick: a mute outlasts the membership, so an unmute of a former member has not reached its goal.
+        // Kicking a non-member counts as success. Unmuting one does not, because a mute outlasts the membership and would remain.
         if rest.is_empty() && is_known_non_member(&file, &args.user, &answer).await {
             report_non_member(args, before.version);
             return Ok(Exit::Holds);
@@ -124,7 +124,7 @@ async fn fence(
     Ok(Exit::Holds)
 }
 
-/// Whether a refusal is about an existing user who is no member. The Server API answers the same for a mistyped name.
+/// Whether a refusal concerns an existing user who is not a member. The Server API gives the same response for a mistyped name.
 async fn is_known_non_member(file: &ClusterFile, user: &str, answer: &[u8]) -> bool {
     if !serde_json::from_slice(answer).is_ok_and(|refused: Refused| refused.error.name == "not_member") {
         return false;

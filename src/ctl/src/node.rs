@@ -198,7 +198,7 @@ fn changes(seen: &ClusterNodes) -> impl Iterator<Item = String> {
         .filter_map(|node| Some(format!("core-{} {}", node.node, progress(node, seen)?)))
 }
 
-/// Whether a planned change is incomplete. Its leader transfers follow the last vote.
+/// Whether a planned change is still in progress. That can outlast the last change of voters, because leadership transfers follow it.
 fn is_moving(seen: &ClusterNodes) -> bool {
     seen.placed
         .as_ref()
@@ -230,7 +230,7 @@ async fn list(args: ListArgs) -> Result<Exit, Failure> {
 /// A node's progress in catching up with its peers.
 #[derive(Debug)]
 struct Refill {
-    /// Replicas that do not vote yet. The shards still count the votes that an emptied node had before.
+    /// The number of the node's replicas that do not vote yet. After its disk is wiped, the shards still count its previous votes.
     waiting_replicas: usize,
     snapshot: Option<SnapshotProgress>,
 }

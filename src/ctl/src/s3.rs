@@ -5,7 +5,7 @@ use std::path::Path;
 use throng_backup::{Error, ErrorKind};
 use throng_output::failure::{Exit, Failure};
 
-/// The error of a store as the failure of a command.
+/// Converts an error of the object store into a command failure.
 pub fn failure(error: Error) -> Failure {
     Failure {
         what: error.what,
@@ -32,7 +32,7 @@ pub fn refuse_url(folder: &Path, next: &str) -> Result<(), Failure> {
     ))
 }
 
-/// One slash is enough, because tools that normalize paths merge the two.
+/// Whether the text looks like a URL. One slash after the scheme is enough, because tools that normalize paths merge the two.
 fn looks_like_url(text: &str) -> bool {
     text.trim_start().split_once(':').is_some_and(|(scheme, rest)| {
         let is_scheme = scheme.starts_with(|c: char| c.is_ascii_alphabetic())

@@ -90,15 +90,15 @@ struct Status {
     problems: Vec<String>,
     /// The shards without a leader, including those of which no replica is reachable.
     unavailable_shards: Vec<u32>,
-    /// The same by plane and pool, once the cluster has a replication factor.
+    /// The unavailable shards by plane and pool, once the cluster has a replication factor.
     outages: Vec<serde_json::Value>,
     /// Placements that defeat the isolation of planes or pools.
     warnings: Vec<String>,
-    /// How many more core nodes may fail, whichever they are.
+    /// How many more core nodes can fail, whichever they are, before a shard loses its quorum.
     tolerated_failures: usize,
     /// The highest cluster version that a core node reports.
     level: Option<u16>,
-    /// None if no reachable node reports them.
+    /// Like `incarnation`, this is `None` if no reachable node reports it.
     cluster_id: Option<String>,
     incarnation: Option<u32>,
     nodes: Vec<NodeLine>,

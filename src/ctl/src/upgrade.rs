@@ -63,8 +63,8 @@ fn is_finished(seen: &ClusterVersions) -> bool {
     seen.level >= seen.newest
 }
 
-/// Adds the edges of `cluster.json` that no core node has seen since it started. Not while a core node of the first release runs: it
-/// reports no edges, and they may be connected to it.
+/// Adds the edges of `cluster.json` that no core node has seen since it started. Adds none while a core node runs the first release:
+/// such a node does not report its edges, and they may be connected to it.
 fn with_edges_of(file: &ClusterFile, mut seen: ClusterVersions, without: &[EdgeId]) -> ClusterVersions {
     let is_first_release =
         |node: &KnownNode| matches!(node.peer, PeerId::Core(_)) && node.wire == Some(FIRST_VERSION);
@@ -200,7 +200,7 @@ struct NodeReport {
     wire: Option<u16>,
     format: Option<u16>,
     level: Option<u16>,
-    /// `older` or `away`.
+    /// Why the node blocks the upgrade, if it does: `older` (it runs an older release) or `away` (it is unreachable).
     holds_back: Option<&'static str>,
 }
 

@@ -54,7 +54,7 @@ pub async fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     for store in stores(folder)? {
         let found = apart(&store)?;
         let holds = found.holds.as_ref().inspect(|holds| warn_without_quorum(holds));
-        // A node's store lacks shards by design.
+        // Missing shards are an error only in a gathered backup. A node's own store may lack shards by design.
         if holds.is_none_or(|holds| holds.gathered && !holds.missing.is_empty()) {
             exit = Exit::Broken;
         }

@@ -65,7 +65,7 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// A shard's most preferred voters among those that answer.
+/// The nodes that may lead a shard: its most preferred voters among those that respond.
 fn may_lead(seen: &Leadership, shard: ShardId) -> Vec<NodeId> {
     let there: Vec<NodeId> = answers(&seen.reports)
         .map(|(node, _)| node)
@@ -137,7 +137,8 @@ fn improvement(plane: &[Led], done: &[Led]) -> Option<BTreeMap<ShardId, NodeId>>
     })
 }
 
-/// Augmenting paths, by breadth-first search: for each reachable node, the transfers after which it leads one shard more and `from` one less.
+/// Finds augmenting paths by breadth-first search. For each reachable node, returns the transfers after which that node leads one more
+/// shard and `from` one fewer.
 fn paths(plane: &[Led], from: NodeId) -> BTreeMap<NodeId, BTreeMap<ShardId, NodeId>> {
     let mut paths = BTreeMap::from([(from, BTreeMap::new())]);
     let mut queue = VecDeque::from([(from, BTreeMap::new())]);

@@ -177,7 +177,7 @@ fn backup_directory(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
     }
 }
 
-/// Waits up to the timeout for every node to apply the new cluster version, and returns the last survey.
+/// Waits up to [`APPLY_TIMEOUT`] for every node to apply the new cluster version, and returns the last version report.
 async fn until_applied(admin: &Admin, mut seen: ClusterVersions) -> ClusterVersions {
     let deadline = Instant::now() + APPLY_TIMEOUT;
     let is_behind = |seen: &ClusterVersions| {
@@ -202,7 +202,7 @@ async fn until_applied(admin: &Admin, mut seen: ClusterVersions) -> ClusterVersi
     seen
 }
 
-/// The survey `now`, but with at least the cluster version of `before`: the responding node may not know of the raise yet.
+/// Returns the report `now`, with at least the cluster version of `before`: the responding node may not know of the raise yet.
 fn since(before: &ClusterVersions, now: ClusterVersions) -> ClusterVersions {
     ClusterVersions {
         level: now.level.max(before.level),
