@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(by_cargo.command(["up"]), "cargo run --release -- up");
         by_cargo.name = Some("target/debug/throng".into());
         assert_eq!(by_cargo.command(["up"]), "cargo run -- up");
-        // Started by a test, from which it inherits cargo's variables.
+        // The program was started by a test, from which it inherits cargo's environment variables.
         by_cargo.name = Some("/src/throng/target/debug/throng".into());
         assert_eq!(by_cargo.command(["up"]), "/src/throng/target/debug/throng up");
     }

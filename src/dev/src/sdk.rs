@@ -27,7 +27,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct Sdk {
     file: ClusterFile,
-    /// The directory of the file, which is read for each token because the key may be rotated.
+    /// The directory of `cluster.json`. The file is read again for each token, because the key may have been rotated.
     dir: PathBuf,
     trust: Trust,
     endpoints: Vec<Arc<ClientEndpoint>>,
@@ -80,7 +80,7 @@ impl Sdk {
             let before = key();
             let config = self.config(edges.clone(), self.tokens(user)?, device)?;
             match Client::connect(config).await {
-                // The key was rotated between the signing and the edge's check.
+                // Retry, because the key was rotated between the signing and the edge's check.
                 Err(error) if is_invalid_token(&error) && key() != before => {}
                 connected => return connected.map_err(|error| self.refused(&error)),
             }
@@ -197,7 +197,7 @@ fn is_invalid_token(error: &ConnectError) -> bool {
 pub async fn found(client: &Client, group: &GroupId) -> Result<(), Failure> {
     match client.create_group(group).await {
         Ok(()) => return Ok(()),
-        // If only back ends may create groups, the group may exist anyway.
+        // Try to join after `Forbidden` too: if only back ends may create groups, the group may exist anyway.
         Err(error) if matches!(error.code, Some(Code::AlreadyExists | Code::Forbidden)) => {}
         Err(error) => return Err(refused("the group cannot be created", group.as_str(), &error)),
     }

@@ -604,7 +604,7 @@ fn plan(
             "report this as a bug",
         )
     })?;
-    // The URL of a proxy or a relay may hold credentials.
+    // The file is private, because the URL of a proxy or a relay may contain credentials.
     let written = cluster_file::write_private(&path, text.as_bytes());
     written.map_err(|error| Failure::io("writing", &path, &error))?;
     let args = [

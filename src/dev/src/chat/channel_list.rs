@@ -4,7 +4,7 @@ use throng_client::{ChannelList, Client, GroupId, ListRow, NotifyLevel, RequestE
 
 use super::names::piece;
 
-/// Channels that fit on a screen.
+/// The maximum number of channels listed: about one screen.
 const SHOWN: usize = 40;
 
 /// Fetches and renders the user's channel list: pinned channels first, then the most recently active.

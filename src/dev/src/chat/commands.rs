@@ -15,7 +15,7 @@ const fn command(name: &'static str, forms: &'static [&'static str], what: &'sta
     Command { name, forms, what }
 }
 
-/// `N` is the number that is printed before a message.
+/// All slash commands. In their syntax, `N` is the number that is printed before a message.
 const COMMANDS: &[Command] = &[
     command(
         "quote",

@@ -154,7 +154,7 @@ impl EventLoop {
             note(format_args!("no messages found before {before}"));
             return;
         };
-        // Their changes may lie in a skipped range.
+        // Mark changed messages by their version, because the entries that changed them may have been skipped.
         for entry in &messages {
             self.shown.refetched(entry);
         }
@@ -295,7 +295,7 @@ impl EventLoop {
         }
     }
 
-    /// The next check for messages on the screen that another device has hidden.
+    /// Returns the future of the next check for messages on the screen that another device has hidden.
     fn poll_hidden(&self) -> BoxFuture<'static, (Epoch, Vec<Seq>)> {
         let seq = self
             .on_screen
@@ -313,7 +313,7 @@ impl EventLoop {
         ))
     }
 
-    /// A terminal cannot take a line back, but edits of a hidden message and reactions to it are no longer printed.
+    /// Records messages as hidden. Lines that are already printed stay, but later edits of the messages and reactions to them are omitted.
     fn hide(&mut self, epoch: Epoch, seqs: &[Seq]) {
         for seq in seqs {
             if epoch == self.epoch && self.hidden.insert(*seq) && self.on_screen.contains(seq) {
@@ -385,7 +385,7 @@ impl EventLoop {
         match read(&line) {
             _ if line.is_empty() => {}
             Line::History(before) => {
-                // Later entries are still to be delivered.
+                // Read no further than the subscription's position, because it will still deliver the later entries.
                 let seq = Seq(before.0.saturating_sub(1)).min(self.live.position().seq);
                 let epoch = self.epoch;
                 self.reads
@@ -432,7 +432,7 @@ impl EventLoop {
                 let is_new = self.on_screen.insert(seq);
                 let is_shown = self.live.position().seq >= seq;
                 if is_new && is_shown && is_interactive() {
-                    // A skip has overtaken the ack.
+                    // The subscription skipped this entry before its ack arrived, so it has to be fetched.
                     self.outdated.add(seq);
                 }
                 self.awaited = (!is_shown).then(|| (seq, Instant::now() + LAST_DELIVERY));

@@ -16,10 +16,10 @@ use super::history::{History, Prefetched};
 use super::names::piece;
 use super::{Room, channel_list, history, notifications, presence};
 
-/// Mentions shown at once.
+/// The maximum number of mentions that `/mentions` shows.
 const MENTIONS: u32 = 20;
 
-/// Pages of mentions that are searched for those in messages that are not hidden.
+/// The maximum number of pages that `/mentions` reads to find enough mentions outside hidden messages.
 const MENTION_PAGES_MAX: usize = 10;
 
 /// Time between two checks for messages that another device has hidden.
@@ -193,7 +193,8 @@ pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read 
     }
 }
 
-/// The messages from a position on that the user has hidden, on any device, after a pause. Empty if the cluster does not answer.
+/// Waits for [`HIDDEN_POLL_INTERVAL`], and then reads which messages from `from` on the user has hidden, on any device. The list is empty
+/// if the request fails.
 pub(super) async fn poll_hidden(client: Client, place: Room, from: Position) -> (Epoch, Vec<Seq>) {
     tokio::time::sleep(HIDDEN_POLL_INTERVAL).await;
     let hidden = history::hidden(&client, &place.group, &place.channel, from, Seq(u64::MAX)).await;
@@ -358,7 +359,7 @@ pub(super) async fn mentions(client: Client, place: Room) -> Read {
     Read::Mentions(shown)
 }
 
-/// Drops the mentions in hidden messages. Those of a channel that cannot be checked stay: a mention has no text.
+/// Drops the mentions in hidden messages. If a channel cannot be checked, its mentions are kept, since they reveal no message text.
 async fn without_hidden(client: &Client, group: &GroupId, mut mentions: Vec<Mention>) -> Vec<Mention> {
     let mut ranges = BTreeMap::new();
     for mention in &mentions {

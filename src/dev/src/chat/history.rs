@@ -53,7 +53,8 @@ impl Prefetched {
         Some(page)
     }
 
-    /// The result of prefetching the hidden messages; `None` if there is none, or its list is of another epoch or incomplete before `to`.
+    /// The result of prefetching the hidden messages. `None` if nothing was prefetched, or if the list belongs to another epoch or may lack
+    /// hidden messages before `to`.
     fn hidden_before(&self, epoch: Epoch, to: Seq) -> Option<Result<Vec<Seq>, String>> {
         let known = match self.hidden.as_ref()? {
             Ok(known) => known,

@@ -94,7 +94,7 @@ fn only_user(name: &str, rest: &str) -> Result<UserId, String> {
 
 fn read_command(command: &str) -> Read {
     let (name, rest) = word(command);
-    // For commands that take no arguments.
+    // Returns `line` if no arguments follow the command, and its usage otherwise.
     let alone = |line| match rest.trim().is_empty() {
         true => Ok(line),
         false => Err(usage(name)),

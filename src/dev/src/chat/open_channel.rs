@@ -124,8 +124,8 @@ async fn create_and_join(
     Ok(channel)
 }
 
-/// Makes a request, and joins the group if that is missing. A repeated creation of a group succeeds, but does not bring back a creator
-/// who left or was kicked.
+/// Makes a request. If it fails because the user is not a member, joins the group and repeats it. This is needed even after creating
+/// the group: a repeated creation succeeds, but does not bring back a creator who left or was kicked.
 async fn as_member<T, F: Future<Output = Result<T, RequestError>>>(
     client: &Client,
     group: &GroupId,

@@ -76,7 +76,7 @@ impl Waiting {
         }
     }
 
-    /// Reports a noticeable wait for a rate limit, once. The connection cap is reported as a trouble.
+    /// Reports a noticeable wait for a rate limit, once. The connection limit is left out, because the client reports it as a `Trouble`.
     fn report_limit(&mut self) {
         let limits = self.rate_limits.borrow_and_update();
         self.is_limit_reported &= !limits.is_empty();

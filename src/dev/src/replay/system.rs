@@ -17,7 +17,7 @@ use crate::up;
 /// Startup timeout of the embedded cluster. It allows for debug builds on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// How long it may take to drain before it is killed.
+/// How long the embedded cluster has to drain before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A running cluster.
