@@ -34,11 +34,11 @@ pub enum Deed {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Changing {
     pub target: Position,
-    /// The target's sender.
+    /// The sender of the message to change.
     pub owner: User,
-    /// The target's idempotency key.
+    /// The idempotency key of that message.
     pub key: ClientMessageId,
-    /// The hash of the target's original body.
+    /// The hash of that message's original body.
     pub hash: BodyHash,
     pub deed: Deed,
 }
@@ -50,7 +50,7 @@ pub struct Shown {
     pub kind: u8,
     /// For a change, the message that it changes; otherwise 0.
     pub target: Seq,
-    /// For a message, the seq of its last change. For a change, that of the previous one.
+    /// For a message, the seq of its last change. For a change, the seq of the previous change to the same message.
     pub version: Seq,
     /// Its `Hole` as a number: the reason why the content is missing, or 0 if it is present.
     pub hole: u8,
@@ -163,7 +163,8 @@ fn first(body: &[u8]) -> &[u8] {
 /// The placeholder hash of a message without content. [`crate::run`] restores the original hash from the idempotency key.
 pub const GONE: BodyHash = BodyHash(0);
 
-/// The hash that identifies an entry: of a message's original body ([`GONE`] if it has no content), or of another entry's kind and target.
+/// The hash that identifies an entry. For a message it covers the original body, or is [`GONE`] if the content is missing. For any other
+/// entry it covers the kind and the target.
 #[must_use]
 pub fn told_from(kind: u8, target: Seq, hole: u8, body: &[u8]) -> BodyHash {
     match kind {
@@ -216,7 +217,7 @@ pub fn seen(entry: &Entry) -> Option<(Seen, Shown)> {
         version: entry.version,
         hole: *hole,
         content: match hole {
-            // A withheld entry that leaks metadata gets a wrong hash, so that `targets` reports it.
+            // A withheld entry that leaks metadata gets a wrong hash, so that the invariant `targets` reports it.
             &qualities::WITHHELD if !is_anonymous(entry) => BodyHash::of(&[MARK]),
             _ => content(body, &keys),
         },

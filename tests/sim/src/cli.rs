@@ -17,19 +17,20 @@ use crate::summary::Counts;
 
 /// One seed in this many runs twice, and both traces must be equal.
 const TWICE_EVERY: u64 = 10;
-/// The seeds in a block. In each block, one seed also runs the scenario `notifications` and another the scenario `push`.
+/// The number of consecutive seeds that form a block. In each block, one seed also runs the scenario `notifications`, and another
+/// the scenario `push`.
 const SCENARIO_EVERY: u64 = 20;
 /// The scenario `lists` runs in one block out of this many.
 const LISTS_EVERY: u64 = 10;
-/// The same for `hot`.
+/// The scenario `hot` runs in one block out of this many.
 const HOT_EVERY: u64 = 3;
-/// The same for `inbox`.
+/// The scenario `inbox` runs in one block out of this many.
 const INBOX_EVERY: u64 = 3;
-/// The same for `scale_out`.
+/// The scenario `scale_out` runs in one block out of this many.
 const SCALE_OUT_EVERY: u64 = 5;
-/// The same for `planes` and `grant_expiry`.
+/// The scenarios `planes` and `grant_expiry` run in one block out of this many.
 const PLANES_EVERY: u64 = 6;
-/// The same for `events`.
+/// The scenario `events` runs in one block out of this many.
 const EVENTS_EVERY: u64 = 2;
 /// The minimum number of seeds for which coverage is checked. Means over fewer seeds are too noisy.
 const COVERAGE_SEEDS_MIN: u64 = 20;
@@ -213,7 +214,7 @@ fn checked(seed: u64) -> Report {
     }
     let scenario = match (seed % SCENARIO_EVERY, seed / SCENARIO_EVERY) {
         (0, _) => Some(scenario::notifications::SCENARIO),
-        // The scenario's variants depend on its seed modulo 12, so the chosen seeds shift.
+        // The scenario picks its variant by the seed modulo 12. To vary that, the chosen seed's position shifts from block to block.
         (place, block) if place == 10 + block % 4 => Some(scenario::push::SCENARIO),
         (place, block) if place == 4 + block % 4 && (block + 1).is_multiple_of(INBOX_EVERY) => {
             Some(scenario::inbox::SCENARIO)
@@ -327,7 +328,7 @@ fn write(out: &mut impl Write, report: &Report) -> std::io::Result<()> {
             text,
             events,
         } = violation;
-        // The figures include a scenario's own misses.
+        // Skip a scenario's own failed checks, because they are printed as part of `report.figures`.
         if clause != SCENARIO_CLAUSE {
             writeln!(out, "  {invariant} [{clause}]: {text}")?;
             events.iter().try_for_each(|event| writeln!(out, "    {event}"))?;

@@ -38,7 +38,7 @@ const FAR: Us = 60_000_000;
 pub struct Device {
     pub client: Client,
     pub host: Host,
-    /// The edge that it connects to, from its next start; `None` for any.
+    /// The edge that the client connects to; `None` for any edge. A change takes effect at the client's next start.
     pub edge: Option<u8>,
     store: Arc<MemoryStore>,
     cursors: Cursors,

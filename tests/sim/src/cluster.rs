@@ -38,7 +38,7 @@ pub const SERVER_NAME: &str = "edge.sim";
 const CORE_PORT: u16 = 7_001;
 const EDGE_PORT: u16 = 7_100;
 
-/// Elections take a fraction of a second, so that a short run has several.
+/// Raft timings under which an election takes a fraction of a second, so that a short run has several.
 const TIMINGS: Timings = Timings {
     heartbeat_ms: 150,
     election_min_ms: 400,
@@ -82,11 +82,11 @@ pub struct Core {
     pub is_restored: bool,
     /// Whether it has declared the store on this disk stale.
     pub has_declared_stale: bool,
-    /// Runs beside the node from its next start.
+    /// A component to run in the node's process. A change takes effect at the node's next start.
     pub guest: Option<Arc<dyn Guest>>,
-    /// Its failure domain, from its next start.
+    /// The node's failure domain. A change takes effect at its next start.
     pub zone: Option<Region>,
-    /// Overrides the setting `grant_lifetime_seconds`, from its next start.
+    /// Overrides the setting `grant_lifetime_seconds`. A change takes effect at the node's next start.
     pub grant_lifetime_s: Option<u32>,
     /// The only plane that it holds; `None` for all.
     pub plane: Option<DataPlane>,
@@ -160,7 +160,7 @@ impl Core {
         }
     }
 
-    /// Makes it one of `nodes` nodes that found the cluster at the newest version.
+    /// Configures this node as one of `nodes` founders of a cluster that starts at the newest version.
     pub fn found_newest(&mut self, nodes: u8) {
         self.initial_level = Level::NEWEST.number();
         self.config.peers = peers(nodes);
@@ -236,7 +236,7 @@ impl Core {
         Ok(())
     }
 
-    /// Starts or stops one replica of a running node, in its next turn.
+    /// Starts or stops one replica of a running node. This happens when the scheduler next runs the node's host.
     pub fn set_replica(&self, shard: ShardId, runs: bool) {
         let Slot::Running(node) = &*self.node.lock() else {
             return;
@@ -279,7 +279,7 @@ impl Core {
         matches!(&*self.node.lock(), Slot::Running(node) if node.is_stale())
     }
 
-    /// Whether a majority has the history that its stale store lacks.
+    /// Whether this node may resync its stale store, because a majority of nodes has the history that the store lacks.
     pub fn can_resync(&self) -> bool {
         matches!(&*self.node.lock(), Slot::Running(node) if node.can_resync())
     }
@@ -303,7 +303,7 @@ impl Core {
         }
     }
 
-    /// Its response to a peer that wants to discard its store.
+    /// The report that this node gives to a peer that wants to discard the peer's own store.
     pub fn report(&self) -> PeerReport {
         match &*self.node.lock() {
             Slot::Running(node) => self.host.ask(|| node.report()),
@@ -476,7 +476,7 @@ fn edge_config(id: u8) -> GatewayConfig {
         // The history cache is passed in through `GatewayParts`.
         pages: KeptPages::default(),
         limits: GatewayLimits {
-            // A small ring, so that slow sessions must catch up from the core.
+            // Keep the ring small, so that slow sessions must catch up from the core.
             ring_frames_max: 16,
             ..GatewayLimits::default()
         },

@@ -59,7 +59,7 @@ pub(crate) struct Committed<'a> {
 struct Known<'a> {
     entry: &'a inspect::LogEntry,
     dump: &'a Dump,
-    /// An upper bound on the term of its commit: the lowest current term of any replica that knew it to be committed.
+    /// An upper bound on the term in which the entry was committed: the lowest current term of any replica that knew of the commit.
     term: u64,
 }
 

@@ -13,7 +13,7 @@ use crate::rng;
 use crate::simulation::Simulation;
 use crate::stale::{self, StaleDisks};
 
-/// The time between the starts of two faults.
+/// The time between the starts of two consecutive faults.
 const PAUSE: std::ops::RangeInclusive<Us> = 150_000..=1_100_000;
 /// The downtime of a process: as short as a supervisor's restart, or long enough for its peers to elect a leader and sometimes to drop
 /// their links to it.
@@ -31,7 +31,7 @@ const SLOW_MS: std::ops::RangeInclusive<u64> = 20..=700;
 const JUMP_MS: std::ops::RangeInclusive<i64> = -2_000..=2_000;
 /// The days by which a clock leaps forward or back, which exceed the maximum age of a retry.
 const LEAP_DAYS: std::ops::RangeInclusive<i64> = 3..=9;
-/// How long a leap lasts.
+/// How long a clock stays off by [`LEAP_DAYS`].
 const LEAPT: std::ops::RangeInclusive<Us> = 200_000..=3_000_000;
 /// Clock drift in parts per million. Real clocks drift by 100 to 200, and those of virtual machines by more.
 const DRIFT_PPM: std::ops::RangeInclusive<i64> = -3_000..=3_000;
@@ -53,7 +53,7 @@ pub struct Faults {
     random: StdRng,
     next: Us,
     ends: Vec<(Us, End)>,
-    /// A disk is to be emptied as soon as the rule for discarding a store allows it.
+    /// Whether a disk is still to be emptied. That happens as soon as the rule for discarding a store allows it.
     empties: bool,
     stale_disks: StaleDisks,
 }

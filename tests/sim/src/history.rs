@@ -103,7 +103,7 @@ pub struct Seen {
     pub sender: User,
     /// The sender's idempotency key.
     pub key: ClientMessageId,
-    /// See [`crate::changes::told_from`].
+    /// The hash that identifies the entry; see [`crate::changes::told_from`].
     pub hash: BodyHash,
 }
 
@@ -260,7 +260,7 @@ pub enum Ask {
         channel: Channel,
         /// The first message.
         from: Seq,
-        /// The number of further messages.
+        /// The number of messages after `from` that are also hidden.
         more: u8,
     },
     /// Lists the user's hidden messages.
@@ -379,7 +379,7 @@ pub enum Answer {
         version: u64,
         /// The channels whose shards have not applied it yet. The operation is complete if there are none and `more` is 0.
         pending: Vec<Channel>,
-        /// The number of further pending channels.
+        /// The number of pending channels that `pending` does not list.
         more: u32,
     },
     /// The success of a join, a leave, a hide or a signal.
@@ -401,7 +401,7 @@ pub enum Answer {
     },
     Mentioned {
         found: Vec<Mention>,
-        /// Whether another request may return more at once.
+        /// Whether more mentions are already available, which another request may return.
         more: bool,
     },
     /// The user's hidden messages.
@@ -545,7 +545,7 @@ pub enum What {
     DiskFull(bool),
     /// A node that is down has lost all data.
     DiskEmptied,
-    /// A node that is down has got an earlier snapshot of its disk.
+    /// The disk of a node that is down was replaced by an earlier snapshot of it.
     DiskRestored,
     /// A node has declared its store stale.
     DeclaredStale,
@@ -566,7 +566,7 @@ pub enum What {
         /// The number of the client's connection.
         connection: u32,
     },
-    /// A rate limit is durable on all core nodes, and stays until the end.
+    /// A rate limit is now durable on all core nodes. It stays in force until the end of the run.
     RateLimited(Fixed),
 }
 

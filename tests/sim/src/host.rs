@@ -17,12 +17,12 @@ use crate::net::{HostId, Network, Us};
 /// The true time at the start of a run, in Unix milliseconds.
 pub const EPOCH_MS: u64 = 1_750_000_000_000;
 
-/// Starts a task on the host that runs the caller. Unlike `tokio::spawn`, it shares its code among all tasks.
+/// Starts a task on the caller's host. Unlike `tokio::spawn`, it boxes the task, so that tokio's generic code is compiled only once.
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     tokio::spawn(erased(task))
 }
 
-/// Tokio instantiates over a hundred functions for each type of task, so all of ours have one type.
+/// Boxes a task, so that all tasks have the same type. Tokio instantiates over a hundred functions for each type of task.
 fn erased(task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
     Box::pin(task)
 }
@@ -178,7 +178,7 @@ impl Host {
     }
 }
 
-/// A duration of true time as measured by a clock that is fast by `fast_ppm`.
+/// Converts a duration of true time to the duration measured by a clock that is fast by `fast_ppm` parts per million.
 fn stretched(us: Us, fast_ppm: i64) -> Duration {
     let ppm = 1_000_000_u64.saturating_add_signed(fast_ppm);
     Duration::from_nanos(us * ppm / 1_000)

@@ -12,7 +12,7 @@ use crate::planted::{MISTAKES, Mistake};
 use crate::runner::{self, Report};
 use crate::scenario;
 
-/// The seeds of a bug's drill that run before ordinary ones.
+/// The maximum number of seeds with which a bug's drill (a scripted scenario) runs before the ordinary seeds are tried.
 const DRILL_SEEDS: usize = 3;
 
 /// The result of the search for one injected bug.
@@ -137,7 +137,7 @@ pub fn one(mistake: Mistake, effort: &Effort) -> Hunt {
             ..hunt
         };
     }
-    // If a scenario is the detector, the seeds run that scenario.
+    // If `found_by` names a scenario and not an invariant, each seed runs that scenario.
     let scenario = scenario::named(mistake.found_by)
         .ok()
         .map(|scenario| scenario.name);
@@ -187,7 +187,7 @@ fn take(hunt: &mut Hunt, report: Report) {
 /// A share of the injected bugs, to split the search across jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part {
-    /// From 1.
+    /// The number of this share, counted from 1.
     part: usize,
     of: usize,
 }
@@ -211,12 +211,12 @@ impl FromStr for Part {
     }
 }
 
-/// Looks for some bugs, several at a time, and prints a line for each as it ends; returns whether all were found. Running
-/// out of time is a failure too.
+/// Searches for the given bugs, several at a time, and prints a line as each search ends. Returns whether all were found before the
+/// deadline.
 #[must_use]
 pub fn all(mistakes: &[Mistake], effort: &Effort) -> bool {
     let began = Instant::now();
-    // The first seed finds most bugs, so a second one in parallel would be wasted.
+    // Most bugs are found by their first seed, so spend the parallel jobs on different bugs before spending them on more seeds.
     let workers = effort.jobs.min(mistakes.len()).max(1);
     let each = Effort {
         jobs: effort.jobs / workers,

@@ -179,7 +179,7 @@ pub fn broken(run: &Run) -> Vec<(Invariant, Violation)> {
 /// long again before it switches to another node. The rest is a margin.
 pub(crate) const EDGE_LAG_US: u64 = 7_000_000;
 
-/// A channel's final log. It is a violation if no replica has one.
+/// A channel's final log. Returns a violation if no replica has one.
 fn log(run: &Run, channel: crate::history::Channel) -> Result<&crate::logs::ChannelLog, Violation> {
     run.logs
         .log(channel)

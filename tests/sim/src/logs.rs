@@ -108,11 +108,11 @@ pub struct Replica {
     pub fences: Vec<GroupFences>,
     /// The data for finding leftovers of deleted channels.
     pub remains: Remains,
-    /// Whether its Raft log has a retention pass that is not in its durable state yet.
+    /// Whether its Raft log has a retention pass whose effects are not in its durable state yet.
     pub sweep_waits: bool,
 }
 
-/// All replicas at the end.
+/// The state of all replicas at the end of a run.
 #[derive(Clone, Default, Debug)]
 pub struct FinalLogs {
     pub replicas: Vec<Replica>,

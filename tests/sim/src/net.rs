@@ -87,7 +87,7 @@ impl Flow {
 /// Packet counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Includes retransmissions.
+    /// The number of packets sent, including retransmissions.
     pub sent: u64,
     pub lost: u64,
 }
@@ -106,7 +106,7 @@ struct State {
     next_link: u64,
     next_order: u64,
     air: BinaryHeap<Reverse<Timed>>,
-    /// Ends that owe an acknowledgement.
+    /// The link ends that have yet to acknowledge a packet.
     acks: Vec<(LinkId, End)>,
     timeouts_checked: Us,
     traffic: Traffic,

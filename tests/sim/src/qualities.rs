@@ -59,7 +59,7 @@ pub fn of(channel: Channel, (sender, key): (User, ClientMessageId)) -> SimQualit
     if channel == FOR_SOME && throw(2, 2) == 0 {
         options.targets = some(3);
     }
-    // No mentions in the secret channel, or in channels whose messages may disappear; the tests of `core/state` cover the latter.
+    // Add no mentions in the secret channel, or in channels whose messages may disappear. The tests of `core/state` cover the latter.
     if !channel.keeps_all() {
         return options;
     }
@@ -93,7 +93,7 @@ pub fn chosen(bits: u64) -> impl Iterator<Item = User> {
     world::users().filter(move |user| bits >> user.0 & 1 == 1)
 }
 
-/// Mentions of these users alone.
+/// Builds mentions that name these users and nobody else.
 #[must_use]
 pub fn naming(users: &[User]) -> Mentions {
     Mentions {

@@ -7,9 +7,9 @@ use throng_protocol::ids::{ClientMessageId, Epoch, Position, Seq};
 
 use crate::history::{BodyHash, Channel};
 
-/// One message in so many quotes another.
+/// One message in this many quotes another.
 const ONE_IN: u64 = 8;
-/// Only the first entries of a log are quoted, so that several quotes share an original.
+/// Only this many entries at the start of a log are quoted, so that several quotes share an original.
 const FIRST: u64 = 40;
 
 /// The entry that a message quotes, if any. It is in another channel of the same group.

@@ -123,7 +123,7 @@ pub struct Stretch {
     pub channel: Channel,
     /// The requested start; `None` after a reset.
     pub from: Option<From>,
-    /// The reason for its starting position; `None` after a reset.
+    /// The reason for its starting position; `None` if the stretch begins with a reset.
     pub start: Option<Start>,
     /// The time of the request or the reset.
     pub asked_us: u64,
@@ -134,7 +134,7 @@ pub struct Stretch {
     pub at: Position,
     pub deliveries: Vec<Delivery>,
     pub end: End,
-    /// `u64::MAX` if it is still open.
+    /// The time at which it ended; `u64::MAX` if it is still open.
     pub ended_us: u64,
 }
 
@@ -172,7 +172,7 @@ pub struct Run {
     /// The final state of every replica.
     pub logs: FinalLogs,
     pub ops: BTreeMap<Op, Asked>,
-    /// The stretches in the order of their starts, except those of the next two fields.
+    /// The stretches of all channels except [`RETAINED`] and [`FLEETING`], in the order of their starts.
     pub stretches: Vec<Stretch>,
     /// The stretches of [`RETAINED`].
     pub retained: Vec<Stretch>,
@@ -216,7 +216,7 @@ impl Run {
         self.all_sends().filter(|((channel, ..), ..)| channel.keeps_all())
     }
 
-    /// The same for all channels.
+    /// Like [`Self::sends`], for all channels.
     pub fn all_sends(&self) -> impl Iterator<Item = (Key, BodyHash, &Asked)> {
         self.ops.values().filter_map(|asked| match asked.ask {
             Ask::Send { channel, key, hash } => Some(((channel, asked.client.user(), key), hash, asked)),
@@ -232,7 +232,7 @@ impl Run {
         self.all_pages().filter(|(_, channel, _)| channel.keeps_all())
     }
 
-    /// The same for all channels.
+    /// Like [`Self::pages`], for all channels.
     pub fn all_pages(&self) -> impl Iterator<Item = (&Asked, Channel, &Page)> {
         self.pages_of(|ask| matches!(ask, Ask::Page { .. }))
     }

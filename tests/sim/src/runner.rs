@@ -19,9 +19,9 @@ use crate::summary::Counts;
 const SEED_TIMEOUT: Duration = Duration::from_secs(300);
 /// The stack size of a seed's thread. openraft's futures are large in unoptimised builds.
 const STACK_BYTES: usize = 64 * 1024 * 1024;
-/// The number of events that are printed up to a violation.
+/// The maximum number of events that are printed as the context leading up to a violation.
 const LAST_EVENTS: usize = 25;
-/// The clause of a scenario's own checks.
+/// The value of [`Violation::clause`] for a scenario's own checks, which belong to no clause of the specification.
 pub(crate) const SCENARIO_CLAUSE: &str = "scenario";
 
 /// The result of a seed. A child process prints it as one line of JSON.
@@ -37,7 +37,7 @@ pub struct Report {
     pub broken: Option<String>,
     /// The measurements of a scenario, one per line.
     pub figures: Vec<String>,
-    /// Simulated microseconds.
+    /// The duration of the run in simulated microseconds.
     pub lasted_us: u64,
     /// CPU time, in milliseconds.
     pub cpu_ms: u64,
@@ -197,7 +197,7 @@ fn wait(mut child: Child, seed: u64) -> io::Result<Report> {
     let (sender, lines) = mpsc::channel();
     let reader = std::thread::spawn(move || {
         let line = out.map(|out| BufReader::new(out).lines().next());
-        // Fails only if the receiver is gone.
+        // The send fails only if the receiver is gone.
         let _ = sender.send(line.flatten());
     });
     let diagnostics = std::thread::spawn(move || {

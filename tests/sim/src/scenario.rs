@@ -1,8 +1,8 @@
-//! Scenarios: a load of their own on a simulated cluster, with measurements that must stay within bounds.
+//! Scenarios: each puts its own load on a simulated cluster, and takes measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the seed's random faults.
-//! The drills check the standard invariants in scripted situations.
+//! latencies and jitter. `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the
+//! seed's random faults. The drills check the standard invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
@@ -68,7 +68,7 @@ pub struct Options {
 pub struct Findings {
     /// All measurements.
     pub figures: Vec<String>,
-    /// Those that are out of bounds.
+    /// The measurements that are out of bounds.
     pub misses: Vec<String>,
     /// The standard invariants that a drill has broken.
     pub violations: Vec<Violation>,

@@ -22,7 +22,7 @@ use crate::{token, world};
 pub async fn run(net: Network, host: HostId, seed: u64) -> Result<()> {
     let back_end = BackEnd::new(&net, host)?;
     back_end.create_app(&token::app()).await;
-    // A message can target only users who have a number.
+    // Register all users first, because a targeted message can name only recipients who already have a user number.
     let users = world::users().map(User::id).collect();
     let members = back_end.register(&token::app(), users).await?;
     let tokens = token::source(&net, world::CREATOR);

@@ -53,7 +53,7 @@ pub struct Simulation {
     raised: Arc<AtomicBool>,
     has_risen: bool,
     exchange: Option<Exchange>,
-    /// The rate limits, until all nodes have them.
+    /// The rollout of the seed's rate limits, until all nodes have them.
     rollout: Option<Rollout>,
     everyday: Conditions,
     recording: bool,
@@ -79,8 +79,8 @@ impl Simulation {
         Self::with_hosts(seed, CORES, world::clients().collect())
     }
 
-    /// The hosts of a scenario, down: `nodes` core nodes at the newest cluster version, and the devices of some `clients`.
-    /// With more than [`CORES`] nodes, the scenario must bring its own faults.
+    /// Creates the hosts of a scenario, which start out down: `nodes` core nodes at the newest cluster version, the edges, and a device
+    /// for each of `clients`. With more than [`CORES`] nodes, the scenario must inject its own faults.
     pub(crate) fn for_scenario(seed: u64, nodes: u8, clients: Vec<Client>) -> Self {
         let mut simulation = Self {
             has_risen: true,
@@ -441,9 +441,9 @@ impl Simulation {
         self.start_core(place);
     }
 
-    /// The places of the running core nodes that may discard their store now, by the product's rule for a damaged store.
+    /// The indices of the running core nodes that may discard their store now, by the product's rule for a damaged store.
     ///
-    /// None may before the cluster is upgraded, since it admits no emptied node until then, or while an operator replaces a node.
+    /// The result is empty until the cluster is upgraded, since it admits no emptied node before, and while an operator replaces a node.
     pub fn may_discard_store(&self) -> Vec<usize> {
         if !self.has_risen || self.exchange.is_some() || self.cores.iter().any(|core| core.is_restored) {
             return Vec::new();
@@ -453,7 +453,7 @@ impl Simulation {
             .collect()
     }
 
-    /// Whether a majority of every shard works without a core node.
+    /// Whether every shard still has a working majority without the core node at index `place`.
     pub fn peers_suffice(&self, place: usize) -> bool {
         let peers = self.cores.iter().filter(|core| core.id != self.cores[place].id);
         let reports = peers.map(|core| (NodeId(core.id.into()), core.report()));

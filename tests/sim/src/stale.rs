@@ -16,7 +16,7 @@ use crate::simulation::Simulation;
 const SEEDS: f64 = 0.7;
 /// The delay before a snapshot is taken, and before it is restored.
 const PAUSE: std::ops::RangeInclusive<Us> = 300_000..=3_000_000;
-/// How long the restore takes: longer than any packet of the killed process is under way.
+/// How long a node is down while its disk is restored. This is longer than any packet of the killed process can be in flight.
 pub const DOWN: std::ops::RangeInclusive<Us> = 400_000..=1_500_000;
 /// The retry interval while the fault's preconditions are unmet.
 const RETRY: Us = 50_000;
@@ -44,7 +44,7 @@ impl StaleDisks {
         }
     }
 
-    /// Takes the step that is due. Returns the place of a node that was killed and restored, and must be started again.
+    /// Takes or restores a snapshot if that is due. After a restore, returns the index of the killed node, which the caller must restart.
     pub fn due(&mut self, simulation: &mut Simulation) -> Option<usize> {
         if simulation.now < self.next {
             return None;

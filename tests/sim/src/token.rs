@@ -15,9 +15,9 @@ use crate::world::VALID_NAME;
 pub const APP: &str = "sim";
 const KEY_ID: &str = "1";
 const SECRET: &[u8] = b"the secret of the simulated app, known to all";
-/// Tokens are backdated, so that an edge whose clock is behind accepts them.
+/// The number of seconds by which tokens are backdated, so that an edge whose clock is behind accepts them.
 const ISSUED_BEFORE_S: u64 = 60;
-/// Longer than any run.
+/// The lifetime of a token in seconds, which is longer than any run.
 const LIFETIME_S: u64 = 3_600;
 
 pub fn app() -> AppId {
@@ -37,7 +37,7 @@ pub fn source(net: &Network, user: User) -> Arc<dyn TokenSource> {
     source_in(APP, net, user)
 }
 
-/// The same for another app, which has the same key.
+/// Like [`source`], for another app. All apps have the same signing key.
 pub fn source_in(app: &'static str, net: &Network, user: User) -> Arc<dyn TokenSource> {
     let net = net.clone();
     token_fn(move || {

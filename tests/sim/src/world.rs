@@ -61,7 +61,7 @@ pub fn crew() -> UserGroupId {
     UserGroupId::new("crew").expect(VALID_NAME)
 }
 
-/// The moderator role's permissions; none unless `may`.
+/// The moderator role's permissions if `may` is true, and otherwise the empty set.
 #[must_use]
 pub fn permissions(may: bool) -> Permissions {
     let all = [

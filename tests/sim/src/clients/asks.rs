@@ -11,7 +11,7 @@ use crate::history::{Anchor, Answer, Ask, Channel, Direction, Op, Page, Way};
 use crate::workload;
 use crate::{changes, qualities};
 
-/// The number of seqs after the first that an [`Ask::Read`] covers.
+/// An [`Ask::Read`] covers its first seq and this many further ones.
 const READ_MAX: u64 = 40;
 
 impl Driver {
@@ -169,7 +169,7 @@ fn fenced(fenced: Fenced) -> Answer {
     }
 }
 
-/// The workload and this driver disagree. The invariant `refusals` reports this answer.
+/// The answer to record when the driver meets a request or a response that it does not expect. The invariant `refusals` reports it.
 pub(super) fn unnamed() -> Answer {
     Answer::refused(Code::Forbidden)
 }

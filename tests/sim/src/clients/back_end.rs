@@ -110,7 +110,7 @@ impl BackEnd {
         }
     }
 
-    /// Replaces the connections that faults have broken unnoticed, each of which would lose one more request.
+    /// Replaces the connections that faults have broken unnoticed. Otherwise the next request on each of them would be lost.
     pub async fn reconnect(&self) {
         let status = NodeRequest::Status.into();
         for node in 1..=CORES {
@@ -147,7 +147,7 @@ impl BackEnd {
         }
     }
 
-    /// The cluster request of an operation of the back end.
+    /// Builds the cluster request for a back-end operation.
     async fn request(&self, ask: Ask) -> Result<Request, Answer> {
         let of = |group: Group| GroupRequests::new(group.id());
         Ok(match ask {

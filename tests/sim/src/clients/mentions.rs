@@ -13,7 +13,7 @@ use crate::history::{Answer, Channel, Group, Mention};
 /// The device's cursor in each group. It survives restarts.
 pub(super) type Cursors = Arc<Mutex<BTreeMap<Group, String>>>;
 
-/// The page size of a full read, which gives several pages in most runs.
+/// The page size for reading all mentions. It is small enough that such a read takes several pages in most runs.
 const PAGE: u32 = 12;
 /// The page size of an incremental read.
 const NEWS_PAGE: u32 = 4;
@@ -45,7 +45,7 @@ impl Driver {
     }
 }
 
-/// `None` if the mention's channel is unknown to the world.
+/// Converts a mention to the history's form; `None` if its channel is not one of the simulation's.
 fn mention(mention: &cluster::Mention) -> Option<Mention> {
     let how = mention.how;
     let bits = [how.all, how.role, how.user_group, how.user].map(u8::from);

@@ -12,14 +12,14 @@ use super::{AGAIN, Driver};
 use crate::history::{Answer, Channel};
 use crate::world::SECRET;
 
-/// The list that a device refreshes on demand. It survives restarts.
+/// The channel list that a device refreshes on demand. It survives restarts.
 pub(super) type List = Arc<tokio::sync::Mutex<ChannelList>>;
 
-/// The list that live updates keep current while the device runs.
+/// The channel list that live updates keep current while the device runs.
 pub(super) type Live = Arc<watch::Sender<ChannelList>>;
 
-/// The last row of [`SECRET`] that a device's live list has ever had; kept over its restarts. The next `List` removes a leaked row, so
-/// a look at the list alone would miss the leak.
+/// The last row for [`SECRET`] that has ever appeared in a device's live list. It survives restarts. The next `List` response removes
+/// a leaked row, so checking only the current list would miss the leak.
 pub(super) type Leak = Arc<parking_lot::Mutex<Option<Answer>>>;
 
 impl Driver {
@@ -94,8 +94,8 @@ pub(super) async fn mark(
     };
     let read = ReadUpTo {
         position,
-        // The cluster takes an unissued generation as current, and the SDK does not follow such a mark. Later positions
-        // therefore stay in generation 0, like those of another device that has missed the mark.
+        // A mark as unread names a generation that was never issued. The cluster treats that as the current one, but the SDK does
+        // not adopt the result. Later read positions thus stay in generation 0, like those of a device that has missed the mark.
         generation: if unread { 1_000_000 } else { 0 },
     };
     let holds = match unread {

@@ -79,7 +79,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
     nothing_kept_back(run)
 }
 
-/// A subscription may skip entries with `Start::FullFence` only if its user was out of the group. A loss of access is no reason to.
+/// Checks that a subscription starts with `Start::FullFence`, which skips entries, only if its user may have been out of the group.
+/// Losing access to a channel does not justify that.
 fn nothing_kept_back(run: &Run) -> Result<(), Violation> {
     for stretch in &run.stretches {
         let user = stretch.client.user();
@@ -271,7 +272,7 @@ mod tests {
 
     #[test]
     fn a_delivery_or_a_page_without_access_is_a_violation() {
-        // Whether the user loses access before the send, and regains it before the delivery.
+        // `out`: the user loses access before the send. `again`: the user regains it before the delivery. `fine`: the check passes.
         for (out, again, fine) in [(false, false, true), (true, false, false), (true, true, true)] {
             let mut story = story(&[Placing::LetIn(USER)]);
             story.subscribed_in(PRIVATE, D1, 1, From::Start, (Start::Resumed, 0));

@@ -10,7 +10,7 @@ use crate::qualities;
 use crate::run::Run;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    // For each message: the ack time and the seq of each of its changes.
+    // This maps each message to the ack time and the seq of each of its changes.
     let mut acked: BTreeMap<(Channel, Seq), Vec<(u64, Seq)>> = BTreeMap::new();
     for ((channel, ..), change, asked) in run.changes() {
         if let Some(Answer::Acked { seq, .. }) = asked.answer() {

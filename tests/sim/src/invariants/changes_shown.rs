@@ -100,7 +100,7 @@ mod tests {
     use crate::changes::Deed;
     use crate::history::{BodyHash, Seen, User};
 
-    /// A story in which message 1 of user 1 is edited at seq 2 and recalled at seq 3, and the message at each version.
+    /// Returns a story in which message 1 of user 1 is edited at seq 2 and recalled at seq 3. Also returns the message at each version.
     fn story() -> (Story, Vec<(Seen, Shown)>) {
         let mut story = Story::new();
         let (sent, first) = real_message(User(1), 1);

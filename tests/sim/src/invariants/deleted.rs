@@ -69,7 +69,7 @@ type Identity = (User, ClientMessageId, BodyHash, Ts);
 /// An entry as a client observed it.
 struct ShownEntry {
     event: usize,
-    /// The response must reflect everything that completed before this time.
+    /// The observation must reflect every operation that completed before this time.
     asked_us: u64,
     /// The time by which the entry certainly existed.
     known_us: u64,
@@ -114,7 +114,7 @@ fn observed(run: &Run) -> Vec<ShownEntry> {
     for stretch in &run.fleeting {
         observed.extend(stretch.deliveries.iter().map(|delivery| ShownEntry {
             event: delivery.event,
-            // The edge's view may be this old.
+            // A delivery comes from the edge, whose view may lag by up to `EDGE_LAG_US`.
             asked_us: stretch.asked_us.saturating_sub(EDGE_LAG_US),
             known_us: delivery.at_us,
             place: (delivery.epoch, delivery.entry.seq),
@@ -124,7 +124,8 @@ fn observed(run: &Run) -> Vec<ShownEntry> {
     observed
 }
 
-/// Each position names one entry across all recreations, and the final log has every entry that was observed in its epoch.
+/// Checks that each position names only one entry, however often the channel is recreated, and that the final log has every entry
+/// that was observed in its epoch.
 fn nothing_mixed(run: &Run, observed: &[ShownEntry]) -> Result<(), Violation> {
     let mut known: BTreeMap<(Epoch, Seq), Identity> = BTreeMap::new();
     for ShownEntry {

@@ -14,7 +14,8 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
         let log = log(run, channel)?;
         let all = placed(run, channel, log);
         for placed in all.iter().filter(|placed| placed.ends_membership()) {
-            // An access fence for this user, or for all users, ends subscriptions, and the client resubscribes on the same connection.
+            // An access fence for this user or for all users ends subscriptions, and the client resubscribes on the same connection.
+            // `asked_again` is true if such a fence is at the same position in the log.
             let asked_again = all.iter().any(|other| {
                 let concerns = [world::APP, placed.fence.user].contains(&other.fence.user);
                 concerns && other.fence.kind == FenceKind::Access && other.place == placed.place

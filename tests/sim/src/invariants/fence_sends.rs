@@ -55,7 +55,7 @@ mod tests {
     use super::*;
     use crate::history::User;
 
-    /// User 1 sends entry 1 and is kicked after it. `sender` then sends entry 2.
+    /// A story in which user 1 sends entry 1 and is then kicked. After that, `sender` sends entry 2.
     fn kicked(sender: crate::history::Client, rejoined: bool) -> Story {
         let mut story = Story::new();
         story.join(D1);

@@ -54,9 +54,9 @@ pub(super) fn placed(run: &Run, channel: Channel, log: &ChannelLog) -> Vec<Place
     found
 }
 
-/// The earliest time at which a fence can have taken effect: the request whose answer has the fence's version, or else the first one that
-/// may still have been in flight at `after_us`, the time of the previous fence. One request can cause two fences if it is retried and the
-/// user rejoins in between.
+/// The earliest time at which a fence can have taken effect. This is the time of the request whose answer has the fence's version. If
+/// there is none, it is that of the first request that may still have been in flight at `after_us`, the time of the previous fence.
+/// One request can cause two fences if it is retried and the user rejoins in between.
 fn asked_for(run: &Run, group: Group, fence: &Fence, after_us: u64) -> u64 {
     let causes = causes(run, group, fence.user, fence.kind);
     let named = causes.iter().find(
@@ -165,7 +165,7 @@ fn sooner_ms(run: &Run) -> u64 {
             most = most.max(*ahead);
         }
     }
-    // An edge ignores small offsets, and the delay to the core makes its measurement inexact.
+    // An edge ignores offsets up to `FOLLOWED_MS`, but its measurement of the offset may be wrong by the delay to the core.
     match u64::try_from(most) {
         Ok(most) if most + DELAY_MS_MAX > FOLLOWED_MS => most + DELAY_MS_MAX,
         _ => 0,

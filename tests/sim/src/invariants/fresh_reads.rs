@@ -10,7 +10,7 @@ use crate::run::Run;
 use crate::world::FLEETING;
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    // The highest seq of each channel that was acked or reported as a page's head so far.
+    // `known` holds the highest seq of each channel that has so far been acked or reported as a page's head.
     let mut known: BTreeMap<Channel, Seq> = BTreeMap::new();
     let mut asked: BTreeMap<crate::history::Op, (Channel, Seq)> = BTreeMap::new();
     for (event, at) in run.history.events().iter().enumerate() {

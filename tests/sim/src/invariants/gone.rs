@@ -11,7 +11,7 @@ use crate::history::{Answer, Ask, Channel, Client, Host, What};
 use crate::run::{Run, Sighting};
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
-    // For each message, the time of the first ack of its removal.
+    // This maps each recalled or deleted message to the time of the first ack of its removal.
     let mut gone: BTreeMap<(Channel, Seq), u64> = BTreeMap::new();
     for asked in run.ops.values() {
         if let (Ask::Change { channel, change, .. }, Some(Answer::Acked { .. })) = (asked.ask, asked.answer())
@@ -48,8 +48,8 @@ fn found(sighting: &Sighting, message: Seq) -> Violation {
     Violation::at(sighting.event, text)
 }
 
-/// The request time for each event with entries. For a read it is that of the request; for a delivery, the later of the subscription's
-/// request and the start of the delivering connection.
+/// Maps the index of each event that carries entries to the time at which they were requested. For a delivery, that is the later of
+/// the subscription's request and the start of the delivering connection.
 fn asked_us(run: &Run) -> BTreeMap<usize, u64> {
     let read = run.pages().chain(run.reads());
     let read = read.filter_map(|(asked, ..)| Some((asked.answers.first()?.1, asked.at_us)));
@@ -85,7 +85,7 @@ mod tests {
     use crate::changes::Deed;
     use crate::history::{From, Seen, Start, User};
 
-    /// Message 1 of user 1 is recalled by entry 2.
+    /// A story in which message 1 of user 1 is recalled by entry 2.
     fn recalled() -> (Story, Seen) {
         let mut story = Story::new();
         let (message, shown) = real_message(User(1), 1);

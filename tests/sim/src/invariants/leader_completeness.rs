@@ -39,7 +39,8 @@ mod tests {
     use super::*;
     use crate::dumps::testing::{at, dump, logs, replica};
 
-    /// One node has committed entries of the terms 1, 1 and 2. Another has entries of `terms`, and has purged the first `purged`.
+    /// Checks a run with two nodes. One has committed entries of the terms 1, 1 and 2. The other has entries of the given `terms`, and
+    /// has purged the first `purged` of them.
     fn verdict(terms: &[u64], purged: usize) -> Result<(), Violation> {
         let mut committed = replica(&[1, 1, 2]);
         committed.committed = Some(at(2, 3));

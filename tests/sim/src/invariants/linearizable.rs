@@ -67,7 +67,7 @@ fn notice_send(notices: Seen) -> Timed {
     }
 }
 
-/// The extra operations that model attempts which may take effect after the answer.
+/// If an attempt of `asked` may still take effect after its answer, returns extra operations that model such attempts.
 fn again(asked: &Asked, timed: &Timed) -> Vec<Timed> {
     if asked.ends_us() == asked.answered_us() {
         return Vec::new();

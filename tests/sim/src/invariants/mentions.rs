@@ -237,7 +237,7 @@ impl Model {
         }
     }
 
-    /// The ways in which a message may mention the user: each with its bit of [`Mention::how`], and since when it applies.
+    /// The ways in which a message may mention the user, each as its bit of [`Mention::how`] and the time since which it applies.
     fn ways(&self, message: &Message) -> Vec<(u8, Begun)> {
         let options = &message.options;
         let readable = qualities::is_for(message.channel, message.sender, message.key, self.user);
@@ -301,9 +301,9 @@ fn check_answer(
 #[derive(Debug, Default)]
 struct Read<'a> {
     reported: BTreeSet<(Channel, Seq)>,
-    /// The last answer had no more pages, so the next one has only new mentions.
+    /// Whether the last answer reported no more pages, so that the next answer has only new mentions.
     caught_up: bool,
-    /// The last query, if it confirmed that nothing is left.
+    /// The device's last query, if it confirmed that no mention is left to read.
     last: Option<&'a Asked>,
 }
 

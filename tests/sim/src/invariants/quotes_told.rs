@@ -63,7 +63,7 @@ mod tests {
     use crate::changes::{Deed, Shown};
     use crate::history::{Seen, User};
 
-    /// Channel 0 has a message that is edited at seq 2. Channel 1 quotes it, and has a notice for each of `versions`.
+    /// Checks a story in which a message of channel 0 is edited at seq 2. Channel 1 quotes it, and has a notice for each of `versions`.
     fn verdict(versions: &[u64]) -> Result<(), Violation> {
         let mut story = Story::new();
         let (sent, first) = real_message(User(1), 1);

@@ -153,7 +153,7 @@ fn certainly_member(run: &Run, group: Group, user: User, asked: &Asked) -> bool 
         .collect();
     let joined = joins(run, group, user)
         .filter(|join| join.answer() == Some(&Answer::Done) && join.answered_us() < asked.at_us);
-    // This needs a join that began after all departures had ended, and completed before the request.
+    // Membership is certain only if a join began after all departures had ended, and completed before the request.
     joined
         .max_by_key(|join| join.at_us)
         .is_some_and(|join| ends.iter().all(|end| end.ends_us() < join.at_us))

@@ -42,7 +42,7 @@ pub(super) fn check(run: &Run) -> Result<(), Violation> {
 
 fn check_start(stretch: &Stretch, start: Start, asked: Option<Position>) -> Result<(), &'static str> {
     match (start, asked) {
-        // The history does not have the stored position; `held` checks it.
+        // The history does not record the client's stored position. The invariant `held` checks that position.
         (_, None) if stretch.from == Some(From::Stored) => Ok(()),
         (Start::Head, None) => Ok(()),
         (_, None) => Err("a client without a position starts at the head"),

@@ -205,7 +205,7 @@ fn check_stretch(run: &Run, log: &ChannelLog, stretch: &Stretch) -> Result<(), V
         _ => None,
     };
     let fine = match (stretch.start, asked) {
-        // A reset needs removed entries or a departure of the user.
+        // A reset is justified only if retention has removed entries or the user was out of the group.
         (None, _) => is_gone || was_out(),
         (Some(Start::Resumed), Some(asked)) => stretch.at.seq == asked,
         (Some(Start::FullRetention), Some(asked)) => stretch.at.seq > asked && is_gone,
@@ -232,9 +232,9 @@ fn notices(log: &ChannelLog) -> u64 {
         .count() as u64
 }
 
-/// The final retention limit is eventually enforced, whichever node leads the shard by then.
+/// Checks that the final retention limit has been enforced by the end of the run, whichever node leads the shard by then.
 fn all_gone(run: &Run, log: &ChannelLog) -> Result<(), Violation> {
-    // The last retention pass may not be in the durable state yet.
+    // Skip the check if the last retention pass has not reached the durable state yet.
     let newest = run
         .logs
         .copies(RETAINED)

@@ -29,8 +29,8 @@ impl Switch<'_> {
     }
 }
 
-/// Whether the answer proves that a change is in effect: a gain through a role once it is committed, and any other change once all shards
-/// have it.
+/// Whether the answer proves that a change is in effect. A right that is gained through a role is in effect once it is committed. Any
+/// other change is in effect once all shards have it.
 fn is_done(asked: &Asked, on: bool) -> bool {
     let gain = on && !matches!(asked.ask, Ask::Place { .. });
     asked.is_fenced_everywhere() || (gain && matches!(asked.answer(), Some(Answer::Fenced { .. })))
@@ -133,7 +133,7 @@ mod tests {
         story.governed(Ask::Permit { group: GROUP, may });
     }
 
-    /// Whether `change_rights` reports it if user 1 recalls another user's message at the end of the story.
+    /// Lets user 1 recall another user's message at the end of the story, and returns whether `change_rights` reports a violation.
     fn is_found(mut story: Story) -> bool {
         let owner = world::users()
             .find(|user| *user != D1.user())
@@ -170,7 +170,7 @@ mod tests {
         assert!(is_found(kicked));
         let mut left = given();
         left.leave(D2);
-        // A leave is answered before it has reached all shards.
+        // A leave is answered before it has reached all shards, so the user may still be able to use the role.
         assert!(!is_found(left));
     }
 
@@ -185,7 +185,7 @@ mod tests {
         let op = maybe.ask(D0, assignment(true));
         maybe.refused(D0, op, 0, true);
         assign(&mut maybe, false);
-        // The assignment may take effect after the removal.
+        // The assignment, whose outcome is unknown, may take effect after the removal.
         assert!(!is_found(maybe));
     }
 

@@ -9,7 +9,7 @@ use crate::history::{Answer, Ask, BodyHash, Channel, Client, Group, Host, Op, Us
 use crate::run::{Asked, Run};
 use crate::{qualities, world};
 
-/// The longest latency of a signal. The sender's edge tries to forward it for 1.5 s, and it waits up to 2 s each at the core and at the
+/// The maximum latency of a signal. The sender's edge tries to forward it for 1.5 s, and it waits up to 2 s each at the core and at the
 /// recipient's edge. In addition, a connection between nodes may hang for 5 s before it times out, and the client may stop reading.
 const LATENCY_MAX_US: u64 = 12_000_000;
 
@@ -30,7 +30,7 @@ struct Received {
 
 pub(super) fn check(run: &Run) -> Result<(), Violation> {
     let (mut known, mut sessions) = (BTreeSet::new(), BTreeMap::new());
-    // The connection on which each signal was sent.
+    // `from` holds the number of the connection on which each signal was sent.
     let mut from: BTreeMap<Op, u32> = BTreeMap::new();
     for (event, at) in run.history.events().iter().enumerate() {
         let Host::Client(client) = at.host else { continue };
@@ -272,7 +272,7 @@ mod tests {
         }
     }
 
-    /// The creator sends a signal while a client of user 1 is subscribed to the channel.
+    /// A story in which the creator sends a signal while a client of user 1 is subscribed to the channel.
     fn sent(to: Option<User>) -> (Story, Op) {
         let mut story = Story::new();
         story.join(D1);

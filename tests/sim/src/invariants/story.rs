@@ -96,7 +96,7 @@ pub(super) fn page(prev: u64, head: u64, entries: &[Seen]) -> Page {
 }
 
 impl Story {
-    /// Three replicas of one shard, every channel with an empty log.
+    /// Creates a story with an empty history and three replicas of one shard, on which each initial channel has an empty log.
     pub fn new() -> Self {
         let replica = |node| Replica {
             node,
@@ -186,18 +186,19 @@ impl Story {
         self.answer(client, op, answer);
     }
 
-    /// A send under the key `seq` that is acked as entry `seq`.
+    /// Records a send with the idempotency key `seq`, and its ack as entry `seq`.
     pub fn sent(&mut self, client: Client, seq: u64) {
         let op = self.send(client, seq);
         self.acked(client, op, seq, false);
     }
 
-    /// A change of the message that `owner` sent as entry `target`, under the key `seq`, acked as entry `seq`.
+    /// Records a change in [`C0`] with the idempotency key `seq`, and its ack as entry `seq`. `of` is the sender and the seq of the
+    /// message to change.
     pub fn changed(&mut self, client: Client, seq: u64, of: (User, u64), deed: Deed) -> Changing {
         self.changed_in(C0, client, seq, of, deed)
     }
 
-    /// The same for any channel.
+    /// Like [`Self::changed`], for any channel.
     pub fn changed_in(
         &mut self,
         channel: Channel,
@@ -225,7 +226,7 @@ impl Story {
         self.stored_in(C0, entries);
     }
 
-    /// The same for any channel.
+    /// Like [`Self::stored`], for any channel.
     pub fn stored_in(&mut self, channel: Channel, entries: &[(Seen, Shown)]) {
         for replica in &mut self.logs.replicas {
             let log = &mut replica.channels[usize::from(channel.0)];
@@ -242,7 +243,7 @@ impl Story {
         self.paged_in(C0, client, entries);
     }
 
-    /// The same for any channel.
+    /// Like [`Self::paged`], for any channel.
     pub fn paged_in(&mut self, channel: Channel, client: Client, entries: &[(Seen, Shown)]) {
         let op = self.ask_page(channel, client, (Anchor::Seq(Seq(0)), Direction::After));
         let (entries, shown): (Vec<Seen>, _) = entries.iter().copied().unzip();
@@ -352,7 +353,7 @@ impl Story {
         self.ask(client, ask)
     }
 
-    /// Puts entries into every replica's log of the first channel; entry `n` at Raft index `10 n`.
+    /// Puts entries into every replica's log of the first channel. Entry `n` gets the Raft index `10 * n`.
     pub fn logged(&mut self, entries: &[Seen]) {
         for replica in &mut self.logs.replicas {
             let log = &mut replica.channels[0];

@@ -168,7 +168,7 @@ mod tests {
 
     const SENDER: User = User(1);
 
-    /// A targeted message, and clients of its sender, of a recipient and of another user.
+    /// Returns a targeted message and three clients: one of its sender, one of a recipient, and one of a user who may not read it.
     fn message() -> (Seen, Shown, [Client; 3]) {
         let of = |user: User| world::clients().find(|client| client.user() == user);
         let reported = (1..).find_map(|key| {

@@ -64,7 +64,8 @@ fn all(run: &Run) -> impl Iterator<Item = UnreadAnswer<'_>> {
         })
 }
 
-/// Whether a read position was queued behind a mark as unread of the same device. It is the later call, and wins.
+/// Whether the request `read` was made while a mark as unread from the same device may still have been in flight. The read position
+/// is then the later call, and overrides the mark.
 fn follows_own_mark(run: &Run, read: &Asked, channel: Channel) -> bool {
     run.ops.values().any(|mark| {
         matches!(mark.ask, Ask::MarkUnread { channel: of, .. } if of == channel)
@@ -203,7 +204,8 @@ impl UnreadAnswer<'_> {
         removes.map(|(_, change, _)| change.target.seq).collect()
     }
 
-    /// The lowest head of any earlier count, or else this one's. Later entries were certainly written with unread counts enabled.
+    /// The lowest head that an earlier unread count reported, or this count's head if there was none. Entries after it were certainly
+    /// written with unread counts enabled.
     fn known_from(&self, run: &Run) -> Seq {
         let others = all(run).filter(|other| other.channel == self.channel && self.came_before(other.asked));
         others.map(|other| other.head).min().unwrap_or(self.head)

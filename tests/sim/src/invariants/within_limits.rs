@@ -15,13 +15,13 @@ use crate::rate_limits::Fixed;
 use crate::run::{Key, Run};
 use crate::world;
 
-/// The time that a node may take to load a limit that it has applied.
+/// The maximum time that a node may take to load a limit that it has applied.
 const LOADED_US: Us = 500_000;
 
-/// The time by which the record of a new leader may follow its first ack.
+/// The maximum delay from a new leader's first ack until the history records that leader.
 const NOTICED_US: Us = 100_000;
 
-/// A leader's clock may be fast by 0.3 % and counts whole milliseconds.
+/// The tolerance for the length of a span, because a leader's clock may be fast by 0.3 % and counts whole milliseconds.
 const CLOCK_ERROR_PERCENT: u64 = 1;
 
 /// The times of a stored message's first request and first ack.
@@ -86,7 +86,7 @@ fn buckets(run: &Run, limit: Fixed) -> BTreeMap<Option<User>, Vec<Admitted>> {
     let mut buckets: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key @ (_, sender, _), (acked_us, event)) in acked {
         let member = (limit.kind == Kind::SlowMode).then_some(sender);
-        // The creator has `manage`.
+        // The creator has the permission `manage`, and is therefore exempt from slow mode.
         if member != Some(world::CREATOR) {
             let sent_us = sent[&key];
             buckets.entry(member).or_default().push(Admitted {
@@ -99,7 +99,7 @@ fn buckets(run: &Run, limit: Fixed) -> BTreeMap<Option<User>, Vec<Admitted>> {
     buckets
 }
 
-/// Checks all spans from a send to an ack. `messages` are ordered by their acks.
+/// Checks the limit for every span from one message's send to a message's ack. `messages` must be ordered by their acks.
 fn within(limit: Fixed, messages: &[Admitted], elections: &[Us]) -> Result<(), (usize, String)> {
     for from_us in messages.iter().map(|message| message.sent_us) {
         let later = messages.iter().filter(|message| message.sent_us >= from_us);

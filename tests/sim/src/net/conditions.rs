@@ -13,7 +13,7 @@ const MILLION: u32 = 1_000_000;
 pub struct Conditions {
     /// The minimum delay of a packet. The scheduler's windows must not be wider.
     pub delay_min: Us,
-    /// The maximum random delay on top of it.
+    /// The maximum random delay that is added to `delay_min`.
     pub jitter: Us,
     /// The packets per million that get an extra delay, which reorders them.
     pub held_up_ppm: u32,
@@ -109,7 +109,7 @@ impl Conditions {
     /// The minimum delay and the jitter of a path.
     fn span(&self, far: Option<&Far>) -> (Us, Us) {
         match far {
-            // Never shorter than the scheduler's windows.
+            // The delay must never be shorter than the scheduler's windows, which `delay_min` bounds.
             Some(far) => (far.delay.max(self.delay_min), self.jitter + far.jitter),
             None => (self.delay_min, self.jitter),
         }

@@ -14,11 +14,11 @@ use super::{Flow, HostId, Us};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Has sent the first flight, and awaits the response.
+    /// This end has sent the first flight of the handshake, and awaits the response.
     Connecting,
-    /// Has received the first flight, which the endpoint has not accepted yet.
+    /// This end has received the first flight, but its endpoint has not accepted the connection yet.
     Incoming,
-    /// Has accepted, and awaits the last flight of the handshake.
+    /// This end has accepted the connection, and awaits the last flight of the handshake.
     Accepting,
     Open,
     Ended(LinkClosed),
@@ -47,7 +47,7 @@ pub(super) struct Side {
     pub recvs: BTreeMap<StreamId, Receiving>,
     /// The number of streams that this end has opened: bidirectional, then unidirectional.
     opened: [u64; 2],
-    /// The same for the peer.
+    /// The number of streams that the peer is known to have opened: bidirectional, then unidirectional.
     known: [u64; 2],
     pub two_way: VecDeque<StreamId>,
     pub one_way: VecDeque<StreamId>,

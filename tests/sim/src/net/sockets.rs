@@ -115,7 +115,7 @@ impl HeldPort {
         Network::address(self.host, *self.port.lock())
     }
 
-    /// Migrates to a new ephemeral port, with all its links.
+    /// Moves this port and all its links to a new ephemeral port number, as in QUIC connection migration.
     pub fn move_on(&self) -> SocketAddr {
         let mut port = self.port.lock();
         let before = self.address_of(*port);

@@ -24,7 +24,7 @@ pub(super) struct Known {
     heads: BTreeMap<Channel, Seq>,
     now_ms: u64,
     acked: u64,
-    /// The operations that the back end must still perform when the run settles, mostly to reopen channels.
+    /// The operations that the back end must still perform before the run can settle, mostly to reopen channels.
     closed: BTreeSet<(Channel, Placing)>,
 }
 

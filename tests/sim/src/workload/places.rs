@@ -15,9 +15,9 @@ use crate::world;
 const ARCHIVED_US: std::ops::RangeInclusive<u64> = 100_000..=800_000;
 /// The time from deleting a channel to the request that recreates it.
 const DELETED_US: std::ops::RangeInclusive<u64> = 10_000..=400_000;
-/// The limits for retention by count, in entries.
+/// The range from which limits for retention by count are drawn, in entries.
 const KEPT_ENTRIES: std::ops::RangeInclusive<u64> = 2..=12;
-/// The limits for retention by age. They exceed the two seconds by which an ordinary clock jump can put a clock off.
+/// The range from which limits for retention by age are drawn. It lies above the maximum error after an ordinary clock jump (2 s).
 const KEPT_MS: std::ops::RangeInclusive<u64> = 2_500..=5_000;
 /// The time from removing a member from the access list to the request that adds them again.
 const OUT_US: std::ops::RangeInclusive<u64> = 100_000..=900_000;

@@ -154,7 +154,7 @@ impl Player {
             .find(|(_, at_us)| **at_us <= now_us)
             .map(|(group, _)| *group);
         if let Some(group) = back {
-            // Do not join again until the answer, which removes or reschedules this entry.
+            // Suspend further joins until this one is answered. The answer removes or reschedules the entry in `out`.
             self.out.insert(group, u64::MAX);
             return self.ask(numbers, Ask::Join { group });
         }
@@ -215,7 +215,7 @@ impl Player {
         channels.choose(&mut self.rng).copied().unwrap_or(Channel(0))
     }
 
-    /// The same, or sometimes [`world::FLEETING`], which may not exist.
+    /// Like [`Self::channel`], but sometimes returns [`world::FLEETING`], which may not exist.
     fn any_channel(&mut self) -> Channel {
         match self.rng.random_bool(0.06) {
             true => world::FLEETING,

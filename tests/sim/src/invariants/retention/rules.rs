@@ -12,7 +12,7 @@ use crate::places::Placing;
 use crate::run::{Asked, Key, Run};
 use crate::world::RETAINED;
 
-/// The maximum by which a leader's clock, which determines the age of entries, may be ahead: the largest jump plus some drift.
+/// The maximum time by which a leader's clock may be ahead: the largest jump plus some drift. That clock determines the age of entries.
 const AHEAD_MS: u64 = 2_050;
 
 /// A retention setting, and the period in which it may have been in force.

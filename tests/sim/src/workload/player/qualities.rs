@@ -21,7 +21,7 @@ const HIDES: [Channel; 2] = [Channel(0), FOR_SOME];
 /// as read, so only new entries change its row.
 const LISTED: [Channel; 4] = [Channel(0), FOR_SOME, PRIVATE, Channel(1)];
 
-/// The highest position to which marking as unread resets the read position. It is low, so that nearly all reported ones lie after it.
+/// The maximum seq to which a mark as unread resets the read position. It is low, so that nearly all reported read positions are higher.
 const AGAIN_MAX: Seq = Seq(4);
 
 /// The read positions that each device reports in its final queries, in this order.
@@ -94,7 +94,8 @@ impl Player {
         self.ask(numbers, ask)
     }
 
-    /// Starts a request unless an equal one is in flight, because each continues from the previous one's cursor. Otherwise sends a message.
+    /// Starts `ask`, or sends a message instead if an equal request is in flight. Equal requests must not overlap, because each continues
+    /// from the cursor of the previous one.
     fn ask_alone(&mut self, ask: Ask, numbers: &mut Numbers<'_>) -> Step {
         let asks = self.in_flight.values().any(|other| *other == ask);
         match asks {
@@ -110,8 +111,8 @@ impl Player {
         self.ask(numbers, Ask::Enlist { group, user })
     }
 
-    /// The next of the final queries: hidden messages, unread counts, the list, and last the user's mentions (all of them on one
-    /// device, and the new ones on each).
+    /// The next of the final queries. They read the hidden messages, the unread counts, the channel list, and last the user's mentions.
+    /// One device of the user reads all mentions, and every device reads the new ones.
     fn next_final_query(&self, known: &Known) -> Option<Ask> {
         let of_group = |group: Group| {
             let speaks = self.client.twin().is_none_or(|twin| self.client < twin);
@@ -130,7 +131,7 @@ impl Player {
         asks.find(|ask| !self.completed_queries.contains(ask))
     }
 
-    /// The rows that a live list must reach without a request.
+    /// The queries that wait for the client's live list to catch up without any request. Empty if the client keeps no live list.
     fn lives(&self, known: &Known) -> Vec<Ask> {
         if !world::keeps_list(self.client) {
             return Vec::new();
@@ -145,7 +146,7 @@ impl Player {
             let channel = *channel;
             Ask::Live { channel, head, read }
         };
-        // Only the creator's list may have this row, so do not wait for it.
+        // Only the creator's list may have a row for the secret channel, so do not wait for one.
         let (head, read) = (Seq(0), Seq(0));
         let secret = Ask::Live {
             channel: world::SECRET,
@@ -188,8 +189,8 @@ impl Player {
             }
             let done = match (ask, answer) {
                 (Ask::Mentions { whole, .. }, Answer::Mentioned { found, more }) => {
-                    // New mentions follow only after the older ones are exhausted, so it takes one more empty answer to prove that none is
-                    // left.
+                    // An incremental read returns new mentions only after the older ones are exhausted. So after an answer without `more`,
+                    // one further, empty answer is needed to prove that no mention is left.
                     let before = self.caught_up.take();
                     self.caught_up = (!more).then_some(ask);
                     !more && (whole || (before == Some(ask) && found.is_empty()))
