@@ -22,7 +22,7 @@ const OWN_FOLDER: &str = "tests/tidy/";
 #[serde(deny_unknown_fields)]
 struct Tests {
     binds: String,
-    /// Generated and checked by `throng-conformance coverage`.
+    /// The clause's conformance cases. `throng-conformance coverage` generates and checks this list.
     #[serde(default)]
     cases: Vec<String>,
     #[serde(default)]

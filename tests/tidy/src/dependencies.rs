@@ -31,17 +31,17 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-pages",
         ],
     ),
-    // It executes requests through a trait, which the binary implements with a core node.
+    // The Server API does not depend on the core: it executes requests through a trait, which the binary implements with a core node.
     (
         "throng-server-api",
         &["throng-protocol", "throng-transport", "throng-http"],
     ),
-    // Hosted like the Server API.
+    // The push engine is hosted in the same way as the Server API.
     ("throng-push", &["throng-protocol", "throng-http"]),
-    // Outgoing HTTP. TLS configurations come from the transport.
+    // This package makes outgoing HTTP requests, and takes its TLS configurations from the transport.
     ("throng-http", &["throng-transport"]),
     ("throng-client", &["throng-protocol", "throng-transport"]),
-    // A store for the SDK. It is a separate package, so that other applications do not build SQLite.
+    // The SDK's SQLite store is a separate package, so that applications that do not use it need not build SQLite.
     ("throng-client-sqlite", &["throng-protocol", "throng-client"]),
     // The SDK for other languages, with its store.
     ("throng-ffi", &["throng-client", "throng-client-sqlite"]),
@@ -119,20 +119,20 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-replay", &["throng-protocol", "throng-client"]),
     (
         "throng-cluster",
-        // It reads the data directories of stopped nodes; a running cluster is a black box to it.
+        // `throng-cluster` reads the data directories of stopped nodes, but treats a running cluster as a black box.
         &[
             "throng-protocol",
             "throng-state",
             "throng-raft-store",
             "throng-client",
-            // It hosts the command for power-cut tests, so that all fault tests share one binary.
+            // `throng-cluster` hosts the command for power-cut tests, so that all fault tests share one binary.
             "throng-power",
             // Checks recorded histories for linearizability.
             "throng-lin",
             "throng-harness",
         ],
     ),
-    // It also drives released binaries, so it shares no types with the product.
+    // The harness also drives released binaries, so it shares no types with the product.
     ("throng-harness", &["throng-http", "throng-tools"]),
     // The simulation assembles a whole cluster from its parts.
     (
@@ -171,7 +171,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-planted", &[]),
     ("throng-tidy", &[]),
     ("throng-budget", &["throng-tidy"]),
-    // Only for feature resolution: it has no code.
+    // This package has no code. It exists only to influence Cargo's feature resolution.
     (
         "throng-features",
         &[
@@ -184,7 +184,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("throng-tools", &[]),
-    // The baseline runs plain quinn with the transport's settings, and the fan-out is also measured in isolation.
+    // The benchmarks run plain quinn with the transport's settings as a baseline, and also measure the fan-out in isolation.
     (
         "throng-bench",
         &[
@@ -201,7 +201,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-push",
             "throng-replay",
             "throng-harness",
-            // It hosts the released command `push-model`.
+            // `throng-bench` hosts the released command `push-model`.
             "throng-push-model",
             // `lists` builds its baseline release as the upgrade test does.
             "throng-cluster",

@@ -93,7 +93,7 @@ fn root_names(code: &str, depth: usize) -> BTreeSet<&str> {
     let tokens = tokens(code);
     let exports_macro = tokens.contains(&"macro_export");
     let mut names = BTreeSet::new();
-    // For each open brace, whether it begins an inline module.
+    // `braces` records for each open brace whether it begins an inline module.
     let mut braces = Vec::new();
     for (at, token) in tokens.iter().enumerate() {
         let before = |back: usize| at.checked_sub(back).map(|at| tokens[at]);

@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use crate::Finding;
 
-/// The part of `cargo metadata` that is read.
+/// The part of the output of `cargo metadata` that this lint reads.
 #[derive(Debug, Deserialize)]
 struct Metadata {
     packages: Vec<Package>,

@@ -1,4 +1,4 @@
-//! ARCHITECTURE.md lists every package.
+//! Checks that ARCHITECTURE.md lists every package.
 use crate::manifest::Manifest;
 use crate::{Finding, Tree};
 

@@ -1,4 +1,4 @@
-//! A metric named in the documentation is one that the source registers.
+//! Checks that every metric named in the documentation is registered in the source.
 use std::collections::BTreeSet;
 
 use crate::rust::is_word;

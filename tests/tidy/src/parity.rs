@@ -76,7 +76,7 @@ struct Features {
 struct Method {
     does: String,
     frames: Vec<String>,
-    /// Different names, by the SDK's title in lower case.
+    /// The method's name in each SDK that deviates from the default name, keyed by the SDK's title in lower case.
     #[serde(flatten)]
     names: BTreeMap<String, String>,
 }

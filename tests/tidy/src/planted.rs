@@ -5,10 +5,10 @@ use crate::{Finding, Tree};
 
 const TABLE: &str = "docs/develop/testing.md";
 const SITE: &str = "planted!(\"";
-/// The macro's own package and this one mention the macro without injecting a bug.
+/// The directories that are skipped: the macro's own package and this one, which mention the macro without injecting a bug.
 const NOT_READ: &[&str] = &["tests/planted/", "tests/tidy/"];
 
-/// The lists of injected bugs that `.ci/release` runs.
+/// The files that list the injected bugs that `.ci/release` runs.
 const RUNNERS: [&str; 2] = ["tests/sim/src/planted.rs", ".ci/common.sh"];
 
 /// Bugs without a row in the table, rows without a bug, and injection sites in test code.

@@ -45,9 +45,9 @@ const BANNED: &[(&str, &str)] = &[
 
 /// Exact names that are allowed under a path prefix, although they contain a banned one.
 const EXEMPT: &[(&str, &str)] = &[
-    // The trait by which randomness is passed as an argument.
+    // This is only the trait through which callers pass in their randomness.
     ("core/push/src/services", "ring::rand::SecureRandom"),
-    // ring needs it to load or generate a key, which happens before any request.
+    // ring needs this generator to load or generate a key, which happens before any request.
     ("core/push/src/services/keys.rs", "ring::rand::SystemRandom"),
 ];
 

@@ -62,7 +62,7 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
     found
 }
 
-/// Unit tests in a file of their own (`name/tests.rs`) are documented by the module they test.
+/// Whether a file has a module doc or needs none. Unit tests in their own file (`name/tests.rs`) need none.
 fn has_module_doc(file: &File) -> bool {
     if file.path.ends_with("/tests.rs") {
         return true;

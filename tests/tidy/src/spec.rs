@@ -24,10 +24,10 @@ const FIELDS: &str = "## Appendix C.";
 const CODES: &str = "## 8.";
 const TYPES: &str = "### 2.2";
 
-/// In the table of fields: every table with the field that no other row names.
+/// Wildcards that the specification's table of fields can give instead of table names. Such a row explains its field in every schema table.
 const ALL: [&str; 2] = ["all", "all others"];
 
-/// In the table of codes: marks a code that is never the response to a client frame.
+/// The text with which the specification's table of error codes marks a code that is never the response to a client frame.
 const SERVER_API_ONLY: &str = "Server API only";
 
 /// Violations in the specification, and banned words in the schema.
@@ -150,7 +150,7 @@ fn rows<'a>(spec: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
         .collect()
 }
 
-/// The table of frame types has no gap: an unused number has a row too.
+/// Gaps in the table of frame types. Even an unused number must have a row.
 fn types(spec: &str) -> Vec<Finding> {
     let numbers = rows(spec, TYPES)
         .into_iter()

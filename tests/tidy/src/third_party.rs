@@ -141,7 +141,7 @@ pub fn in_sources(tree: &Tree) -> Vec<Finding> {
             if places.iter().any(|place| file.path.starts_with(place)) {
                 continue;
             }
-            // Followed by `::` in a path, or alone in `use name;`.
+            // A use is either the name followed by `::`, or the name alone in `use name;`.
             let path = format!("{name}::");
             let alone = format!("use {name}");
             for line in lines_with(&code, &path)

@@ -80,7 +80,7 @@ impl Tree {
         let mut files = Vec::new();
         for path in paths {
             let full = root.join(&path);
-            // Tracked but deleted in the work tree, or a symlink to a directory.
+            // Skip paths that are tracked but deleted in the work tree, and symlinks to directories.
             if !full.is_file() {
                 continue;
             }

@@ -24,7 +24,8 @@ fn generated_code_is_what_the_schema_gives() {
     );
 }
 
-/// The release of `flatc` and the build of tools/flatc differ in blank lines, and in repeating one declaration.
+/// The lines of generated code to compare. It omits blank lines and `extern crate alloc;`, in which the output of the released `flatc`
+/// differs from that of the build in tools/flatc.
 fn significant(code: &str) -> Vec<&str> {
     let lines = code.lines();
     lines
