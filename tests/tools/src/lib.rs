@@ -92,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    /// The next test runs this one in a process without any tools.
+    /// A fixture for the next test, which runs it in a process that has no tools on its `PATH`.
     #[test]
     fn a_test_that_needs_a_tool() {
         if has("sh") {
