@@ -33,7 +33,7 @@ pub struct DeliveryLog {
     pub from_seq: u64,
     /// The last `seq` that it must receive, if its membership ended.
     pub until: Option<u64>,
-    /// In the order of delivery.
+    /// The deliveries, in the order of their arrival.
     pub delivered: Vec<Delivered>,
 }
 
@@ -58,7 +58,7 @@ pub struct Verdict {
     pub expected: u64,
     /// Those of them that arrived intact, each counted once.
     pub delivered: u64,
-    /// Those that never arrived intact, plus messages acked with the `seq` of another.
+    /// Expected deliveries that never arrived intact, plus messages that were acked with the same `seq` as another message.
     pub lost: u64,
     /// Repeated deliveries.
     pub duplicated: u64,
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!((verdict.expected, verdict.delivered, verdict.lost), (1, 1, 0));
         kicked.until = Some(2);
         assert_eq!(check(&three(), &[&kicked]).lost, 1);
-        // A membership that ended where it began.
+        // If the membership ends before the observer's starting position, no delivery is expected.
         kicked = watched(3, &[]);
         kicked.until = Some(2);
         assert_eq!(check(&three(), &[&kicked]).expected, 0);

@@ -29,7 +29,7 @@ use super::readers::recount::{Audience, LogEntry, Mentioned};
 use crate::Error;
 use crate::collect::CollectTree as _;
 
-/// The first idempotency key of changes and added quotes: above those of the trace's messages, which are line numbers.
+/// The first idempotency key of changes and added quotes. It is above the keys of the trace's messages, which are line numbers.
 const FIRST_ID: u64 = 1 << 40;
 
 /// A change targets the message just sent, or one at most this many trace lines before it, so that changes often share their target.
@@ -80,7 +80,7 @@ pub struct ChangeReport {
     /// Changes and added quotes that were requested.
     #[serde(rename = "changes_asked")]
     pub asked: u64,
-    /// Those that were acked.
+    /// Changes and added quotes that were acked.
     #[serde(rename = "changes_made")]
     pub made: u64,
     /// Changes that were refused because their target was already recalled or deleted.
@@ -124,9 +124,9 @@ pub struct ChangeReport {
     pub state_wrong: u64,
     /// Quotes whose original, as the observer holds it, was compared with the model.
     pub references_checked: u64,
-    /// Those whose original differs from the model.
+    /// Checked quotes whose original differs from the model.
     pub references_wrong: u64,
-    /// Those checked whose original is in another channel.
+    /// Checked quotes whose original is in another channel.
     pub references_cross_channel: u64,
 }
 
@@ -214,7 +214,7 @@ impl Changes {
         versions
     }
 
-    /// The seq and the target of the changes in a channel that were acked last.
+    /// The seq and the target of a channel's most recently acked changes: at most `count`, newest first.
     pub fn recent(&self, channel: &ChannelId, count: usize) -> Vec<(Seq, Seq)> {
         let made = self.made.lock();
         let newest = made.get(channel).into_iter().flatten().rev().take(count);
@@ -284,7 +284,7 @@ impl Changes {
 
     /// Runs after the message at a trace index: with the configured probability, changes or quotes a recent message.
     pub async fn after_message(&self, context: &Context, owner: &Client, index: usize) -> Result<(), Error> {
-        // Seeded by the index, so that the choice does not depend on task scheduling.
+        // The generator is seeded by the index, so that the choice does not depend on task scheduling.
         let mut random = random_at(self.seed ^ 0xc4a6_0000, index);
         if !random.random_bool(self.chance) {
             return Ok(());
@@ -485,7 +485,8 @@ impl Changes {
         report
     }
 
-    /// Counts the bodies at external observers that their entries cannot have had, and adds all comparisons to `checked`.
+    /// Counts the deliveries to external observers whose body matches no valid body of that entry. Adds the number of comparisons to
+    /// `checked`.
     fn wrong_bodies(&self, context: &Context, observed: &[Observed], checked: &mut u64) -> u64 {
         let mut wrong = 0;
         for channel in context.trace.channels() {

@@ -273,7 +273,7 @@ async fn inject_under_load(
         if !inflight.is_empty() && inject(context, kind, turn, random).await? {
             return Ok(Some(inflight));
         }
-        // Nothing was in flight, or the fault found no target (a client was reconnecting, say): release more messages.
+        // Nothing was in flight, or the fault found no target (a client was reconnecting, say). Release more messages and retry.
         let answered = *context.answered().borrow();
         if answered == context.trace.lines.len() {
             break;
@@ -285,7 +285,7 @@ async fn inject_under_load(
     Ok(None)
 }
 
-/// One fault, after `turn` others of its kind; `false` if there was nothing to hit.
+/// Injects one fault; `turn` is the number of earlier faults of its kind. Returns `false` if there was nothing to hit.
 async fn inject(context: &Context, kind: Kind, turn: u64, random: &mut StdRng) -> Result<bool, Error> {
     match kind {
         Kind::LeaderKill => {
@@ -339,7 +339,7 @@ async fn inject(context: &Context, kind: Kind, turn: u64, random: &mut StdRng) -
     }
 }
 
-/// The node that leads one of these shards.
+/// Picks one of `shards` at random among those with a known leader, and returns the node that leads it.
 async fn pick_leader(
     nodes: &[Node],
     host: &dyn Host,

@@ -57,9 +57,9 @@ pub struct Context {
     pub trace: Trace,
     /// The group into which the trace is played.
     pub group: GroupId,
-    /// With `--group-kind capped`, the groups that replace it.
+    /// With `--group-kind capped`, the groups that are used instead of `group`.
     pub topics: Option<Topics>,
-    /// The kicks from those groups.
+    /// The kicks from the groups in `topics`.
     pub topic_kicks: TopicKicks,
     /// `--patience`: the timeout for a send, for subscribing, for catching up at the end, and for similar waits.
     pub patience: Duration,
@@ -100,9 +100,9 @@ pub struct Context {
     pub began: Instant,
     /// Per message: its ack, or `None` once its send is abandoned.
     acks: Vec<SetOnce<Option<Acked>>>,
-    /// Per message: microseconds from `began` to its ack; 0 before.
+    /// Per message: microseconds from `began` to its ack; 0 until it is acked.
     acked_us: Vec<AtomicU64>,
-    /// Per message: microseconds from `began` to its first attempt, plus one; 0 before.
+    /// Per message: microseconds from `began` to its first attempt, plus one; 0 until that attempt starts.
     started_us: Vec<AtomicU64>,
     inflight: Mutex<BTreeSet<usize>>,
     started: watch::Sender<usize>,
@@ -213,7 +213,7 @@ impl Context {
         self.acked_us[index].load(Ordering::Relaxed)
     }
 
-    /// From the first attempt of the message at a trace index to its ack.
+    /// The span from the first attempt to send the message at a trace index until its ack.
     pub fn span(&self, index: usize) -> Span {
         Span {
             asked_us: self.started_us[index].load(Ordering::Relaxed).saturating_sub(1),

@@ -325,7 +325,7 @@ impl Supervisor {
         };
         let output = match serde_json::from_str(line) {
             Ok(output) => output,
-            // The kill has cut the line off.
+            // Ignore an incomplete line from a program that was killed while it was writing.
             Err(_) if self.is_killed => return Ok(()),
             Err(_) => return Err(wrong()),
         };
@@ -359,7 +359,7 @@ impl Supervisor {
                 }
                 let is_from_sender = |line: &Line| line.u == sender && line.ch == ch;
                 let intact = if self.context.changes.any() {
-                    // The valid bodies are known only after the last change.
+                    // The valid bodies are known only after the last change, so keep the body's hash and check it at the end.
                     let hashes = self.observed.hashes.entry(ch.clone()).or_default();
                     hashes.push((seq, of_body));
                     line.is_none_or(is_from_sender)

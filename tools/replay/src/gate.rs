@@ -2,8 +2,8 @@
 
 use tokio::sync::watch;
 
-/// The messages released beyond a fault's trace index, so that the fault hits sends in flight. More than the senders keep in flight would
-/// only delay the fault.
+/// The maximum number of messages that [`Gate::open_past`] releases from a fault's trace index on, so the fault hits sends in flight.
+/// Releasing more than the senders keep in flight would only delay the fault.
 const BEYOND: usize = 256;
 
 /// An increasing limit on the trace indices that may be sent.

@@ -35,7 +35,7 @@ const AT_ONCE: usize = 4;
 /// The number of further messages that should be answered after a kick before the kicked user rejoins.
 const BEHIND: usize = 20;
 
-/// The timeout for those messages, since all senders may be waiting for the kicked member.
+/// The maximum wait for the [`BEHIND`] further answers. They may never come, since all senders may be waiting for the kicked member.
 const BEHIND_WAIT: Duration = Duration::from_millis(300);
 
 /// How long to wait for a member with sends in flight before kicking one without.
@@ -46,7 +46,7 @@ const INFLIGHT_WAIT: Duration = Duration::from_secs(2);
 pub struct Outcome {
     /// Kicks by user, in order.
     pub kicks: BTreeMap<String, Vec<Kick>>,
-    /// Their times, by user.
+    /// The times of each kick and of the rejoin after it, by user.
     pub absences: BTreeMap<String, Vec<Absence>>,
     /// Kicks that found sends of the user in flight.
     pub inflight: u64,

@@ -245,7 +245,7 @@ impl Replay {
 
     /// Replays the trace into `group` and audits the result. The caller fills in [`Report::wall_s`].
     pub fn run(self, host: Arc<dyn Host>, group: GroupId) -> LocalBoxFuture<'static, Result<Report, Error>> {
-        // Boxed, so that the body is compiled here and not in the caller's crate.
+        // The future is boxed, so that its body is compiled here and not in the caller's crate.
         Box::pin(self.run_unboxed(host, group))
     }
 
@@ -657,7 +657,7 @@ fn summary(
     let mut times = senders::histogram();
     let mut verdict = Verdict::default();
     for observed in observed {
-        // Both histograms have the same bounds.
+        // Adding cannot fail, because both histograms have the same bounds.
         let _ = times.add(&observed.times);
     }
     for channel in context.trace.channels() {

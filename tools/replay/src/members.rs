@@ -18,13 +18,13 @@ use super::observers::{delivered, write_delivery};
 use super::record::{JoinLine, Record};
 use crate::Error;
 
-/// Devices of a member who is kicked.
+/// The number of devices of a member who is kicked, not counting [`SCREEN`].
 pub const DEVICES: usize = 2;
 
-/// The index of the further device that `--skipping` gives some members.
+/// The index of the extra device, the "screen", that `--skipping` gives some members.
 pub const SCREEN: usize = DEVICES;
 
-/// The progress of an absent screen: it is ahead of every stay, so nothing waits for it.
+/// The value in `Member::progress` for a screen that does not exist. It is ahead of every membership, so nothing waits for that device.
 const ABSENT: (usize, usize) = (usize::MAX, usize::MAX);
 
 /// The name of a member's device with this index.
@@ -81,22 +81,22 @@ impl Member {
         }
     }
 
-    /// From now on kicks also wait for the device [`SCREEN`].
+    /// Makes kicks also wait for the device [`SCREEN`] from now on.
     pub fn add_screen(&self) {
         self.progress[SCREEN].send_replace((0, 0));
     }
 
-    /// The device [`SCREEN`] has failed, so kicks must not wait for it.
+    /// Stops kicks from waiting for the device [`SCREEN`], which has failed.
     pub fn remove_screen(&self) {
         self.progress[SCREEN].send_replace(ABSENT);
     }
 
-    /// A device has subscribed for the stay with this number.
+    /// Records that a device has subscribed for the stay (period of membership) with this number.
     pub fn subscribed(&self, device: usize, stay: usize) {
         self.progress[device].send_modify(|(begun, _)| *begun = stay);
     }
 
-    /// All subscriptions of a device have ended with a kick.
+    /// Records that a kick has ended all subscriptions of a device.
     pub fn notified(&self, device: usize) {
         self.progress[device].send_modify(|(_, ended)| *ended += 1);
     }
@@ -194,7 +194,7 @@ impl Drop for Try<'_> {
 /// The deliveries to one device.
 #[derive(Debug, Default)]
 pub struct Received {
-    /// One for each membership, in order.
+    /// The deliveries during each membership, in order.
     pub stays: Vec<Stay>,
     /// Channels that had not caught up at the timeout.
     pub behind: u64,

@@ -56,13 +56,13 @@ pub fn behaviors(observers: usize, messages: usize, seed: u64) -> Vec<Behavior> 
 /// The deliveries to one observer, and the state built from them.
 #[derive(Debug)]
 pub struct Observed {
-    /// By channel.
+    /// The deliveries, by channel.
     pub channels: BTreeMap<ChannelId, DeliveryLog>,
     /// How often a connection was replaced and its session resumed.
     pub resumes: u64,
     /// Latency from the first send attempt to the delivery, in microseconds. In-process observers record it only if they stay connected.
     pub times: Histogram<u64>,
-    /// Channels that had not caught up at the timeout, or else quoted messages that were outdated.
+    /// The number of channels that had not caught up at the timeout or, if all had, the number of quoted messages that were outdated.
     pub behind: u64,
     /// With `--changes`: the timeline of each channel, built from deliveries and fetched originals.
     pub timelines: BTreeMap<ChannelId, Timeline>,
@@ -211,8 +211,8 @@ impl Observer {
         Ok(all)
     }
 
-    /// Records deliveries. Returns `None` once the observer has caught up or timed out, or its positions after `leave_at` answered
-    /// messages.
+    /// Records deliveries. Returns `None` once the observer has caught up or timed out. If `leave_at` messages have been answered before
+    /// that, returns the positions from which the observer can resume.
     async fn consume(
         &mut self,
         client: &Client,

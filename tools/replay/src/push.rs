@@ -28,13 +28,14 @@ use crate::{Error, Host, Options, Participants, SENDER_DEVICE, SETUP_CONCURRENCY
 /// The provider that `throng up --push-relay` configures.
 const PROVIDER: &str = "relay";
 
-/// The window of wide and ordinary rounds. It exceeds the workers' poll interval of 1 s, or ignoring it would go unnoticed.
+/// The minimum interval between a device's pushes for a channel in wide (@all) rounds, and likewise in ordinary ones. It exceeds the
+/// workers' poll interval of 1 s; otherwise a worker that ignored it would go unnoticed.
 const WINDOW: Duration = Duration::from_secs(3);
 
 /// The number of repeated pushes that is tolerated per fault that may have interrupted the push worker, such as a node's crash.
 const REPEATS_PER_KILL_MAX: u64 = 2_000;
 
-/// A run proves little unless it sends more pushes than this, or than a twentieth of its messages.
+/// A run fails as inconclusive unless its pushes exceed this number or a twentieth of its messages, whichever is smaller.
 const SENT_MIN: u64 = 1_000;
 
 /// One message in this many mentions @all.
@@ -43,7 +44,7 @@ const EVERYBODY_ONE_IN: u32 = 500;
 /// One message in this many mentions the sender of one of the [`RECENT`] messages before it.
 const NAME_ONE_IN: u32 = 20;
 
-/// See [`NAME_ONE_IN`].
+/// The number of preceding messages whose senders a message may mention; see [`NAME_ONE_IN`].
 const RECENT: usize = 200;
 
 /// The interval of status requests while the workers start or finish.
@@ -55,7 +56,7 @@ pub struct Workload {
     relay: Relay,
     /// The users with devices.
     users: BTreeMap<String, User>,
-    /// By trace index.
+    /// The mention of each message, by trace index.
     mentions: Vec<Option<Mentioned>>,
 }
 
@@ -66,7 +67,7 @@ pub struct PushReport {
     pub findings: Findings,
     /// Requests that the relay refused for their signature or body.
     pub push_invalid: u64,
-    /// The bound of `push_repeated` for the kills of this run.
+    /// The maximum tolerated value of `push_repeated`, given the number of kills in this run.
     pub push_repeated_max: u64,
     /// Whether a worker still had rounds or was failing at the end.
     #[serde(skip)]
@@ -101,7 +102,8 @@ impl Workload {
             let devices = client.map(|client| (SENDER_DEVICE.to_owned(), client));
             enrolments.push((name.clone(), level, Vec::from_iter(devices)));
         }
-        // The kicked members stay connected, but are idle. Most follow everything, so that a push is due during each absence.
+        // The members to be kicked stay connected, but are idle. Most get the level `All`, so that messages sent while they are out of
+        // the group would otherwise cause a push.
         for (turn, (name, member)) in participants.members.iter().enumerate() {
             let level = match turn % 4 {
                 3 => NotifyLevel::Mentions,
@@ -120,7 +122,7 @@ impl Workload {
         };
         let users = stream::iter(enrolments).map(enroll);
         let users = users.buffer_unordered(SETUP_CONCURRENCY).try_collect().await?;
-        // A first start begins at the head of the logs, so earlier messages would not be pushed.
+        // A worker's first start begins at the head of the logs. Wait for the workers, since earlier messages would not be pushed.
         if !await_workers(host, Instant::now() + options.patience).await? {
             let place = host.log_dir().display().to_string();
             let next = "check the core nodes' logs";
@@ -135,12 +137,12 @@ impl Workload {
         Ok((workload, OfflineUsers::new(offline)))
     }
 
-    /// The mention of the message at a trace index, which replaces that of a reader.
+    /// The mention of the message at a trace index. With `--push`, it is used instead of the mention of a reader.
     pub fn mentioned(&self, index: usize) -> Option<Mentioned> {
         self.mentions[index].clone()
     }
 
-    /// [`Self::mentioned`] as it is sent.
+    /// [`Self::mentioned`], converted to the form in which it is sent.
     pub fn mentions(&self, index: usize) -> Option<Mentions> {
         let (all, user) = parts(self.mentions[index].as_ref()?);
         Some(Mentions {
@@ -150,7 +152,7 @@ impl Workload {
         })
     }
 
-    /// Waits until no push is missing and no round is left, at most for the replay's patience, and audits the pushes.
+    /// Waits until no push is missing and the workers are idle, or until `--patience` runs out. Then returns the audit of the pushes.
     pub async fn check(
         &self,
         context: &Context,
@@ -175,7 +177,7 @@ impl Workload {
         loop {
             let is_idle = await_workers(&*context.host, deadline).await?;
             let mut findings = audit.check(&self.relay.pushes());
-            // Workers are also idle before they have polled the last messages.
+            // Idle workers may not have polled the last messages yet, so keep waiting while pushes are missing.
             if findings.push_missed > 0 && Instant::now() < deadline {
                 tokio::time::sleep(4 * POLL_INTERVAL).await;
                 continue;
@@ -193,7 +195,7 @@ impl Workload {
 }
 
 impl PushReport {
-    /// The failed check, for a run of `messages` messages.
+    /// Describes the failed check, if any. `messages` is the number of messages in the run.
     pub fn failure(&self, messages: u64) -> Option<String> {
         let findings = &self.findings;
         let wrong =
@@ -243,7 +245,7 @@ async fn configure(host: &dyn Host, group: &GroupId, owner: &Client) -> Result<(
     default.await.map_err(refused)
 }
 
-/// Registers a user's devices, and sets a level that differs from the group's default.
+/// Registers a user's devices, and sets the user's notification level unless it is the group's default.
 async fn register(
     name: &str,
     group: &GroupId,
@@ -280,7 +282,8 @@ async fn await_workers(host: &dyn Host, deadline: Instant) -> Result<bool, Error
     Ok(true)
 }
 
-/// A quote mentions the quoted sender, and some other messages mention a recent sender or everybody.
+/// Draws the mention of the message at a trace index. A quote mentions the quoted sender, and other messages sometimes mention a recent
+/// sender. Independently of that, a message sometimes mentions everybody.
 fn mention(trace: &Trace, index: usize, random: &mut StdRng) -> Option<Mentioned> {
     let recent = random.random_range(index.saturating_sub(RECENT)..=index);
     let named = trace.quoted[index].or(random.random_ratio(1, NAME_ONE_IN).then_some(recent));

@@ -33,7 +33,7 @@ use super::context::Context;
 use super::task_failed;
 use crate::Error;
 
-/// The number of readers. A few suffice for an edge to batch the reports of several users, and add little to hundreds of senders.
+/// The number of readers. A few are enough to make an edge batch the read positions of several users, and they add little load.
 const READERS: usize = 4;
 
 /// The tasks of the readers, and those that generate the traffic of `--unread-cases` and `--notify-cases`.

@@ -33,7 +33,7 @@ pub struct Report {
     pub expected: u64,
     /// Those that arrived intact.
     pub delivered: u64,
-    /// Those that never arrived intact, plus messages acked with the `seq` of another.
+    /// Expected deliveries that never arrived intact, plus messages that were acked with the same `seq` as another message.
     pub lost: u64,
     /// Repeated deliveries.
     pub duplicated: u64,
@@ -41,8 +41,8 @@ pub struct Report {
     pub reordered: u64,
     /// The latency from the first send attempt to the delivery, at external observers and those that stayed connected.
     pub delivery_ms: Percentiles,
-    /// Channels that had not caught up at the timeout, summed over the clients. For an observer with none, its outdated copies of
-    /// quoted messages count instead.
+    /// The number of channels that had not caught up at the timeout, summed over the clients. An observer whose channels all caught up
+    /// contributes the number of its outdated copies of quoted messages instead.
     pub holes: u64,
     /// The number of times that senders and observers reconnected and resumed, including restarts of external observers.
     pub resumes: u64,
@@ -127,7 +127,7 @@ pub struct Chaos {
 }
 
 impl Percentiles {
-    /// From a histogram of microseconds.
+    /// Computes the percentiles from a histogram of microseconds.
     pub fn of(histogram: &Histogram<u64>) -> Self {
         let ms = |percentile| histogram.value_at_percentile(percentile) as f64 / 1_000.0;
         Self {

@@ -104,7 +104,7 @@ async fn send(context: &Context, index: usize, record: Option<&Record>) -> Resul
             None => Ok(None),
         };
     };
-    // Messages that wait for this one must not wait forever.
+    // If this fails, record the message as abandoned, so that the messages that depend on it do not wait forever.
     let client = user.acquire(&*context.host).await.inspect_err(|_| {
         context.answer(index, None);
     })?;

@@ -1,7 +1,7 @@
 //! The pure audit of pushes, from the acks, the kicks and the relay's record. It shares no code with the push engine.
 //!
-//! A *stream* is the messages of one channel that notify one device in one kind of round. A push shows one of them and counts `more`,
-//! so it covers that many of the stream's preceding messages too. Each due message must be covered exactly once.
+//! A *stream* is the messages of one channel that notify one device in one kind of round. A push shows one of them, and its field `more`
+//! says how many of the stream's preceding messages it also covers. Each due message must be covered exactly once.
 
 #[cfg(test)]
 mod tests;
@@ -16,10 +16,11 @@ use crate::Line;
 use crate::readers::recount::Span;
 use crate::relay::Pushed;
 
-/// A push may arrive this long after a kick: it leaves within 3 s of reading the rights, and a loaded machine delays its request.
+/// The maximum time after a kick at which a push may still arrive. A push is sent within 3 s after the worker has read the user's
+/// rights, and a loaded machine delays the request further.
 const KICK_GRACE_US: u64 = 5_000_000;
 
-/// The cluster compares times in whole milliseconds, and by a clock that may be slewed against the monotonic one.
+/// The tolerance for comparing times. The cluster uses whole milliseconds, and its clock may be slewed against the monotonic one.
 const CLOCK_TOLERANCE_US: u64 = 20_000;
 
 /// The maximum number of findings of each kind that are described.
@@ -85,7 +86,7 @@ type StreamKey<'a> = (&'a str, &'a str, &'a str);
 pub struct Audit<'a> {
     users: &'a BTreeMap<String, User>,
     absences: &'a BTreeMap<String, Vec<Absence>>,
-    /// Ascending by position, regardless of absences.
+    /// The messages of each stream in ascending order of seq, including those sent while the user was out of the group.
     streams: BTreeMap<StreamKey<'a>, Vec<&'a Message<'a>>>,
     window_us: u64,
     began: Instant,
@@ -102,7 +103,8 @@ struct Progress<'a> {
 }
 
 impl<'a> Audit<'a> {
-    /// `window` applies to wide and ordinary rounds. All times are microseconds since `began`.
+    /// Creates an audit. `window` is the minimum interval between the pushes of a wide or an ordinary stream. All times are
+    /// microseconds since `began`.
     pub fn new(
         users: &'a BTreeMap<String, User>,
         absences: &'a BTreeMap<String, Vec<Absence>>,
@@ -211,7 +213,8 @@ impl<'a> Audit<'a> {
         Ok((first, last + 1))
     }
 
-    /// A kick cancels the waiting pushes, so only the messages after a user's last rejoin are due.
+    /// Counts a stream's due messages, and those of them that no push has covered. A kick cancels the waiting pushes, so only the
+    /// messages after a user's last rejoin are due.
     fn count_missed(
         &self,
         key: StreamKey<'_>,
@@ -248,7 +251,7 @@ impl<'a> Audit<'a> {
 /// How a push relates to the earlier ones of its stream.
 enum Arrival {
     First,
-    /// New, this many microseconds after the previous new one.
+    /// The push is not a repeat, and arrived this many microseconds after the previous push that was not a repeat.
     After(u64),
     Repeat,
 }
@@ -256,7 +259,7 @@ enum Arrival {
 impl<'a> Progress<'a> {
     fn advance(&mut self, (first, end): (usize, usize), push: &'a Pushed, arrived_us: u64) -> Arrival {
         let before = self.covered.iter().map(|(_, end)| *end).max().unwrap_or(0);
-        // A capped count is a lower bound: the push stands for everything since the previous one.
+        // If `more` is capped, it is only a lower bound, and the push covers all messages since the previous push.
         let from = if push.more_capped {
             first.min(before)
         } else {

@@ -26,7 +26,7 @@ const TURNS: usize = 150;
 /// Offline periods per device.
 const ABSENCES: usize = 4;
 
-/// Channels marked per turn. They are marked concurrently, because an edge forwards read positions only once per second.
+/// The maximum number of channels marked per turn. They are marked concurrently, as an edge forwards read positions only once per second.
 const READ_AT_ONCE: usize = 4;
 
 /// One in this many of a turn's channels is marked as unread again.
@@ -252,7 +252,7 @@ impl Reader {
             let (reports, part) = (random.random_bool(0.7), random.random::<f64>());
             let sample = at.latest.get(channel).filter(|_| reports && at.client.is_some());
             let Some((head, read)) = sample else { continue };
-            // Uniform in `0..=head`.
+            // `seq` is uniformly distributed in `0..=head`.
             let seq = (part * (*head as f64 + 1.0)) as u64;
             let position = ReadPosition { seq, ..*read };
             let back = std::mem::take(&mut goes_back);
@@ -306,7 +306,8 @@ fn absences(random: &mut StdRng, messages: usize) -> Vec<(usize, usize)> {
     indices.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
 }
 
-/// Returns false if the cluster refuses to mark only messages from before the reader's access as unread.
+/// Sends a device's mark as read or unread, unless the device is offline. Returns `false` if the cluster refuses a mark as unread
+/// because it covers only messages from before the reader had access.
 async fn report(
     context: &Context,
     client: Option<&Client>,

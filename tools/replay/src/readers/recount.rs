@@ -158,7 +158,7 @@ impl fmt::Display for Count {
 /// The log of one channel, as far as the replay knows it.
 #[derive(Debug, Default)]
 pub struct Log {
-    /// Sorted by `seq`, each with the span of its recall or deletion.
+    /// The entries, sorted by `seq`, each with the span of its recall or deletion, if any.
     entries: Vec<(LogEntry, Option<Span>)>,
     /// The span in which each user hid each entry, by user and `seq`.
     hidden: BTreeMap<String, BTreeMap<u64, Span>>,
@@ -166,7 +166,7 @@ pub struct Log {
     edits: BTreeMap<u64, (Span, Mentioned)>,
     /// The times of acks, ascending, each with the highest `seq` acked by then.
     acked: Vec<(u64, u64)>,
-    /// The times of sends, ascending, each with the lowest `seq` sent then or later.
+    /// The times of sends, ascending, each with the lowest `seq` of any entry that was sent at that time or later.
     sent: Vec<(u64, u64)>,
 }
 

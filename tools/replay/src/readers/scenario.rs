@@ -25,16 +25,16 @@ const PRIVATE: &str = "unread-private";
 /// The channel with a small retention limit.
 const SHORT: &str = "unread-short";
 
-/// Its retention limit: the smallest allowed.
+/// The retention limit of [`SHORT`], which is the smallest allowed.
 const SHORT_BYTES: u64 = 1024 * 1024;
 
-/// The body size of its messages.
+/// The body size of the messages in [`SHORT`].
 const SHORT_BODY: usize = 64 * 1024;
 
-/// The number of its newest messages that retention must keep.
+/// The number of the newest messages in [`SHORT`] that retention must keep.
 const SHORT_KEPT: u64 = SHORT_BYTES / SHORT_BODY as u64;
 
-/// The number of messages that it gets at the start. They exceed its limit, so that retention soon removes some.
+/// The number of messages that are sent to [`SHORT`] at the start. They exceed its limit, so that retention soon removes some.
 const SHORT_FIRST: usize = 24;
 
 /// The maximum number of messages that the owner sends along with the trace: enough for a few between two turns of a reader.
@@ -50,7 +50,7 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// An active scenario if there is a seed. Fails if the trace then uses one of its channel names.
+    /// Creates the scenario, which is active if `seed` is given. In that case, fails if the trace uses one of the scenario's channel names.
     pub fn new(seed: Option<u64>, channels: &[ChannelId]) -> Result<Self, Error> {
         let own = [OPEN, PRIVATE, SHORT];
         match channels.iter().find(|channel| own.contains(&channel.as_str())) {

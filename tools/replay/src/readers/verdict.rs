@@ -31,7 +31,7 @@ enum Kind {
 /// The result of the unread checks.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct UnreadReport {
-    /// Checks of unread counts: one per channel in each response, one of its set of channels, and one per group total.
+    /// The number of checks of unread counts. Each response has one per channel, and one for its set of channels. Each group total has one.
     #[serde(rename = "unread_checked")]
     pub checked: u64,
     /// Those that failed, such as by a wrong count, a wrong read position or a stale head.
@@ -41,7 +41,7 @@ pub struct UnreadReport {
     pub mentions_checked: u64,
     /// Those that failed.
     pub mentions_wrong: u64,
-    /// Checks of channel lists after an incremental sync: one per row, and one of each list's set of channels.
+    /// The number of checks of channel lists after an incremental sync. Each list has one per row, and one for its set of channels.
     pub lists_checked: u64,
     /// Those that failed.
     pub lists_wrong: u64,

@@ -16,7 +16,7 @@ use crate::readers::reader::Reader;
 use crate::readers::scenario;
 
 impl Reader {
-    /// Changes a setting or hides a row in every second turn, which stays within a session's burst of 100 writes.
+    /// Changes a setting or hides a channel list row in about half of the turns. That rate stays within a session's burst of 100 writes.
     pub(in crate::readers) async fn change_settings(&mut self, random: &mut StdRng) -> Result<(), Error> {
         if self.online().next().is_none() || !self.state.is_member || random.random_bool(0.5) {
             return Ok(());
@@ -136,7 +136,7 @@ impl Reader {
     }
 }
 
-/// Any level, or in half of the cases none, so that the lower rules decide too.
+/// Draws a random level, or `None` in half of the cases, so that settings of lower precedence also get to decide.
 pub fn random_level(random: &mut StdRng) -> Option<Level> {
     Level::LEVELS
         .choose(random)
