@@ -40,13 +40,13 @@ use crate::record::{
 };
 use crate::{ApplyError, Command, Effect, keys};
 
-/// The ticks that [`Remains::rebuild`] skips for lack of a clock.
+/// The number of incarnation ticks that [`Remains::rebuild`] skips, since it has no clock from which to derive the incarnation.
 const BLIND_TICKS: u64 = 4_096;
 
-/// The usual step of the map version.
+/// The maximum amount that [`skip_ahead`] adds to a map version or generation.
 const MAP_STEP_MAX: u64 = 100;
 
-/// The map versions that Raft member ids have room for. They are too few to follow the clock.
+/// The number of map versions that Raft member ids have room for. It is too small to derive the version from the clock.
 const MAP_VERSIONS: u64 = 2_048;
 
 /// The inputs of a recovery that a pure function cannot obtain by itself.
@@ -64,7 +64,7 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// A recovery at a time, with a random secret for its cluster key.
+    /// A recovery at the time `now_ms`, with a random secret for its cluster key.
     pub fn new(now_ms: u64, secret: [u8; 32]) -> Self {
         Self {
             now_ms,
@@ -90,7 +90,7 @@ fn is_added_later(map: &ClusterMap, shard: ShardId) -> bool {
     (SHARDS_PER_PLANE_MAX + 1..=2 * SHARDS_PER_PLANE_MAX).contains(&shard.0) && map.shard(shard).is_none()
 }
 
-/// Skips map versions or generations. The step shrinks with those that are left, so that repeated recoveries do not use them up.
+/// Advances a map version or generation. The step shrinks as it nears [`MAP_VERSIONS`], so that repeated recoveries do not exhaust them.
 fn skip_ahead(number: u64) -> u64 {
     number + (MAP_VERSIONS.saturating_sub(number) / 16).min(MAP_STEP_MAX)
 }
@@ -189,7 +189,8 @@ impl Remains {
         Ok(())
     }
 
-    /// Reserves the id of a later shard with which `shard` has exchanged records. It enters the map if management has used it.
+    /// Reserves the id of `peer`, with which `shard` has exchanged records, if it was added after the meta shard was saved. If `shard` is a
+    /// management shard, also adds `peer` to the map.
     fn add_peer(&mut self, shard: ShardId, peer: ShardId) {
         let Some(map) = self.map.as_mut().filter(|map| is_added_later(map, peer)) else {
             return;
@@ -264,8 +265,8 @@ impl Remains {
         Ok(self.plan(node, incarnation, keys))
     }
 
-    /// Like [`Self::recover`] without a clock and a new key: counters only move above those in the data, so two recoveries of one backup
-    /// issue the same numbers. `None` without a map.
+    /// Like [`Self::recover`], but uses no clock and adds no key: counters only move above those in the data, so two recoveries of one
+    /// backup issue the same numbers. `None` without a map.
     pub fn rebuild(self, node: NodeInfo) -> Option<Rebuild> {
         let incarnation = self.high_water.skip(BLIND_TICKS)?;
         self.plan(node, incarnation, Vec::new())
@@ -505,7 +506,7 @@ impl Rebuild {
                 info, epoch, floor, ..
             } => (*epoch, *floor) = (self.epoch_of(info.number), self.version),
             Delivery::DeleteGroup { version, .. } => *version = self.version,
-            // A change of a log that was lost would block the outbox. Its channel is deleted, and a deletion may be repeated.
+            // An update for a lost log would block the outbox. Its channel no longer exists, so send a deletion, which is idempotent.
             Delivery::Access {
                 app,
                 group,

@@ -61,7 +61,7 @@ pub trait Record: Stored {
         self.write(level)
     }
 
-    /// Decodes a value. `key` only serves the error message.
+    /// Decodes a value. `key` is used only in the error message.
     fn decode(key: &[u8], value: &[u8]) -> Result<Self, ApplyError> {
         Self::read(value).map_err(|error| corrupt(key, error.to_string()))
     }
@@ -113,7 +113,7 @@ impl ListedRecord {
 /// Management and message: an item of the purge queue, with unreachable records that are deleted incrementally.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DoomedRecord {
-    /// The half-open key ranges that are left.
+    /// The half-open key ranges that remain to be deleted.
     pub ranges: Vec<(Bytes, Bytes)>,
     /// The group, if the ranges hold entries or fences. It is needed to delete their mention records and per-user fence records too.
     pub group: Option<(AppId, GroupId)>,

@@ -19,7 +19,7 @@ use crate::effect::Outgoing;
 /// The version written before every reply.
 const VERSION: u8 = 1;
 
-/// The result of one command, for its proposer.
+/// The result of one command, for its proposer. "To `X`" on a variant means that it is a reply to the command `X`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The command succeeded, and has no result.
@@ -134,7 +134,7 @@ pub enum Reply {
     Profile(throng_protocol::cluster::ProfileReply),
     /// To `Push` and `ChangePush`.
     Push(Box<throng_protocol::cluster::push::PushReply>),
-    /// To `RegisterUsers`, in its order.
+    /// To `RegisterUsers`: the users' numbers, in the order of the command.
     Users(Vec<UserNumber>),
     /// To `Remove`.
     Removed {

@@ -45,7 +45,7 @@ impl MapView {
     /// Applies the next command; returns its reply, and its effects without the reply.
     ///
     /// # Panics
-    /// If the command cannot be applied, or has not exactly one reply.
+    /// If the command cannot be applied, or does not produce exactly one reply.
     pub fn run(&mut self, command: &Command) -> (Reply, Vec<Effect>) {
         let level = query::level(self).expect("the level can be read");
         let mut effects = self.apply(&command.encode(level)).expect("the command applies");

@@ -16,7 +16,7 @@ use crate::record::{
 };
 use crate::{ApplyError, View, keys};
 
-/// Whether a channel has changed after a log index; also if its log is not on this shard.
+/// Whether a channel has changed after the log index `since`. Also `true` if its log is not on this shard.
 pub fn has_changed(view: &dyn View, channel: ChannelNumber, since: u64) -> Result<bool, ApplyError> {
     let tail = read::<TailRecord>(view, &keys::tail(channel))?;
     let misses_changes = planted!("list_misses_changes");

@@ -142,7 +142,7 @@ pub enum AccessPath {
     Name(ChannelNumber),
 }
 
-/// A closed time interval in which the channel's or the member's side of a path held.
+/// A finished period in which one side of an [`AccessPath`] held: the channel allowed the path, or the member had it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessSpan {
     pub path: AccessPath,
@@ -152,8 +152,8 @@ pub struct AccessSpan {
     pub until_ms: u64,
 }
 
-/// Management: the roles, user groups and entries by name that a member has lost. Ends with the membership. Under user number 0: the
-/// group's deleted roles and user groups.
+/// Management: the roles, user groups and individual access list entries that a member has lost. It is deleted with the membership.
+/// The record of user number 0 holds the group's deleted roles and user groups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessHistoryRecord {
     /// At most [`ACCESS_SPANS_MAX`](crate::limits::ACCESS_SPANS_MAX), ordered by their ends.

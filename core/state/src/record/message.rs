@@ -92,7 +92,7 @@ pub struct EntryRecord {
     pub client_message_id: ClientMessageId,
     /// A prefix sum: the value of [`TailRecord::counted`] just after this entry was appended.
     pub counted: u64,
-    /// The message options. An [`EntryKind::Quoted`] names the changed original here, and a change of a targeted message its readers.
+    /// The message options. For an [`EntryKind::Quoted`] they name the changed original; for a change of a targeted message, its readers.
     #[serde(with = "As::<encoding::MessageOptions>")]
     pub qualities: Option<Box<KeptQualities>>,
     /// The opaque body of a message or, for a change of extensions, the encoded [`Touched`] keys.
@@ -100,8 +100,8 @@ pub struct EntryRecord {
 }
 
 impl EntryRecord {
-    /// Replaces the sender's push text, if there is one, with a space, which means no preview. Without any, notifications would show
-    /// the body that it was hiding.
+    /// Replaces the sender's push text, if there is one, with a space, which means no preview. If the text were removed instead,
+    /// notifications would show the body that it was hiding.
     pub(crate) fn blank_push_text(&mut self) {
         let options = self.qualities.as_deref_mut();
         if let Some(options) = options.filter(|options| !options.push_text.is_empty()) {

@@ -40,7 +40,7 @@ pub struct ApiKeysRecord {
 /// Meta: the last completed backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupRecord {
-    /// Unix milliseconds.
+    /// When the backup was completed, Unix milliseconds.
     pub completed_ms: u64,
 }
 
@@ -52,7 +52,7 @@ pub struct AppHistoryRecord {
     pub deleted: bool,
     /// The ids of the token keys that were removed last, oldest first.
     pub removed_keys: Vec<String>,
-    /// The same for Server API keys.
+    /// The ids of the Server API keys that were removed last, oldest first.
     pub removed_api_keys: Vec<String>,
 }
 

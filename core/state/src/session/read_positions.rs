@@ -21,7 +21,7 @@ pub(super) fn read(view: &dyn View, index: u64, reads: &[UserRead], effects: &mu
     let mut bumped = Vec::new();
     for read in reads {
         let key = keys::read_up_to(&read.app, &read.user, read.channel);
-        // The view lacks the writes of this command, and a channel may occur twice.
+        // A channel may occur twice in one command, and the view lacks this command's writes, so look in `changed` first.
         let held = match changed.get(&key) {
             Some(held) => Some(*held),
             None => read_record::<ReadRecord>(view, &key)?,

@@ -19,7 +19,7 @@ enum Step {
     },
     Change {
         sender: u64,
-        /// May lie beyond the end of the log.
+        /// The `seq` of the entry to change, which can lie beyond the end of the log.
         target: u64,
         what: ChangeKind,
         may: bool,

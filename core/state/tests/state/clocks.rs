@@ -1,4 +1,4 @@
-//! Leader clocks that stay wrong by days, from cluster version 2 on: new messages are still stored, and retries deduplicated.
+//! From cluster version 2 on, new messages are stored and retries deduplicated even while a leader's clock is wrong by days.
 
 use proptest::prelude::*;
 use throng_protocol::code::Code;
@@ -173,7 +173,7 @@ struct Sent {
     /// That time by the cluster's clock, which was off by `wrong_ms`.
     first_attempt_ms: u64,
     wrong_ms: i64,
-    /// The number of forward clock jumps until then.
+    /// The number of forward clock jumps up to the first attempt.
     leaps: u64,
 }
 

@@ -17,7 +17,7 @@ use crate::support::app;
 
 const USERS: u64 = 5;
 const NAMES: [&str; 2] = ["phone", "tablet"];
-/// The empty one stands for no token.
+/// The push tokens that devices register. The empty string stands for no token.
 const TOKENS: [&str; 4] = ["one", "two", "three", ""];
 
 #[derive(Debug, Clone)]
@@ -147,7 +147,7 @@ fn recover(cluster: &mut Sessions) {
     let mut shards = vec![(META_SHARD, &mut meta)];
     shards.extend(SHARDS.into_iter().zip(&mut cluster.shards));
     rebuild(&mut shards);
-    // The store also moves log indexes above all earlier ones.
+    // In a real recovery, the store also moves log indexes above all earlier ones. Simulate that.
     cluster.shards.iter_mut().for_each(|shard| shard.index += 1_000);
 }
 

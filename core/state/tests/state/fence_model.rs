@@ -20,7 +20,7 @@ const USERS: std::ops::Range<u64> = 1..4;
 
 #[derive(Debug, Clone)]
 enum Op {
-    /// A fence whose version is `ahead` above the last one; 0 for a duplicate.
+    /// A fence whose version exceeds the last fence's by `ahead`. If `ahead` is 0, it is a duplicate.
     Fence { user: u64, kind: FenceKind, ahead: u64 },
     /// A message whose grant is `behind` versions older than the next version. With `early`, the grant names a fence
     /// that has not arrived yet.

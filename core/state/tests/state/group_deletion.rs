@@ -84,10 +84,10 @@ fn a_purged_group_leaves_only_tombstones_and_counters() {
     purge(&mut management);
     purge(&mut shard);
     let kept: Vec<u8> = management.records.keys().map(|key| key[0]).collect();
-    // The channel counter, the group's message shard, its tombstone, and the outbox position.
+    // Four records remain: the channel counter, the group's message shard, its tombstone, and the outbox position.
     assert_eq!(kept, [0x25, 0x27, 0x30, 0x61]);
     let kept: Vec<u8> = shard.records.keys().map(|key| key[0]).collect();
-    // The group's fence floor, and the position in the management shard's outbox.
+    // Two records remain: the group's fence floor, and the position in the management shard's outbox.
     assert_eq!(kept, [0x44, 0x62]);
 }
 

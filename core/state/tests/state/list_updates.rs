@@ -72,7 +72,7 @@ struct Reader {
     read: u64,
     list: ChannelList,
     refreshes: usize,
-    /// The mentions by name. Base updates do not change them.
+    /// The number of unread mentions by name. Updates in [`Form::Base`] do not change it.
     named: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The management plane against plain maps.
+//! Model test of the management plane, against a model made of plain maps.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -263,14 +263,14 @@ pub fn large(members: u64) -> MapView {
     shard
 }
 
-/// The records that a query reads, and its result.
+/// Runs a query. Returns the number of records that it read, and its result.
 fn cost(shard: &MapView, wanted: &MemberQuery) -> (usize, MemberPage) {
     let view = Counting(shard, Cell::new(0));
     let found = ask(&view, ANN, wanted).expect("allowed");
     (view.1.get(), found)
 }
 
-/// The records read for first and deep pages of the group and of `den`, for a lookup and for the count.
+/// The number of records that six queries read: a first and a deep page of both the group and `den`, a lookup, and the member count.
 fn costs(shard: &MapView, members: u64) -> [usize; 6] {
     let (app, group) = (&app(), &group("g"));
     let deep = |name: Option<&str>| {
@@ -309,7 +309,7 @@ fn queries_read_as_many_records_among_200_000_members_as_among_1_000() {
     println!("records read: {reads:?}");
     assert_eq!(reads, costs(&large(1_000), 1_000));
 
-    // 50,000 members have a role, but not that of `attic`: the page ends at the bound.
+    // 50,000 members have a role, but not the one that `attic` lists, so the page ends after `MEMBER_INDEX_READS_MAX` index reads.
     let (reads, found) = cost(&shard, &page(Some("attic"), None, 0));
     assert!(reads < MEMBER_INDEX_READS_MAX + 20, "{reads}");
     assert_eq!(numbers(&found), [ANN]);

@@ -261,7 +261,7 @@ fn an_edit_that_removes_a_mention_is_refused_while_its_outbox_is_full() {
 #[test]
 fn an_edit_with_the_same_mentions_sends_no_outbox_record() {
     let mut shard = message_shard(1);
-    // The same users, in another order and with a duplicate.
+    // The edit names the same users as the message, in another order and with a duplicate.
     let mentions = naming(1, 0, &[4, 2, 4]).qualities.expect("some").mentions();
     shard.reply(&append(&naming(1, 1, &[2, 4])));
     let (_, effects) = shard.run(&mention_instead(1, 2, mentions));

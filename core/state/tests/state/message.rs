@@ -148,7 +148,7 @@ fn a_message_is_stored_once_with_its_key_and_the_new_head() {
         due_lived_ms: 0,
         tallied: Seq(0),
         gone: 0,
-        // Not stored at cluster version 1.
+        // Cluster version 1 stores neither `changed` nor `spoken`.
         changed: 0,
         spoken: Seq(0),
         head: Seq(1),

@@ -21,7 +21,7 @@ fn announcement(id: u64, users: &[u64]) -> Command {
     append(&message)
 }
 
-/// The mentions of user 2 after a position, and those by name.
+/// The number of mentions of user 2 after position `after`, and how many of them are by name.
 fn counts(shard: &MapView, after: u64) -> (u64, u64) {
     let position = at_seq(after);
     let found = query::unread(shard, &ask(C, Some(position)), &message(2, 1, "").claims, NOW).present();

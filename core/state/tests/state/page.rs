@@ -143,7 +143,7 @@ fn consecutive_pages_cover_the_whole_log_in_both_directions() {
 #[test]
 fn a_timestamp_anchor_is_a_position_between_two_entries() {
     let mut shard = message_shard(2);
-    // Two messages in one millisecond, a gap, and a leader whose clock went back.
+    // The leader's times cover two messages in one millisecond, a gap, and a clock that goes back.
     for (id, ms) in [(1, 10), (2, 10), (3, 25), (4, 20), (5, 40)] {
         shard.reply(&append(&at(NOW + ms, message(1, id, "x"))));
     }

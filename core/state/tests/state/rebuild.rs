@@ -149,7 +149,7 @@ fn the_first_key_stays_unless_a_new_cluster_is_made_and_the_last_is_the_incarnat
     let mut backup = Backup::new();
     let keys = |backup: &Backup| query::cluster_keys(&backup.meta).expect("readable");
     assert_eq!(Incarnation::of(&keys(&backup)), None);
-    // More than the map versions would allow at their usual step, and within one tick.
+    // Run 64 recoveries, more than the map versions would allow at their usual step. Each starts a second before the last one is due.
     let mut before = None;
     for _ in 0..8 {
         for _ in 0..8 {
@@ -257,7 +257,7 @@ fn outbox_delivery_works_after_a_recovery_whichever_shard_lost_commands() {
             (MANAGEMENT, &mut management),
             (MESSAGE, &mut message),
         ];
-        // Twice, as after an interruption.
+        // Run the recovery twice, as an operator would after an interruption.
         rebuild(&mut shards);
         rebuild(&mut shards);
         let next = query::outbox_acked(&management, MESSAGE).expect("readable") + 1;
@@ -321,7 +321,7 @@ impl Planes {
         next
     }
 
-    /// Recovers this management shard with the message shard of another moment; twice, as after an interruption.
+    /// Recovers this management shard together with the message shard of `other`. Runs the recovery twice, as after an interruption.
     fn recovered_with(&self, other: &Self) -> Self {
         let (mut management, mut message) = (self.management.clone(), other.message.clone());
         let mut meta = Backup::new().meta;

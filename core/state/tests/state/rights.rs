@@ -167,7 +167,7 @@ fn a_readmitted_user_cannot_send_until_their_last_fence_arrives() {
     assert_eq!(reads(&shard, 7, 5), Right::Early);
     take(&mut shard, fence(5, 2, Kick));
     appends(&mut shard, &back);
-    // Two more removals and rejoins. The grant must wait for the last fence, not just for any.
+    // The user is removed and rejoins twice more. The newest grant works only once the last fence (version 10) has arrived.
     take(&mut shard, fence(8, 2, Kick));
     unchanged(&mut shard, &append(&granted(2, 2, 7, 5)), &Reply::GrantStale);
     refused(&mut shard, &append(&granted(2, 2, 11, 10)), Code::Unavailable);

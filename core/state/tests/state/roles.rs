@@ -225,7 +225,7 @@ fn a_moderator_can_kick_and_mute_only_members_without_that_permission() {
         shard.reply(&join("g", 3));
         shard.reply(&put_role("everyone", permission));
         refused(&mut shard, &command(3, Some(2)), Code::NotMember);
-        // The same holds for the creator.
+        // The creator's permissions end with the membership too.
         shard.reply(&put_role("everyone", Permissions::EVERYONE));
         shard.reply(&leave("g", 1));
         refused(&mut shard, &command(3, Some(1)), Code::NotMember);
@@ -237,7 +237,7 @@ fn creating_a_channel_needs_the_permission() {
     let mut shard = members();
     shard.reply(&put_role("everyone", Permissions::SEND));
     refused(&mut shard, &create_channel("g", "new", 2), Code::Forbidden);
-    // Any member can still look up an existing channel this way.
+    // A member without the permission can still look up an existing channel with `CreateChannel`.
     assert!(!creates(&mut shard, &create_channel("g", "c2", 2)));
     shard.reply(&put_role("architect", Permissions::CREATE_CHANNELS));
     shard.reply(&assign(2, &["architect"]));

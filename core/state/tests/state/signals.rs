@@ -65,7 +65,7 @@ fn a_fence_stops_its_users_signals_and_others_signals_carry_its_version() {
     assert_eq!(authorized(&shard, CHANNEL, &kicked), Err(Reply::GrantStale));
     assert_eq!(authorized(&shard, None, &kicked), Err(Reply::GrantStale));
     assert_eq!(authorized(&shard, CHANNEL, &other), Ok(version));
-    // The check for a group that no edge follows. The shard may know nothing of the group, and then allows the signal.
+    // `signal_by_grant` is the check for a group that no edge follows. If the shard knows nothing of the group, it allows the signal.
     let by_grant = |claims| query::signal_by_grant(&shard, claims, 1_000).expect("readable");
     assert_eq!(by_grant(&kicked), Err(Reply::GrantStale));
     let elsewhere = GrantClaims {

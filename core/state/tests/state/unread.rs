@@ -20,7 +20,7 @@ pub const USERS: u64 = 4;
 /// An entry of the model's log.
 #[derive(Debug, Clone)]
 pub struct Sent {
-    /// 0 for a change.
+    /// The sender's user number; 0 if the entry is a change.
     sender: u64,
     uncounted: bool,
     targets: Vec<u64>,
@@ -398,7 +398,8 @@ fn retention_removes_the_unread_and_mention_records_of_its_messages() {
         keys::mentioning(ChannelNumber(C.0 + 1), "", Seq(0)),
     );
     let left = |both: &ShardWithModel| both.shard.records.range(from.clone()..to.clone()).count();
-    // One record per message for its sender, one per other recipient of a targeted message, and one per mentioned user but the sender.
+    // Expect one record per message for its sender, one per other recipient of a targeted message, and one per mentioned user other
+    // than the sender.
     assert_eq!(
         left(&both),
         200 + 100 / 4 * (2 + 2 + 3 + 3) + 300 / 4 * (1 + 1 + 2 + 2)

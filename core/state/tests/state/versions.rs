@@ -120,7 +120,7 @@ fn a_query_scans_a_bounded_number_of_blocks_and_reports_where_it_stopped() {
         (found.len(), through),
         (VERSIONS_MAX, VERSIONS_MAX as u64 * BLOCK_ENTRIES)
     );
-    // The bound also applies if no block matches.
+    // The reply covers at most `VERSIONS_MAX` blocks even if none of them matches.
     assert_eq!(versions(&shard, 1, to, 10_000_000 + blocks), (vec![], through));
     let (rest, end) = versions(&shard, through + 1, to, 0);
     assert_eq!((rest.len(), end), (5, to));
@@ -249,7 +249,8 @@ proptest! {
             for (seq, target) in &made {
                 let block = (target - 1) / BLOCK_ENTRIES;
                 let last = made.iter().rev().find(|(_, other)| (other - 1) / BLOCK_ENTRIES == block);
-                // A block's last change counts while its own entry is retained. Any other counts while its message is.
+                // A block's last change counts while its own entry is retained. An earlier change counts while the message that it
+                // changed is retained.
                 let kept = if last == Some(&(*seq, *target)) { *seq } else { *target };
                 if may_know(*target) && kept >= oldest {
                     expected.insert(block, *seq);

@@ -62,7 +62,7 @@ pub fn overwrite(shard: &mut MapView, key: Key, record: &impl Record) {
 
 /// Fakes a backlog that leaves room for only `room` records in the outbox to `target`.
 pub fn fill_outbox(shard: &mut MapView, target: ShardId, room: u64) {
-    // Not 0, so that a check of `last` alone fails.
+    // `acked` is not 0, so that code which compares only `last` with the limit fails the test.
     let acked = 5;
     let last = acked + OUTBOX_PENDING_MAX - room;
     overwrite(shard, keys::outbox(target), &OutboxRecord { last, acked });
@@ -131,7 +131,7 @@ pub fn unchanged(shard: &mut MapView, command: &Command, reply: &Reply) {
     assert_eq!(shard.run(command), (reply.clone(), vec![]));
 }
 
-/// Runs a command of a management shard; returns whose lists in group `g` it affects.
+/// Runs a command on a management shard. Returns whose channel lists it affects in group `g`.
 pub fn affected(shard: &mut MapView, command: &Command) -> Vec<Affected> {
     let (reply, effects) = shard.run(command);
     assert!(!matches!(reply, Reply::Refused { .. }), "{reply:?}");
