@@ -40,7 +40,7 @@ async fn a_login_prefetches_grants_and_channels_from_other_shards() {
     let cluster = TestCluster::start().await;
     let edge = cluster.edge();
     let map = edge.map().await;
-    // One group on each management shard, and a different leader for each shard.
+    // Create one group on each management shard, and give each shard a different leader.
     let placed = |name: &str| {
         map.shard_of(PlacementKey::Group(&app(), &group(name)))
             .unwrap()
@@ -94,7 +94,7 @@ async fn a_login_prefetches_grants_and_channels_from_other_shards() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_login_succeeds_while_its_groups_shard_has_no_quorum() {
-    // Later levels erase users, so that a number needs a leader too.
+    // Start at level 2. Later levels can erase users, so there even the lookup of a user's number needs a leader.
     let mut cluster = TestCluster::start_at(Level::SECOND).await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;

@@ -102,7 +102,7 @@ impl Writer {
     }
 }
 
-/// Peers on wire 10 report that they hold data. To ignore that would give the empty node its old vote.
+/// Peers on wire version 10 report that they hold data. If the emptied node ignored that, it would vote again without its log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
     let mut cluster = TestCluster::start_at(Level::FIRST).await;
@@ -223,7 +223,7 @@ async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_skewed_node_replicates_the_only_complete_log_and_steps_down() {
-    // The node must compare its clock, which it does every 2 s, before its first election.
+    // The node with the skewed clock must compare it with its peers' clocks, which it does every 2 s, before its first election.
     let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(5).await;

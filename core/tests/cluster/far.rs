@@ -18,7 +18,7 @@ use crate::support::{TestCluster, app, feed_refusal, follow, management_of, unti
 /// The one-way delay between two nodes.
 const DELAY: Duration = Duration::from_millis(100);
 
-/// Datagrams in flight per direction; further ones are dropped.
+/// The maximum number of datagrams in flight per direction; further ones are dropped.
 const IN_FLIGHT_MAX: usize = 4_096;
 
 /// Relays datagrams in one direction with a delay. Records the first source address in `sender`. Sends to the address in `receiver`,

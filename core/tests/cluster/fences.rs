@@ -482,7 +482,7 @@ async fn a_reopened_feed_gets_only_the_fences_that_its_edge_lacks(
             "{held}"
         );
     }
-    // A new feed, another epoch, and a position beyond the log.
+    // Follow without a position, from another epoch, and from a position beyond the end of the log.
     for (epoch, seq) in [(0, 0), (2, 9), (1, 10)] {
         let position = Position {
             epoch: Epoch(epoch),
@@ -502,7 +502,7 @@ async fn a_reopened_feed_gets_only_the_fences_that_its_edge_lacks(
     }
 }
 
-/// The machine's clock, until it is stopped at a time.
+/// A clock that follows the system clock until the test stops it at a fixed time.
 #[derive(Debug, Default)]
 struct StoppableClock(Mutex<Option<u64>>);
 
@@ -552,7 +552,7 @@ async fn a_mute_expires_by_the_message_timestamp_and_survives_a_rejoin() {
     );
     let kinds: Vec<FenceKind> = found.fences.iter().map(|fence| fence.kind).collect();
     assert_eq!(kinds, [FenceKind::Mute, FenceKind::Left]);
-    // An unmute sends no fence, so a grant from during the mute is not stale: its own claim refuses the message.
+    // An unmute sends no fence, so a grant issued during the mute is not stale. The message is refused because the grant records the mute.
     edge.fence(&mute("bob", bob, now_ms() + 3_600_000, Some(ann)))
         .await;
     let muted = edge.grant("town", "bob", bob).await.unwrap();

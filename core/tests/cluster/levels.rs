@@ -13,7 +13,7 @@ use crate::support::{TestCluster, TestPeer, app, group, quick_failover, until_as
 const EDGE: PeerId = PeerId::Edge(EdgeId(2));
 
 impl TestCluster {
-    /// Three nodes that found their cluster at a level. After a restart they run with the default settings.
+    /// Starts three nodes that bootstrap their cluster at `level`. After a restart they run with the default settings.
     pub async fn start_at(level: Level) -> Self {
         crate::deletion::start(Self::prepare(), |settings| {
             settings.initial_level = Some(level.number())
@@ -178,7 +178,7 @@ async fn an_upgrade_gives_up_on_a_dead_node_which_catches_up_if_it_returns() {
         .await;
     let older = cluster.peer_speaking(PeerId::Core(NodeId(3)), &[10]);
     cluster.kill(2).await;
-    // Like a paused node of the previous release, it has a connection and answers nothing.
+    // `older` acts like a paused node of the previous release: it holds a connection open and answers nothing.
     let (_writer, mut reader) = older.lane(0, throng_protocol::cluster::REQUEST_LANE).await;
     let (edges, cores) = (Vec::new(), vec![NodeId(3)]);
     let seen = admin

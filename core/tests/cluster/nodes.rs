@@ -51,7 +51,7 @@ impl TestCluster {
         }
     }
 
-    /// Waits until a node votes in a number of shards, which `votes` derives from the number of all shards.
+    /// Waits until a node is a voter in `votes(n)` shards, where `n` is the total number of shards.
     async fn until_votes(&self, index: usize, votes: fn(u32) -> u32) {
         let id = self.configs[index].id;
         until_async("the node has its votes", async || {
@@ -213,7 +213,7 @@ async fn one_of_two_concurrent_changes_is_refused_with_a_remedy() {
         }
         other => panic!("{other:?}"),
     };
-    // The obstacle is the other change, or an election that it has caused.
+    // The refusal points to the other change or to an election that it has caused, so accept the advice for either.
     let next = ["throng ctl node list", "throng ctl status"];
     assert!(
         next.iter().any(|next| hindrance.next.contains(next)),
@@ -292,7 +292,7 @@ async fn a_drained_node_leads_nothing_until_it_is_started_again() {
     assert_eq!(drained, Some(Ok(Reply::Nodes(NodesReply::Drained(Vec::new())))));
     assert!(cluster.node(index).claims_to_lead().is_empty());
     let leader = cluster.leader_of(writer.hall.shard).await;
-    // It refuses a leadership transfer, although its log is complete.
+    // The drained node refuses a leadership transfer, although its log is complete.
     let _ = cluster
         .node(leader)
         .transfer_leader(writer.hall.shard, cluster.configs[index].id)
@@ -344,7 +344,7 @@ async fn an_emptied_node_without_configured_peers_bootstraps_no_new_cluster() {
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     cluster.kill(0).await;
-    // The configuration of a node that bootstrapped the cluster alone.
+    // Configure no peers, as for a node that bootstrapped the cluster alone.
     cluster.configs[0].peers.clear();
     cluster.wipe(0).await;
     cluster.start_node(0).await;

@@ -10,7 +10,7 @@ use throng_protocol::model::KeptQualities;
 use crate::slow_motion::{self, slowed};
 use crate::support::{TestCluster, append, edit_append, metric, until_async};
 
-/// Messages of the maximum size: twice the 4 MiB that a shard commits at once, so that half of them wait.
+/// The number of maximum-size messages in the flood. They total twice the 4 MiB that a shard commits at once, so half of them wait.
 const FLOOD: u64 = 70;
 
 fn large(hall: &ChannelInfo, grant: &Grant, id: u64) -> Request {
@@ -77,7 +77,7 @@ async fn a_full_commit_queue_sheds_the_flooding_groups_low_priority_messages_fir
         .await;
         (flood, probes)
     };
-    // All of them must arrive before the first proposal times out, after 3 s, and makes room.
+    // The flood and the probes must all arrive within 3 s, when the first proposal times out and makes room in the queue.
     let (flood, probes) = slowed(10, sending).await;
     let refusal = |answer| match answer {
         Some(Err(Refusal::Code { code, text })) => (code, text.contains("low-priority")),

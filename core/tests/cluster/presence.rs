@@ -26,7 +26,7 @@ pub struct TestLane {
 }
 
 impl TestLane {
-    /// `None` if the node does not lead the shard.
+    /// Opens a presence lane to a node; `None` if the node does not lead the shard.
     pub async fn open(edge: &TestPeer, index: usize, shard: ShardId) -> Option<Self> {
         let (writer, reader) = edge.lane(index, PRESENCE_LANE).await;
         let mut lane = Self { writer, reader };

@@ -118,7 +118,7 @@ async fn two_recoveries_of_one_state_issue_different_numbers_and_accept_no_older
         cluster.settled(shard.id).await;
     }
     cluster.kill_each().await;
-    // The stores of two nodes are two copies of one state.
+    // Recover the stores of two nodes in turn. They hold the same state, like two copies of one backup.
     let (mut issued, mut grant) = (Vec::new(), None);
     for (index, name) in [(0, "eve"), (1, "bob")] {
         let config = cluster.configs[index].clone();

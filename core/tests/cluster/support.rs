@@ -37,11 +37,11 @@ pub const SESSION: ShardId = ShardId(201);
 /// The default timeout of waits, long enough for a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a peer that can try other nodes waits for one.
+/// How long a peer waits for one node's response before it tries another node.
 const ATTEMPT: Duration = Duration::from_secs(4);
 
-/// Election timeouts that a stall of a busy machine does not reach. A new cluster elects at once whatever they are, and so does a
-/// leadership transfer; only a failover takes longer, 5 to 6 s.
+/// Election timeouts that are long enough not to expire when a busy machine stalls. They delay neither a new cluster's first election
+/// nor a leadership transfer; only a failover takes longer, 5 to 6 s.
 fn steady_timings() -> Timings {
     Timings {
         election_min_ms: 2_000,
@@ -50,7 +50,7 @@ fn steady_timings() -> Timings {
     }
 }
 
-/// Selects the product's election timeouts, for a test that waits for failovers. It must tolerate further elections at any time.
+/// Selects the production election timeouts, for a test that waits for failovers. Such a test must tolerate elections at any time.
 pub fn quick_failover(config: &mut CoreConfig) {
     config.timings = Timings::default();
 }
@@ -347,7 +347,7 @@ pub fn reports(node: &CoreNode, part: &str) -> bool {
 pub struct TestPeer {
     pool: ClusterPool,
     nodes: Vec<(NodeId, SocketAddr)>,
-    /// The node that gets a request first. It changes when that node is silent, or each request would wait for a dead one.
+    /// The index of the node that is tried first. It changes when that node is silent, so that later requests do not wait for a dead node.
     first: Arc<AtomicUsize>,
 }
 
