@@ -13,7 +13,7 @@ use throng_protocol::message::{Audience, Message, Typist};
 
 use crate::partition::Seat;
 
-/// Least time between two reports of a channel's viewer count.
+/// The minimum interval between two reports of a channel's viewer count.
 const VIEWERS_INTERVAL_MS: u64 = 1_000;
 
 /// A state with typists is dropped at this age. The core would have replaced it by then, so the feed is lost or silent.
@@ -24,13 +24,13 @@ const TICK_MS: u64 = 50;
 
 #[derive(Debug, Default)]
 struct Viewer {
-    /// The last frame that it received.
+    /// The last frame that this viewer received.
     frame: Bytes,
     /// The state version at its last `take`; 0 before the first.
     version: u64,
     /// The earliest time of its next frame.
     next_ms: u64,
-    /// It has left the queue, and [`AudienceFanout::take`] is expected.
+    /// Whether the viewer has been woken: it has left the queue, and a call of [`AudienceFanout::take`] is expected.
     is_woken: bool,
 }
 
@@ -114,7 +114,7 @@ impl AudienceFanout {
         self.viewers.contains_key(&seat)
     }
 
-    /// The number of such seats.
+    /// The number of seats that receive `Audience` frames.
     pub fn subscribers(&self) -> usize {
         self.viewers.len()
     }
@@ -147,7 +147,7 @@ impl AudienceFanout {
         is_new.then(|| self.frame.clone())
     }
 
-    /// When to call [`Self::pop_due`]. [`Self::take`] may only add an earlier time after the next state.
+    /// When to call [`Self::pop_due`]. A call of [`Self::take`] cannot make this time earlier until the next state arrives.
     pub fn poll_timeout(&self) -> Option<u64> {
         self.first_due_ms().into_iter().chain(self.expires_ms).min()
     }
@@ -162,18 +162,18 @@ impl AudienceFanout {
 #[derive(Debug, Default)]
 pub struct ViewerReports {
     reported: u32,
-    /// The node may not know `reported`.
+    /// Whether the node that feeds the channel may have missed or forgotten `reported`.
     is_lost: bool,
     next_ms: u64,
 }
 
 impl ViewerReports {
-    /// The feed has restarted, or the last report could not be sent.
+    /// Records that the feed has restarted, or that the last report could not be sent.
     pub fn on_lost(&mut self) {
         self.is_lost = true;
     }
 
-    /// When `count` is to be reported; `None` if the node knows it well enough.
+    /// When `count` is to be reported; `None` if it does not differ notably from the count that the feeding node has.
     pub fn due_ms(&self, count: u32) -> Option<u64> {
         let is_due = is_notable_change(self.reported, count) || (self.is_lost && count > 0);
         is_due.then_some(self.next_ms)

@@ -542,7 +542,7 @@ impl ChannelFanout {
         behind.then_some((open.epoch, subscriber.cursor))
     }
 
-    /// Bytes that the ring holds for a session, up to an entry, without those that it will skip.
+    /// The size of the ring's frames that a session has yet to receive, up to entry `until`. Entries that it will skip do not count.
     pub fn unsent_bytes(&self, seat: Seat, until: Seq) -> usize {
         let (Some(open), Some(subscriber)) = (&self.open, self.partitions.get(seat)) else {
             return 0;
@@ -601,7 +601,7 @@ impl ChannelFanout {
         })
     }
 
-    /// Whether the feed has opened once.
+    /// Whether the feed has opened at least once.
     pub fn is_open(&self) -> bool {
         self.open.is_some()
     }

@@ -69,7 +69,7 @@ pub(crate) fn emptied(delivery: &Bytes, hole: Hole, version: Seq) -> Bytes {
     Message::Deliver(deliver).encode()
 }
 
-/// One delivery with the entries of consecutive deliveries.
+/// Merges consecutive `Deliver` frames into one frame with all their entries.
 pub(crate) fn merged<'a>(mut deliveries: impl Iterator<Item = &'a Bytes>) -> Option<Bytes> {
     let mut merged = decoded(deliveries.next()?)?;
     for delivery in deliveries {

@@ -59,9 +59,9 @@ struct Schedule {
 /// The latest notice. It outlives the mode, for subscribers that have not received it yet.
 #[derive(Debug, Default)]
 struct Notice {
-    /// The end of the notice before it.
+    /// The last entry of the previous notice.
     from: Seq,
-    /// Its entries follow this one; earlier ones are skipped.
+    /// The notice delivers the entries after this one, and skips earlier ones.
     start: Seq,
     overloaded: bool,
     skips: Skips,
@@ -72,7 +72,7 @@ struct Notice {
 pub(crate) struct Pacer {
     conditions: Conditions,
     rate: Rate,
-    /// The channel's count of entries, the ring's head and the time at the last update.
+    /// The channel's total count of entries, as last passed to [`Self::count`].
     counted: u64,
     head: Seq,
     updated_ms: u64,
@@ -125,7 +125,7 @@ impl Pacer {
 
     /// Switches modes and makes the releases that are due. Returns whether anything was released.
     pub fn update(&mut self, now_ms: u64, ring: &Ring, conditions: Conditions) -> bool {
-        // Every subscriber was allowed to read this far.
+        // `readable` is the last entry that subscribers could read before this update, unless they were waiting for a notice.
         let readable = match self.coalesced.active {
             true => self.coalesced.released,
             false => self.head,
@@ -145,7 +145,7 @@ impl Pacer {
             return was_active && readable < ring.head();
         }
         schedule.released = readable;
-        // Waiting must not push subscribers out of the ring.
+        // Release early if the ring is filling up, so that entries are not evicted while subscribers wait for them.
         let due = readable < ring.head() && (now_ms >= schedule.next_ms || ring.is_filling(readable));
         if due {
             schedule.batches.add(ring, readable);
@@ -215,7 +215,7 @@ impl Pacer {
     fn progress(&self, ring: &Ring, subscriber: &Subscriber) -> Progress {
         let (cursor, released) = (subscriber.cursor, self.notices.released);
         if subscriber.backlog != Backlog::None {
-            // The head moves on while a short backlog is served, so that is measured against the ring.
+            // The head moves on while a short backlog is served, so measure such a backlog only up to the start of the ring.
             let end = match subscriber.backlog {
                 Backlog::Long => ring.head(),
                 Backlog::None | Backlog::Short => ring.base(),
@@ -227,7 +227,7 @@ impl Pacer {
             };
         }
         let before_notice = cursor < self.notice.start;
-        // If the ring overflows between two notices, that is not the subscriber's slowness.
+        // A subscriber that has kept up with the notices does not count as slow if the ring overflows between two of them.
         let punctual = (self.notices.active || before_notice)
             && cursor >= self.notice.from
             && (cursor >= released || ring.base() < released);

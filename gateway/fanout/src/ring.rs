@@ -186,7 +186,7 @@ impl Ring {
 
     /// Replaces the frames of changes to messages `from..to`.
     pub(crate) fn replace_changes(&mut self, from: Seq, to: Seq, new: impl Fn(&Bytes) -> Bytes) {
-        // Every feed batch calls this, and retention has rarely advanced.
+        // This runs for every feed batch, so skip the scan in the usual case that retention has not advanced.
         if from < to {
             self.replace_where(|_, target| target >= from && target < to, new);
         }

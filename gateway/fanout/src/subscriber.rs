@@ -6,7 +6,7 @@ use throng_protocol::message::{RequestId, SubscribeOptions};
 
 use crate::fences::Rights;
 
-/// Kept small, because a popular channel has very many subscribers.
+/// The state of one subscription. It is kept small, because a popular channel has very many subscribers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Subscriber {
     /// The last entry passed to the session.

@@ -11,7 +11,7 @@ use crate::partition::Seat;
 /// Where a new subscription's deliveries begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Subscription {
-    /// Deliveries begin after it.
+    /// Deliveries begin after this position.
     pub position: Position,
     /// The last entry of the log, as far as the edge knows.
     pub head: Seq,
@@ -28,7 +28,7 @@ pub struct Ask {
     /// The client's request id, which the `Ended` frame names.
     pub request: RequestId,
     pub rights: Rights,
-    /// Deliveries begin after it. The default position means the head.
+    /// Deliveries begin after this position. The default position means the head.
     pub position: Position,
     /// `position` was looked up in the log. If its epoch is not the current one, it must be looked up again.
     pub located: bool,

@@ -46,7 +46,7 @@ impl ChannelFanout {
         self.pacer.rate(now_ms)
     }
 
-    /// The mode of subscribers that keep up: of those that allow skipping, if there are any.
+    /// The delivery mode of subscribers that keep up. If any subscribers allow skipping, it is the mode of those.
     pub fn mode(&self) -> Mode {
         let allow_skip = self
             .partitions

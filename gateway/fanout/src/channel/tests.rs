@@ -188,7 +188,7 @@ fn delivery(bytes: &Bytes) -> message::Deliver {
     }
 }
 
-/// (prev, seqs) of each frame.
+/// Decodes each frame to its `prev` and the `seq`s of its entries.
 fn decoded(frames: &[Bytes]) -> Vec<(u64, Vec<u64>)> {
     let summary = |deliver: message::Deliver| {
         assert_eq!((deliver.channel, deliver.epoch), (CHANNEL, EPOCH));
@@ -300,7 +300,7 @@ fn change(seq: u64, target: u64, kind: EntryKind, hole: Hole, body: &'static str
     }
 }
 
-/// (seq, body, hole) of each entry.
+/// Decodes the frames to the `seq`, body and hole of each entry.
 fn bodies(frames: &[Bytes]) -> Vec<(u64, String, u8)> {
     let entries = frames.iter().flat_map(|bytes| delivery(bytes).entries);
     let shown = |entry: message::Entry| {

@@ -13,8 +13,8 @@ use super::Source;
 use crate::ring::readers;
 use crate::subscription::Frames;
 
-/// Ranges cached per notice. Nearly all subscribers stand at the end of one of the last few notices; any others get
-/// a frame of their own.
+/// The maximum number of ranges cached per notice. Nearly all cursors are at the end of one of the last few notices; a subscriber
+/// whose range is not cached gets a frame of its own.
 const CACHED_MAX: usize = 16;
 
 /// A skipped range: the entries in (`prev`, `seq`].
@@ -80,7 +80,7 @@ struct Cached {
     frame: Bytes,
     /// The readers of targeted changes in the range, ascending. They get a frame of their own.
     readers: Vec<UserNumber>,
-    /// The `Deliver` that last followed the frame, and both in one buffer.
+    /// The `Deliver` frame that last followed `frame`, and a buffer with the two concatenated.
     joined: Option<(Bytes, Bytes)>,
 }
 

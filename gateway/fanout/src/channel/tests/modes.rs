@@ -8,10 +8,10 @@ use super::scene::{RECIPIENT, Scene, messages};
 use super::*;
 use crate::{COALESCE_INTERVAL_MS, NOTICE_INTERVAL_MS};
 
-/// Users who allow skipping, besides [`RECIPIENT`].
+/// This user and [`OTHER_SCREEN`] allow skipping, as does [`RECIPIENT`].
 const SCREEN: u64 = 1;
 const OTHER_SCREEN: u64 = 3;
-/// Users who do not.
+/// This user and [`OTHER_BOT`] do not allow skipping.
 const BOT: u64 = 4;
 const OTHER_BOT: u64 = 5;
 

@@ -93,7 +93,7 @@ fn a_fenced_subscriber_receives_no_later_signal() {
     };
     fanout.on_fence(Seq(0), kick, &mut Vec::new());
     assert!(fanout.hears(&behind));
-    // Its `Ended` frame has not been delivered yet.
+    // Session 2 is still subscribed, because its `Ended` frame has not been delivered yet.
     assert!(fanout.is_subscribed(seat(2)));
     assert_eq!(hearers(&fanout, &behind), [1, 3]);
     assert!(hearers(&fanout, &signal(&[2], 5)).is_empty());
