@@ -36,7 +36,7 @@ pub(crate) const LANE_QUEUE: Bounds = Bounds {
 /// flow control window.
 pub(crate) const LANE_UNIT_BYTES: usize = 2 * 1024;
 
-/// The longest wait in that queue: it leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
+/// The maximum wait in [`LANE_QUEUE`]. It leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
 pub(crate) const LANE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The deadline of a request for which the core waits for other shards. For a kick or mute, for example, it waits for all shards of
@@ -78,7 +78,8 @@ pub(crate) const MAP_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum interval between two refreshes of a map that may be stale.
 pub(crate) const MAP_INTERVAL_MIN: Duration = Duration::from_millis(250);
 
-/// How long a request waits for a map with a shard that its client names: [`MAP_INTERVAL_MIN`] and an intercontinental round trip.
+/// How long a request waits for a newer map if its client names a shard that the current map lacks: [`MAP_INTERVAL_MIN`] plus an
+/// intercontinental round trip.
 pub(crate) const MAP_REFRESH_WAIT: Duration = Duration::from_millis(600);
 
 /// How far a first attempt's time may be ahead of the core's clock before the edge converts it. The core accepts ten times as much.
@@ -125,7 +126,7 @@ pub(crate) const LEAVING_PER_SECOND: u32 = 20_000;
 /// The age at which a grant in use is renewed. Core nodes of older releases accept it for five minutes.
 pub(crate) const GRANT_RENEWAL: Duration = Duration::from_secs(240);
 
-/// How long after a failed renewal no request waits for another. By then a failed shard counts as down.
+/// How long after a failed grant renewal requests use the cached grant without another attempt. By then a failed shard counts as down.
 pub(crate) const GRANT_RETRY: Duration = Duration::from_secs(5);
 
 /// How long before its expiry a grant is no longer used. It covers clock skew, a request in flight and [`GRANT_TICK`].
@@ -138,13 +139,15 @@ pub(crate) const GRANT_TICK: Duration = Duration::from_secs(3);
 /// or after it, which is longer than a subscribe in flight or the detection of an outage.
 pub(crate) const GRANT_EXPIRY_SCAN: Duration = Duration::from_secs(30);
 
-/// Scans for idle grants per lifetime: one a minute by default. Each visits the whole cache under its lock.
+/// How many times per grant lifetime the cache is scanned for idle grants: once a minute by default. Each scan visits the whole cache
+/// under its lock.
 pub(crate) const GRANT_SCANS_PER_LIFETIME: u32 = 60;
 
-/// Concurrent renewals of idle grants: 200,000 in 15 minutes from another continent.
+/// The maximum number of concurrent renewals of idle grants: enough to renew 200,000 in 15 minutes from another continent.
 pub(crate) const GRANT_RENEWALS_MAX: usize = 64;
 
-/// The least time that each of them takes: 640 a second, so that edges do not swamp management when it returns.
+/// The minimum duration of one renewal of an idle grant. With [`GRANT_RENEWALS_MAX`] it allows 640 renewals a second, so that edges do
+/// not swamp management when it returns.
 pub(crate) const GRANT_RENEWAL_PACE: Duration = Duration::from_millis(100);
 
 /// How often the core's grant lifetime is read. It changes only with a reload.
@@ -153,13 +156,13 @@ pub(crate) const GRANT_LIFETIME_POLL: Duration = Duration::from_secs(60);
 /// How long an edge that cannot refresh an app's keys still admits new sessions with them.
 pub(crate) const APP_KEYS_TTL: Duration = Duration::from_secs(60);
 
-/// Shortest time between two reads of an app's keys because a token matches none of them. That token waits for the next read.
+/// The minimum interval between reads of an app's keys for tokens that match none of them. Such a token waits for the next read.
 pub(crate) const APP_KEYS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
-/// The same for an app that does not exist, which anyone can name.
+/// Replaces [`APP_KEYS_INTERVAL_MIN`] for an app that does not exist. It is longer because anyone can name such an app.
 pub(crate) const UNKNOWN_APP_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Longest life of a token, from `iat` to `exp`, in seconds: 24 hours.
+/// The maximum lifetime of a token, from `iat` to `exp`, in seconds: 24 hours.
 pub(crate) const TOKEN_LIFETIME_MAX_S: u64 = 24 * 3_600;
 
 /// The clock skew allowed for a token's `iat` and `nbf`, in seconds.
@@ -171,24 +174,24 @@ pub(crate) const APP_KEYS_POLL: Duration = Duration::from_millis(500);
 /// How long after its last client an app counts as in use, so that a client who returns within the hour finds the keys cached.
 pub(crate) const APP_IDLE_TTL: Duration = Duration::from_secs(3_600);
 
-/// Concurrent requests of one poll: enough for [`APPS_MAX`] apps in one round trip.
+/// The maximum number of concurrent requests in one poll of app keys or defaults: enough for [`APPS_MAX`] apps in one round trip.
 pub(crate) const APP_KEYS_READS_MAX: usize = 64;
 
-/// Concurrent lookups of users whose tokens still wait for their app's keys. Further logins fetch the keys first, so that forged
-/// tokens cost the core little.
+/// The maximum number of concurrent lookups of users whose tokens still wait for their app's keys. Further logins fetch the keys first,
+/// so that forged tokens cost the core little.
 pub(crate) const EARLY_LOOK_UPS_MAX: usize = 64;
 
 /// How long the edge avoids prefetch or revalidation requests after finding the core too old for them. Upgrades take minutes.
 pub(crate) const OLDER_CORE_TTL: Duration = Duration::from_secs(60);
 
-/// Apps whose keys are cached. Only apps with open sessions may exceed it.
+/// The maximum number of apps whose keys are cached. Only apps with open sessions can exceed it.
 pub(crate) const APPS_MAX: usize = 1_024;
 
-/// Cached user numbers (about 100 bytes each), and as many grants (400 bytes), per allowed connection. A full cache drops its older
-/// half, so two keep one entry for every connection.
+/// The number of user numbers (about 100 bytes each) and of grants (400 bytes each) cached per allowed connection. A full cache drops
+/// its older half, so a factor of two keeps one entry for every connection.
 pub(crate) const CACHED_PER_CONNECTION: usize = 2;
 
-/// The capacity of those caches on a small edge, where one bot may still be in thousands of groups.
+/// The minimum capacity of the user and grant caches. Even on a small edge, one bot can be in thousands of groups.
 pub(crate) const CACHED_MIN: usize = 100_000;
 
 /// How often the edge polls for erased users. Core nodes block an erased name for three such intervals.
@@ -213,28 +216,29 @@ pub(crate) const CHANNEL_NAMES_MAX: usize = 50_000;
 /// Bytes that a session writes for one channel before the next channel gets its turn.
 pub(crate) const TURN_BYTES: usize = 64 * 1024;
 
-/// How long one pass of a delivery round may wait and run before the edge is overloaded: two notices.
+/// How long one pass of a delivery round can wait and run before the edge counts as overloaded: two notice intervals.
 pub(crate) const ROUND_LATE: Duration = Duration::from_secs(1);
 
-/// Milliseconds without a late round after which an overload ends: long enough for the next pass to prove late.
+/// Milliseconds without a late delivery round after which an overload ends: long enough to see whether the next pass is late too.
 pub(crate) const OVERLOAD_HOLD_MS: u64 = 1_000;
 
-/// Channels that the metrics name, by entries per second times subscribers. Bounds the number of series.
+/// The maximum number of channels named in the metrics, which bounds the number of series. Channels are ranked by entries per second
+/// times subscribers.
 pub(crate) const BUSIEST_CHANNELS_MAX: usize = 10;
 
-/// Pages read at once from core nodes for subscribers that are behind, all sessions together: catch-up must not
-/// crowd sends out. A session reads one page at a time, so the backlog holds the clients of a full edge.
+/// The queue of page reads from core nodes for subscribers that are behind. All sessions share it, so that catch-up cannot crowd out
+/// sends. A session reads one page at a time, so the backlog has room for all clients of a full edge.
 pub(crate) const CATCH_UP_QUEUE: Bounds = Bounds {
     capacity: 64,
     reserve: 16,
     backlog: 100_000,
 };
 
-/// The longest wait in that queue. No client request depends on it, and the subscriber then queues again.
+/// The maximum wait in [`CATCH_UP_QUEUE`]. No client request depends on it, and after a timeout the subscriber queues again.
 pub(crate) const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Concurrent history cache fills. An entry is up to 1 MiB, and delays the replies to sends while it crosses the link.
-/// A fill that is shed becomes an ordinary read on a core node.
+/// The queue that limits concurrent history cache fills. An entry is up to 1 MiB, and delays the replies to sends while it crosses the
+/// link. A fill that is shed becomes an ordinary read on a core node.
 pub(crate) const PAGE_FILL_QUEUE: Bounds = Bounds {
     capacity: 16,
     reserve: 4,
@@ -245,13 +249,14 @@ pub(crate) const PAGE_FILL_QUEUE: Bounds = Bounds {
 /// notice the delay.
 pub(crate) const REVALIDATION_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Revalidation batches in flight per shard: enough to serve a burst of readers within a few intercontinental round trips.
+/// The maximum number of revalidation batches in flight per shard: enough for a burst of readers in a few intercontinental round trips.
 pub(crate) const REVALIDATIONS_IN_FLIGHT_MAX: usize = 32;
 
-/// Readers waiting for revalidation per shard: one per client of a full edge. Each takes 200 bytes, or 1 KiB if its query is unique.
+/// The maximum number of readers waiting for revalidation per shard: one per client of a full edge. Each takes 200 bytes, or 1 KiB if
+/// its query is unique.
 pub(crate) const PAGE_READERS_WAITING_MAX: usize = 100_000;
 
-/// The queue of those readers. Capacity and reserve are as many as the concurrent requests can carry.
+/// The queue of readers waiting for revalidation. Capacity plus reserve is the number of readers that the batches in flight can carry.
 pub(crate) const PAGE_READERS_QUEUE: Bounds = Bounds {
     capacity: (REVALIDATIONS_IN_FLIGHT_MAX - 1) * PAGE_READERS_MAX,
     reserve: PAGE_READERS_MAX,
@@ -261,7 +266,7 @@ pub(crate) const PAGE_READERS_QUEUE: Bounds = Bounds {
 /// The capacity of each of the history cache's per-block tables, such as the one that detects the second request of a block.
 pub(crate) const PAGE_BLOCKS_TRACKED_MAX: usize = 100_000;
 
-/// Channels whose last known head is cached.
+/// The maximum number of channels whose last known head is cached.
 pub(crate) const PAGE_ENDS_MAX: usize = 50_000;
 
 /// The part of a deadline reserved for a direct read if cache fills are too slow: an intercontinental round trip, plus processing.
@@ -288,14 +293,14 @@ pub(crate) const PAGE_DISK_OPENING: Duration = Duration::from_secs(20);
 /// How long reads bypass the disk after a timeout.
 pub(crate) const PAGE_DISK_PAUSE: Duration = Duration::from_secs(60);
 
-/// Positions of a session's resumes that are processed concurrently.
+/// The maximum number of positions from a session's resume requests that are processed concurrently.
 pub(crate) const RESUME_CONCURRENCY: usize = 32;
 
-/// Bytes of a session's sends that may be queued behind earlier sends to the same channel. The limit on in-flight requests alone
-/// would let one session hold 8 MB.
+/// The maximum total size of a session's sends that are queued behind earlier sends to the same channel. The limit on in-flight
+/// requests alone would let one session hold 8 MB.
 pub(crate) const SENDS_WAITING_BYTES_MAX: usize = 1024 * 1024;
 
-/// Frames that a session reads before it writes its responses and checks its timers: tens of microseconds of work.
+/// The maximum number of frames that a session reads before it writes its responses and checks its timers: tens of microseconds of work.
 pub(crate) const TURN_STEPS_MAX: usize = 16;
 
 /// The rate limit of all frames from a session: four times the acks of a thousand channels with 320 entries a second each. Above it
@@ -319,13 +324,13 @@ pub(crate) const SIGNALS_RATE: Rate = Rate {
     burst: 50,
 };
 
-/// Typing signals of a session: a bot that answers in many channels at once.
+/// The rate limit of a session's typing signals: enough for a bot that answers in many channels at once.
 pub(crate) const TYPING_RATE: Rate = SIGNALS_RATE;
 
-/// Least time between two typing reports for a channel: a third of the interval at which clients repeat the signal.
+/// The minimum interval between two typing reports for a channel: a third of the interval at which clients repeat the signal.
 pub(crate) const TYPING_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Sessions that are woken for an `Audience` while the channel's lock is held once.
+/// The maximum number of sessions that are woken for an `Audience` frame per acquisition of the channel's lock.
 pub(crate) const AUDIENCE_WAKES_MAX: usize = 128;
 
 /// The maximum number of recipients for which a signal without a channel still counts under [`SIGNALS_RATE`]: the users of a call,
@@ -339,11 +344,11 @@ pub(crate) const GROUP_SIGNALS_RATE: Rate = Rate {
     burst: 10,
 };
 
-/// Sign-outs per session shard that are cached beyond their users' sessions, at 40 bytes each. Released clients reconnect with a revoked
-/// token until a login is refused, so an entry matters for seconds.
+/// The maximum number of sign-outs per session shard that stay cached after their users' sessions end, at 40 bytes each. Released clients
+/// reconnect with a revoked token until a login is refused, so an entry matters for seconds.
 pub(crate) const SIGN_OUTS_CACHED_MAX: usize = 10_000;
 
-/// Users per frame of a presence report: at most 10 KB, so that it does not block the lane for long.
+/// The maximum number of users per frame of a presence report: at most 10 KB, so that a frame does not block the lane for long.
 pub(crate) const ONLINE_PER_FRAME_MAX: usize = 1_000;
 
 /// The idle timeout of a presence lane, after which its node is presumed dead. It tolerates two late heartbeats. On a distant link,
@@ -358,7 +363,7 @@ pub(crate) const PRESENCE_SILENCE: RttTimeout = RttTimeout {
 /// 300 users can take almost a third of it. On overflow the oldest signals are dropped, those of low priority first.
 pub(crate) const SIGNALS_PASSING_MAX: usize = 16 * 1_024;
 
-/// Signals queued for a slow client's volatile lane: about a second of cursor movements.
+/// The maximum number of signals queued for a slow client's volatile lane: about a second of mouse cursor movements.
 pub(crate) const VOLATILE_QUEUE_MAX: usize = 16;
 
 /// Priority of the volatile lane: signals are small, and soon stale.
@@ -378,25 +383,26 @@ pub(crate) const FLOOD_INTERVAL: Duration = Duration::from_secs(5);
 /// client on a lossy link sends a few a minute.
 pub(crate) const FLOOD_SIGNALS_MAX: u64 = 250;
 
-/// Concurrent lookups of user names per request. A message may name hundreds of users, and unknown names are never cached.
+/// The maximum number of concurrent user name lookups per request. A message can name hundreds of users, and unknown names are not cached.
 pub(crate) const USER_READS_MAX: usize = 16;
 
-/// Shards queried concurrently for a user's mentions: all those of a typical cluster, but not of a very large one.
+/// The maximum number of shards queried concurrently for a user's mentions: all those of a typical cluster, but not of a very large one.
 pub(crate) const MENTION_READS_MAX: usize = 32;
 
-/// Rows of an inbox that one `ReadInbox` covers: as many as its response has items.
+/// The maximum number of inbox rows that one `ReadInbox` covers. It equals the maximum number of items in the response.
 pub(crate) const INBOX_PAGE_ROWS: u32 = throng_protocol::limits::INBOX_ITEMS_MAX as u32;
 
-/// Bytes of entries that it requests from each message shard. They share one frame, and the excess is read again.
+/// The bytes of entries that a `ReadInbox` requests from each message shard. All shards' entries share one frame, and those that do not
+/// fit are read again later.
 pub(crate) const INBOX_SHARD_BYTES: u32 = 64 * 1024;
 
-/// Its cost in [`PLACES_RATE`]: 50 pages a second.
+/// The cost of one `ReadInbox` under [`PLACES_RATE`], which thus allows 50 pages a second.
 pub(crate) const INBOX_READ_PLACES: u32 = 4;
 
-/// Bytes of `InboxNews` that wait for a slow client, after which a hint replaces further ones.
+/// The maximum number of bytes of `InboxNews` queued for a slow client. Once it is reached, a hint replaces further frames.
 pub(crate) const INBOX_NEWS_BYTES_MAX: usize = 256 * 1024;
 
-/// Wait before a failed read of a page is tried again.
+/// The delay before a failed read of a page is retried.
 pub(crate) const PAGE_RETRY: Duration = Duration::from_millis(200);
 
 /// The timeout for opening a feed, after which another node is tried. Connecting takes two round trips and the feed a third, and a
@@ -416,7 +422,7 @@ pub(crate) const POLICY_RETRY: Duration = Duration::from_secs(1);
 /// The longest wait of a subscription for a channel's first policy read: half of [`REQUEST_BUDGET`].
 pub(crate) const POLICY_WAIT: Duration = Duration::from_millis(750);
 
-/// Concurrent policy reads. After a restart an edge needs the policies of thousands of channels at once.
+/// The maximum number of concurrent delivery policy reads. After a restart an edge needs the policies of thousands of channels at once.
 pub(crate) const POLICY_READS_MAX: usize = 256;
 
 /// The base of the exponential backoff before a feed or presence lane is reopened; doubled up to [`FOLLOW_BACKOFF_MAX`].
@@ -433,10 +439,11 @@ pub(crate) const HEAD_INTERVAL: Duration = Duration::from_secs(2);
 /// is skipped if the leader has answered any request for the shard within this time.
 pub(crate) const HEAD_INTERVAL_LED: Duration = Duration::from_secs(10);
 
-/// Concurrent head polls of all channels. After an election all of them poll, but the first reply already reveals the leader.
+/// The maximum number of concurrent head polls across all channels. After an election all of them poll, but the first reply already
+/// reveals the leader.
 pub(crate) const HEAD_READS_MAX: usize = 16;
 
-/// Feed requests that wait for a lane's writer.
+/// The maximum number of feed requests that wait for a lane's writer.
 pub(crate) const FEED_QUEUE_MAX: usize = 1_024;
 
 /// The grace period for a connection's last frames to arrive before it is closed.
@@ -448,7 +455,7 @@ pub(crate) const BULK_PRIORITY: i32 = -1;
 /// Priority of the control stream: acks and pongs before deliveries.
 pub(crate) const CONTROL_PRIORITY: i32 = 1;
 
-/// Bytes a page's entries may take in a frame, with room for the page's own fields.
+/// The maximum size of a page's entries in a frame. Leaves room for the page's own fields.
 pub(crate) const PAGE_FRAME_BYTES: usize = throng_protocol::limits::FRAME_BYTES_MAX - 4 * 1024;
 
 /// Bytes an entry takes in a frame besides its body, its sender's name and its expansion: table, offsets, lengths
@@ -462,7 +469,8 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// the presence lane.
 pub(crate) const READS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Read positions queued per shard, at about 200 bytes each: ten commands. Further ones are refused, and clients retry.
+/// The maximum number of read positions queued per shard, at about 200 bytes each: enough to fill ten commands. Further ones are
+/// refused, and clients retry.
 pub(crate) const READS_WAITING_MAX: usize = 10_000;
 
 /// The maximum size of a channel list response, including its version and group names. Leaves room for the envelope in the largest frame.
@@ -471,30 +479,31 @@ pub(crate) const LIST_BYTES_MAX: usize = 176 * 1024;
 /// The maximum number of rows in a list that include the content of their last message: three screens of a phone.
 pub(crate) const LIST_CONTENTS_MAX: usize = 50;
 
-/// Channels after which a response computes no further capped group. More rows with previews would not fit in it.
+/// Once a list response has this many channels of capped groups, no further capped group is added. More rows with previews would not fit.
 pub(crate) const LIST_CAPPED_ROWS_MAX: usize = 1_000;
 
 /// The poll interval of list updates, and the minimum interval between a client's `ListChanged` frames. To a person, a list that is
 /// a second old is current.
 pub(crate) const LIST_NEWS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The burst of the budget of list requests is this fraction of a second's worth. A window of one second thus admits 1.05 times the
-/// budget, and stays below 1.1 times if admitted tasks run 50 ms late.
+/// Divides the per-second budget of list requests to give its burst. A window of one second thus admits 1.05 times the budget, and stays
+/// below 1.1 times if admitted tasks run 50 ms late.
 pub(crate) const LIST_BURSTS_PER_SECOND: u32 = 20;
 
-/// How often the budget serves a backlog: well within its burst.
+/// How often waiting list requests are admitted as the budget refills: well within the 50 ms of refill that its burst holds.
 pub(crate) const LIST_BUDGET_TICK: Duration = Duration::from_millis(5);
 
 /// The longest wait of a list request for the budget. The session's list updates are held back meanwhile.
 pub(crate) const LIST_ADMISSION_WAIT: Duration = Duration::from_millis(500);
 
-/// How long an edge assumes that a user's list still needs a shard which is down: the user may leave its channels.
+/// How long an edge assumes that a user's list still needs a shard which is down. It expires because the user may leave those channels.
 pub(crate) const LIST_BLOCKER_TTL: Duration = Duration::from_secs(30);
 
-/// The shortest wait that a refused list request is given.
+/// The minimum retry delay in the refusal of a list request.
 pub(crate) const LIST_RETRY_AFTER_MIN: Duration = Duration::from_millis(100);
 
-/// The longest: SDKs retry after this time anyway, and would then come together.
+/// The maximum retry delay in the refusal of a list request. SDKs retry after this time at the latest, so longer delays would make
+/// them all retry together.
 pub(crate) const LIST_RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
 
 /// The least time between two batches of list updates to one session. With [`LIST_NEWS_INTERVAL`] it stays below the promised 2 s.
@@ -506,20 +515,21 @@ pub(crate) const LIST_BUSY_RATE: u64 = 50;
 /// The spacing between the list updates of different sessions. They need no request to the core, and 20,000 a second are cheap.
 pub(crate) const LIST_NEWS_STEP: Duration = Duration::from_micros(50);
 
-/// Bytes of list updates queued for one session: a second's for a user in 1,000 busy groups. Above it the client requests its list.
+/// The maximum number of bytes of list updates queued for one session: a second's worth for a user in 1,000 busy groups. Above it the
+/// client requests its list.
 pub(crate) const LIST_NEWS_WAITING_BYTES_MAX: usize = 256 * 1024;
 
 /// The poll interval of the default notification level of apps with live lists. A change must reach them within 2 s, even if one poll
 /// goes to a lagging replica.
 pub(crate) const APP_DEFAULT_POLL: Duration = Duration::from_millis(500);
 
-/// How long an app's default is used without another read.
+/// How long an app's default notification level is used without another read.
 pub(crate) const APP_DEFAULT_TTL: Duration = Duration::from_secs(1);
 
-/// The longest wait for that read, after which the last known default applies: half of [`REQUEST_BUDGET`].
+/// The maximum wait for a read of an app's default level, after which the last known one applies: half of [`REQUEST_BUDGET`].
 pub(crate) const APP_DEFAULT_WAIT: Duration = Duration::from_millis(750);
 
-/// How long after a failed read no request waits for another.
+/// How long after a failed read of an app's default level requests use the last known one without waiting for another read.
 pub(crate) const APP_DEFAULT_RETRY: Duration = Duration::from_secs(5);
 
 /// The longest timer for the expiry of a notification setting, whose time a client chooses. The next list sets it again.
@@ -532,8 +542,8 @@ pub(crate) const PROFILE_POLL: Duration = Duration::from_secs(1);
 /// not come all at once: an edge notifies 5,000 a second.
 pub(crate) const PROFILE_NOTICE_STEP: Duration = Duration::from_micros(200);
 
-/// A session's writes of profiles, notification settings and devices: each costs a commit and may notify every watcher. The burst covers
-/// titling or muting the channels of a new group.
+/// The rate limit of a session's writes of profiles, notification settings and devices: each costs a commit and may notify every watcher.
+/// The burst covers titling or muting the channels of a new group.
 pub(crate) const SETTING_WRITES_RATE: Rate = Rate {
     per_second: 2,
     burst: 100,
@@ -542,26 +552,26 @@ pub(crate) const SETTING_WRITES_RATE: Rate = Rate {
 /// The poll interval of rate limit policies. A change must apply within 2 s, which leaves time for a slow round trip.
 pub(crate) const POLICY_POLL: Duration = Duration::from_millis(500);
 
-/// The same while the meta shard's leader runs an older release, and so has no limits.
+/// Replaces [`POLICY_POLL`] while the meta shard's leader runs an older release, and so has no limits.
 pub(crate) const POLICY_POLL_OLDER_CORE: Duration = Duration::from_secs(5);
 
 /// Policy polls between two scans that drop full token buckets.
 pub(crate) const SWEEP_POLLS: u64 = 10;
 
-/// Token buckets of history limits: about 15 MB. Only buckets that are not full take memory.
+/// The maximum number of token buckets for history limits: about 15 MB. Only buckets that are not full take memory.
 pub(crate) const HISTORY_BUCKETS_MAX: usize = 100_000;
 
-/// Concurrent reads that a user's full bucket admits, however small its burst is.
+/// The minimum number of concurrent history reads that a user's full token bucket admits, however small its burst is.
 pub(crate) const USER_READS_PER_BURST_MIN: u32 = 8;
 
-/// The same for an app's bucket, which all its users on the edge share.
+/// Like [`USER_READS_PER_BURST_MIN`], for an app's bucket, which all its users on the edge share.
 pub(crate) const APP_READS_PER_BURST_MIN: u32 = 256;
 
-/// Cached refusals: about 10 MB. Each is used for at most a second.
+/// The maximum number of cached rate limit refusals: about 10 MB. Each is used for at most a second.
 pub(crate) const REFUSALS_CACHED_MAX: usize = 32 * 1_024;
 
-/// A session's retries that bypass the refusal cache. The burst covers the unanswered sends of a client that reconnects, and the
-/// rate bounds the gain of a flood that poses as retries.
+/// The rate limit of a session's retries that bypass the refusal cache. The burst covers the unanswered sends of a client that
+/// reconnects, and the rate bounds the gain of a flood that poses as retries.
 pub(crate) const RETRIES_RATE: Rate = Rate {
     per_second: 2,
     burst: 16,
@@ -570,10 +580,10 @@ pub(crate) const RETRIES_RATE: Rate = Rate {
 /// A send or change counts as a retry once its first attempt is this old: more than the latency from a distant client.
 pub(crate) const RETRY_AGE_MIN_MS: u64 = 500;
 
-/// Requests per session that are remembered as refused by a leader; an SDK has one send in flight per channel.
+/// The maximum number of requests per session that are remembered as refused by a leader. An SDK has one send in flight per channel.
 pub(crate) const UNSTORED_MAX: usize = 16;
 
-/// How long they are remembered. A delayed attempt from another connection may still be stored, so this must end.
+/// How long a request is remembered as refused. It must expire, because a delayed attempt from another connection may still be stored.
 pub(crate) const UNSTORED_TTL_MS: u64 = 5_000;
 
 /// The retry delay for a connection over its user's cap. It is unknown when another one will close, and each retry costs a handshake.

@@ -30,7 +30,7 @@ use crate::settings::GatewaySettings;
 use crate::token::{Token, Verified, unknown_key};
 use crate::upstream::{Deadline, Upstream};
 
-/// The start of a read and its result; `None` for an app that does not exist.
+/// When a read of an app's keys started, and the keys that it returned; `None` for an app that does not exist.
 type ReadKeys = (Instant, Option<Vec<AppKey>>);
 
 /// Verifies tokens with the keys of their apps.
@@ -53,7 +53,7 @@ impl Auth {
         }
     }
 
-    /// Polls the keys of the apps in use until dropped, which ends the sessions of removed keys.
+    /// Polls the keys of the apps in use until the future is dropped. When a key is removed, the sessions that it authenticated end.
     pub async fn keep_keys(&self) {
         loop {
             let began = Instant::now();

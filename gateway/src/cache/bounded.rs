@@ -71,7 +71,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
             return Some(entry.0.1.clone());
         }
         if halves.young.len() >= halves.half {
-            // A read never evicts: during an outage, the older half could not be fetched again.
+            // A read never evicts entries, because the older half could not be fetched again during an outage.
             return halves.old.get(key).map(|entry| entry.0.1.clone());
         }
         let entry = halves.old.take(key)?;

@@ -129,7 +129,7 @@ impl HistoryCache {
             None => {
                 let turn = self.catch_up.enter(1, CATCH_UP_WAIT_MAX, || flow_of(info)).await;
                 let turn = turn.map_err(|reason| self.metrics.shed("catch_up", reason))?;
-                // The deadline starts after the wait.
+                // A catch-up read gets a new deadline, so that its wait in the queue does not count.
                 (Some(turn), Deadline::start())
             }
         };
@@ -311,7 +311,7 @@ impl HistoryCache {
         shorter: Option<Arc<Kept>>,
         place: &PagePlace,
     ) -> Result<Arc<Kept>, Refused> {
-        // After a long wait, a direct read on a core node is faster.
+        // Limit the wait in the queue: beyond `PAGE_FILL_WAIT_MAX`, a direct read on a core node is faster.
         let turn = self.reads.enter(1, PAGE_FILL_WAIT_MAX, || flow_of(info)).await;
         let _turn = turn.map_err(|reason| self.metrics.shed("cache_fill", reason))?;
         if let Some(shorter) = shorter {

@@ -5,7 +5,7 @@ use tokio::time::Duration;
 /// The round-trip time assumed until one is measured: an intercontinental one.
 const FAR: Duration = Duration::from_millis(250);
 
-/// A timeout of some round trips, clamped to a range.
+/// A timeout that is a multiple of the round-trip time, clamped to a range.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RttTimeout {
     /// The lower bound, which covers processing and the pauses of busy machines.
@@ -46,7 +46,7 @@ mod tests {
             );
             assert!(ATTEMPT.of(known) > answered(1), "{round_trip:?}: one lost packet");
             assert!(PRESENCE_SILENCE.of(known) > answered(1) + PRESENCE_SILENCE.least / 3);
-            // A handshake, whose lost packet is retransmitted only after a second, and then the request.
+            // The timeout covers a handshake, whose lost packet is retransmitted only after a second, and then the request.
             assert!(FOLLOW_TIMEOUT.of(known) > answered(0) * 3 + Duration::from_secs(1));
             // Enough time is left to follow a redirect.
             assert!(REQUEST_BUDGET - ATTEMPT.of(known) > answered(0), "{round_trip:?}");

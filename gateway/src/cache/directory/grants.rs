@@ -24,7 +24,7 @@ pub(super) struct HeldGrant {
     pub version: u64,
     pub fenced: u64,
     pub requested_ms: u64,
-    /// From then on, a use first tries to renew it.
+    /// The time from which a use of the grant first tries to renew it.
     pub renew_ms: u64,
 }
 
@@ -72,7 +72,7 @@ impl Directory {
     ) -> Answered<Granted> {
         let key = key_of(who, group);
         if self.valid_grant(&key).is_some() && !self.is_down(&who.app, group) {
-            // In a task, so that a late reply is still cached.
+            // Renew in a separate task, so that a late reply is still cached.
             let (directory, who, group) = (Arc::clone(self), who.clone(), group.clone());
             let renewal =
                 tokio::spawn(async move { directory.fresh_grant(&who, &group, Deadline::start()).await });
@@ -88,7 +88,7 @@ impl Directory {
                 result => return result,
             }
         }
-        // Read again, since a fence may have evicted it meanwhile.
+        // Look the grant up again, since a fence may have evicted it meanwhile.
         match self.valid_grant(&key) {
             Some(held) => Ok(held.granted(who.number)),
             None => self.fresh_grant(who, group, by).await,
@@ -121,7 +121,7 @@ impl Directory {
         match &granted {
             Ok(Granted { grant, rights, .. }) if lookup.is_current() => {
                 let held = self.entry(grant.clone(), *rights, requested);
-                // In place, so that a background renewal does not count as a use.
+                // Update an existing entry in place, so that a background renewal does not count as a use.
                 if !self.grants.update(&key, |old| old.clone_from(&held)) {
                     self.grants.insert(key, held);
                 }
@@ -161,7 +161,7 @@ impl Directory {
     pub fn mark_grant_for_renewal(&self, app: &AppId, group: &GroupId, number: UserNumber) {
         let key = (app.clone(), group.clone(), number);
         self.asking.changed(&key);
-        // Lookups of users whose numbers are not known yet may be for this one.
+        // Also invalidate the group's lookups for users whose numbers are not known yet, since one of them may be this user.
         self.asking
             .changed(&(app.clone(), group.clone(), UserNumber::default()));
         self.grants.update(&key, |held| held.renew_ms = 0);
@@ -225,7 +225,7 @@ async fn fetch(upstream: Arc<Upstream>, who: Identity, group: GroupId) -> Answer
     }
 }
 
-/// Decodes a grant. Its seal is for the shards: the edge has it from management itself.
+/// Decodes a grant without verifying its seal, which the edge need not do because it got the grant directly from management.
 fn rights(grant: &Grant) -> Answered<Rights> {
     let claims = grant.read();
     claims.map(|claims| Rights::from(&claims)).map_err(|error| {

@@ -82,7 +82,7 @@ impl Directory {
             return Ok(None);
         }
         let groups: BTreeSet<&GroupId> = opens.iter().map(|(group, _)| group).collect();
-        // The user's own number is not known yet.
+        // The user's number is not known yet, so register the lookups under user number 0.
         let asking = |group: &GroupId| {
             self.asking
                 .ask((app.clone(), group.clone(), UserNumber::default()))

@@ -35,7 +35,7 @@ const BLOCK_BYTES: (usize, usize) = (2 * 1024 * 1024, 1024 * 1024 * 1024);
 /// The size of a block's header: a checksum, and the number of entries in its first index.
 const BLOCK_HEADER_BYTES: usize = 12;
 
-/// An upper bound of that number. A higher one means that the block is corrupt.
+/// The maximum entry count that a valid block header can have. A higher count means that the block is corrupt.
 const BLOCK_ENTRIES_MAX: u32 = 4096;
 
 /// The alignment of file sizes.

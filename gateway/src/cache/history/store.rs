@@ -28,7 +28,7 @@ const SHARDS_MAX: usize = 16;
 /// The minimum size of a lock shard, in bytes.
 const SHARD_BYTES: usize = 4 * 1024 * 1024;
 
-/// Bytes that may be queued for the disk. Further entries stay in memory only.
+/// The maximum number of bytes queued for the disk. Further entries stay in memory only.
 const WRITE_BUFFER: usize = 8 * 1024 * 1024;
 
 /// Wraps a unit to implement foyer's traits.
@@ -143,7 +143,7 @@ impl PageStore {
             }
         };
         if let Err(why) = folder.reserve().await {
-            // Without its space the cache would fail later. Free the files, since the disk is nearly full.
+            // The cache would fail later without its reserved space. Close it and delete its files, since the disk is nearly full.
             let _ = cache.close().await;
             drop(cache);
             folder.clear().await?;
@@ -205,7 +205,7 @@ impl PageStore {
             Tiers::Disk(disk) => disk,
         };
         let bound = timeout(PAGE_DISK_OPENING, disk.bind(identity)).await;
-        // Entries that stay are not served: their keys contain epochs, which no recovery reuses.
+        // A failure is only logged. The remaining entries are never served: their keys contain epochs, which no recovery reuses.
         if let Err(why) = bound.unwrap_or_else(|_| Err("the disk does not respond".to_owned())) {
             tracing::warn!("cannot clear the history cache in {}: {why}", disk.folder);
         }

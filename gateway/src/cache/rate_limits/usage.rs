@@ -16,7 +16,7 @@ use crate::upstream::Deadline;
 /// The counts since the last report. When it is full, new scopes are left out; a heavy hitter is almost always among the first.
 pub(super) type Unreported = BTreeMap<(AppId, Subject, Kind), EdgeUsage>;
 
-/// The names in a request.
+/// The user, group and channel of a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Origin<'a> {
     pub who: &'a Identity,

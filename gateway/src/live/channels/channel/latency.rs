@@ -6,7 +6,8 @@ use tokio::time::Duration;
 
 use super::Channel;
 
-/// Timestamps buffered until a worker writes: a few tenths of a second of a busy channel. The rest of a burst is not measured.
+/// The maximum number of timestamps buffered until a worker writes: a few tenths of a second of a busy channel. The rest of a burst is
+/// not measured.
 const UNWRITTEN_MAX: usize = 256;
 
 /// The capacity that the buffer shrinks to when it is drained, so that a quiet channel does not keep the memory of a burst.
