@@ -102,7 +102,7 @@ impl Refused {
         }
     }
 
-    /// Whether it was computed from a grant, which may be out of date.
+    /// Whether the refusal was decided from a grant, which may be out of date.
     pub fn is_of_grant(&self) -> bool {
         self.no_access
             || matches!(
@@ -111,7 +111,8 @@ impl Refused {
             )
     }
 
-    /// Whether it is of a rate limit from which a permission exempts: slow mode, or the limit on changes for a moderator's removal.
+    /// Whether the refusal comes from a rate limit that a permission can lift: slow mode, or the limit on changes (for a moderator who
+    /// removes a message).
     pub fn may_be_exempt(&self) -> bool {
         let limited = self.limited.as_ref();
         limited.is_some_and(|limited| matches!(limited.kind, Kind::SlowMode | Kind::Change))
@@ -132,7 +133,8 @@ impl Refused {
         }
     }
 
-    /// Makes [`Self::older`] final for a feature of cluster version 3, named by a plural noun. Other refusals pass unchanged.
+    /// Turns an [`Self::older`] refusal into a final error which says that `feature` (a plural noun) needs cluster version 3. Other
+    /// refusals pass unchanged.
     pub fn needing_third_level(self, feature: &str) -> Self {
         if !self.older {
             return self;

@@ -51,7 +51,7 @@ pub fn explain(
     verified.map_err(|refused| (refused.code, refused.text))
 }
 
-/// The refusal of a token whose `kid` is none of its app's.
+/// The refusal of a token whose `kid` matches no key of its app.
 pub(crate) fn unknown_key(token: &Token<'_>) -> Refused {
     let (app, kid) = (&token.app, brief(&token.kid));
     invalid(format!(

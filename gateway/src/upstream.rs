@@ -344,7 +344,7 @@ impl Upstream {
                     if named.is_none() || tries > nodes.len() {
                         self.refresh_map_and_pause(by).await;
                     }
-                    // During a move, the map's voters may not know a leader that is none of them.
+                    // While a shard is moving, its leader may not be among the map's voters, and they may not know it. Use the cached one.
                     named = named.or_else(|| self.leader(shard?).filter(|leader| !nodes.contains(leader)));
                 }
                 Refusal::Code {
@@ -385,9 +385,9 @@ impl Upstream {
                 "the cluster map lists no nodes for the shard",
             ));
         }
-        // When the whole core returns, requests find the leaders sooner than the polls do.
+        // Do not fail fast just after the whole core has come back: requests then find the leaders sooner than the polls do.
         if shard.is_some_and(|shard| self.is_down(shard)) && self.is_steady() {
-            // Paces callers that retry at once.
+            // This wait slows down callers that retry at once.
             by.wait(ELECTION_WAIT).await;
             return Err(Refused::unavailable("the shard has no leader now"));
         }

@@ -48,7 +48,7 @@ struct Followed {
     followers: BTreeMap<SessionId, Follower>,
     /// The newest version of the group that a follower has read.
     version: u64,
-    /// The group's update interval at that version; zero for every poll.
+    /// The interval between the group's list updates, as of that version. Zero means that updates are sent after every poll.
     interval: Duration,
     /// Its management shard.
     home: Option<ShardId>,
@@ -63,7 +63,7 @@ pub(crate) struct Lists {
     /// Keyed by each group's mark, a 64-bit hash of its app and name.
     groups: Mutex<HashMap<u64, Followed>>,
     turns: Arc<watch::AllTurns>,
-    /// Counts the polls of shards that found a change.
+    /// The number of shard polls so far that found a change.
     polls: AtomicU64,
 }
 
@@ -88,16 +88,16 @@ impl Lists {
         Arc::new(Watch::new(Arc::clone(&self.turns)))
     }
 
-    /// A counter to read before a user's groups are, for [`Self::follow`].
+    /// The number of shard polls so far that found a change. Read it before reading a user's groups, and pass it to [`Self::follow`].
     pub fn polls(&self) -> u64 {
         self.polls.load(Ordering::SeqCst)
     }
 
-    /// Makes a session follow exactly these groups. `reads` are those of their channels, and `polls` is [`Self::polls`] from before the
-    /// groups were read. While a management shard is missing, the session also keeps its other groups, until fences end them.
+    /// Makes a session follow exactly `groups`. `reads` has the user's read state in their channels, and `polls` is [`Self::polls`] from
+    /// before the groups were read. While a management shard is missing, the session also keeps its other groups, until fences end them.
     ///
-    /// Call it while holding the watch, and before the shards count: they refuse a user who has lost access by then, and their polls
-    /// report later losses.
+    /// Call it under [`Watch::hold`], and before requesting unread counts from the message shards: they refuse a user who has lost
+    /// access by then, and their polls report later losses.
     pub fn follow<'a>(
         &'a self,
         app: &AppId,
@@ -112,7 +112,7 @@ impl Lists {
         for found in groups {
             let Some(open) = &found.open else { continue };
             if let Some(mut follower) = Follower::new(found.since_ms, open, &mut reads, watch) {
-                // A missing shard cannot confirm the access.
+                // A shard that is down cannot confirm the user's access, so do not trust the access there.
                 for shard in &outage.shards {
                     follower.distrust(Some(*shard));
                 }
@@ -155,11 +155,13 @@ impl Lists {
         }
         drop(all);
         if let Some(cause) = lost {
-            // The poll that reports the lost group or channel no longer reaches this session, whose client may hold other lists.
+            // Notify now: the poll that reports the lost group or channel will no longer reach this session, and its client may hold
+            // other lists that still show it.
             watch.note(cause);
         }
         if has_new && self.polls() != polls {
-            // A channel that was created or opened to the user in between is neither in `groups` nor in any later poll.
+            // A poll has found changes since `groups` was read. A channel that was created or opened to the user in that time is neither
+            // in `groups` nor in any later poll, so the client must request its list again.
             watch.note(Cause::Resync);
         }
         Unconfirmed {
@@ -187,7 +189,7 @@ impl Lists {
         );
     }
 
-    /// Acts once on each session with a matching follower in a group, or in any group.
+    /// Calls `action` once for each session with a follower that matches `filter`, in the group with the given mark or, for `None`, in any.
     fn notify(&self, group: Option<u64>, filter: impl Fn(&Follower) -> bool, action: impl Fn(&Watch)) {
         let watches: BTreeMap<SessionId, Arc<Watch>> = {
             let all = self.groups.lock();
@@ -205,8 +207,8 @@ impl Lists {
     }
 }
 
-/// The groups in which a session has gained access that the message shards have yet to confirm. A poll may have passed the fence that
-/// ended it. Dropping this without [`Self::confirm`] withdraws the access, and the updates queued under it.
+/// The groups in which a session has gained access that the message shards have yet to confirm: an earlier poll may already have
+/// reported a fence that ended the access. Dropping this without [`Self::confirm`] withdraws the access and the updates queued under it.
 #[must_use]
 pub(crate) struct Unconfirmed<'a> {
     lists: &'a Lists,
@@ -215,7 +217,7 @@ pub(crate) struct Unconfirmed<'a> {
 }
 
 impl Unconfirmed<'_> {
-    /// The shards have accepted the user's grants, and counted these channels.
+    /// Confirms the access, after the shards have accepted the user's grants. Private channels that they did not count are withdrawn.
     pub fn confirm(mut self, counts: &BTreeMap<ChannelNumber, Counted>) {
         let is_closed = |channel| matches!(counts.get(&channel), None | Some(Counted::Closed));
         self.withdraw(|follower| follower.lose_private(|access| is_closed(access.channel)));

@@ -124,7 +124,7 @@ impl Presence {
         Some(shard.map_or(META_SHARD, |shard| shard.id))
     }
 
-    /// The users of a user's shard, unless it has never had any.
+    /// The online users of the session shard that `who` belongs to; `None` if this edge has never had a user of that shard.
     fn of_user(&self, who: &Identity) -> Option<Arc<Online>> {
         let shard = self.shard_of(&who.app, &who.user)?;
         self.shards.lock().get(&shard).cloned()

@@ -61,7 +61,7 @@ impl Follower {
                     }
                     tasks.cancel();
                     tasks = self.replace(&state, identity, &claims).await;
-                    // The claims may be those of connections to old nodes that are gone.
+                    // Survey again, because `claims` may have come from connections to old nodes that are gone.
                     continue;
                 } else {
                     bind_history_cache(&state, identity).await;
@@ -106,7 +106,7 @@ impl Follower {
             .filter(|(_, claim)| *claim == Claim::Member(identity));
         let members: Vec<NodeId> = members.map(|(node, _)| *node).collect();
         new.upstream.seed_map(&members).await;
-        // A reload may have changed them meanwhile.
+        // A reload may have changed the configured core addresses during the wait above.
         new.upstream.configure(old.upstream.seeds());
         self.current.set(Arc::clone(&new));
         self.spawn_tasks(&new)

@@ -84,7 +84,7 @@ pub(super) async fn run_web_socket(place: Acceptor, port: Arc<WebSocketPort>) {
     loop {
         match listener.accept().await {
             Ok(handshake) => {
-                // Not among `clients` yet: a health check must not delay a drain.
+                // This task is not tracked in `clients`: the connection may be a health check, which must not delay a drain.
                 tokio::spawn(screen(place.clone(), handshake));
             }
             Err(error) => {
@@ -145,7 +145,7 @@ mod tests {
         size_of::<F>()
     }
 
-    /// Every connection has one, idle or not.
+    /// Every connection has such a task, even while it is idle, so its size matters.
     #[test]
     fn the_task_of_a_client_stays_small() {
         let bytes = size_of_task(serve);

@@ -81,7 +81,8 @@ pub(super) fn missing(state: &State) -> Option<String> {
         .or_else(expired)
 }
 
-/// No client accepts an expired certificate. One that the edge renews itself expires only by a wrong clock.
+/// The reason for not being ready if the certificate for clients has expired, since no client accepts it then. A certificate that
+/// the edge renews itself is ignored: it can only appear expired if the clock is wrong.
 fn expired(certificates: &[Lifetime], now_s: u64) -> Option<String> {
     let is_expired = |one: &Lifetime| one.purpose == CLIENTS && !one.renews_itself && one.ends_s < now_s;
     let text = "the certificate for clients has expired: replace its files, and send this edge a SIGHUP";

@@ -114,7 +114,7 @@ impl Requests {
         if is_live {
             lists.recovery.wait_for(&outage.shards, session, watch);
         }
-        // Without the user's hidden messages no follower can be built, so the session keeps those that it has.
+        // Following a group needs the user's hidden messages. If they could not be read, the session keeps following the same groups.
         let follows = is_live && !outage.lacks_reads;
         let following = follows.then(|| lists.follow(app, groups, reads, outage, polls, (session, watch)));
         let digests = self.digests(groups, reads, &state.levels);
@@ -182,7 +182,7 @@ impl Requests {
             };
         }
         if partial {
-            // Every page would repeat the placeholders, so there is only one, and the groups that do not fit stay stale.
+            // A partial list has only one page, because every page would repeat the placeholders. The groups that do not fit stay stale.
             all.retain(|group| !outage.lacks_reads && !page.defers(group));
         }
         let coverage = match partial {
@@ -225,7 +225,8 @@ impl Requests {
         ListOwner::new(&self.member.who.app, self.member.who.number)
     }
 
-    /// Decodes a version that this cluster has issued to this user. One of an older release may be another user's, so it does not count.
+    /// Decodes the request's list version, or returns an empty one unless this cluster issued it to this user. A version from an older
+    /// release names no owner and may be another user's, so it is ignored too.
     fn own_version(&self, read: &ReadList) -> (ListVersion, CappedPart) {
         let (position, rest) = InboxPosition::split(&read.version);
         let version = ListVersion::decode_in(rest, self.context.upstream.incarnation())
@@ -358,7 +359,7 @@ impl Requests {
         groups.iter().zip(levels).map(digest).collect()
     }
 
-    /// The groups that a list takes from management, by name; with `more` if a limit omits any.
+    /// Reads the groups for a list from management, sorted by name. `more` is set in the result if a limit omits any.
     async fn all_memberships(
         &self,
         read: &ReadList,
@@ -400,7 +401,7 @@ impl Requests {
         Ok(Memberships { groups, more: true })
     }
 
-    /// The first of the selected groups with their channels, as many as a list has.
+    /// Reads the selected groups with their channels, until there are no more or a list's limit on groups or rows is reached.
     async fn first_memberships(
         &self,
         select: &Selection,

@@ -35,7 +35,7 @@ impl Requests {
         self.reads_with(groups, false, by).await
     }
 
-    /// The same, optionally with the user's notification settings in these groups, and with `has_inbox`.
+    /// Like [`Self::reads`]. `with_settings` also requests the user's notification settings in these groups, and `UserReads::has_inbox`.
     pub(super) async fn reads_with(
         &self,
         groups: &[Membership],

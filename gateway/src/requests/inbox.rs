@@ -35,7 +35,7 @@ impl Requests {
     async fn read_inbox(&self, read: ReadInbox) -> Result<Answer, Refused> {
         let (by, user) = (Deadline::start(), self.member.who.number);
         let given = Cursor::decode(&read.cursor)?;
-        // Before the read, so that each change is in the page or in the news.
+        // Switch live updates on or off before the read, so that a live client gets each change either in the page or as an update.
         self.member.inbox.set_live(read.live);
         let range = InboxRange {
             after: given.as_ref().map_or(0, |cursor| cursor.version),
@@ -53,7 +53,8 @@ impl Requests {
             self.member.inbox.set_start(start.clone());
             let cursor = given.clone().unwrap_or(start);
             cursor.check(&page, user)?;
-            // Waits for a pending removal: its news would bring the entries before the fence, after a gap.
+            // If a removal has not reached the inbox yet, wait and read again. Otherwise the live update for that removal would later
+            // deliver the entries before the fence, after a gap.
             if let Some(missed) = self.missed_entries(&page.rows, &cursor.watermarks, by).await?
                 && !page.rows.iter().any(|row| is_revoked(row, &missed))
             {
@@ -129,7 +130,8 @@ impl Requests {
         items
     }
 
-    /// Whether the limits on history admit these bytes. If not, the client's `Sync` waits for them.
+    /// Charges `bytes` to the rate limits on history, and returns whether they were admitted. If not, the client fetches the entries with
+    /// a `Sync`, which is subject to the same limits.
     fn charge_history(&self, channel: &InboxChannel, bytes: usize) -> bool {
         let limits = self.member.limits();
         if bytes == 0 || !limits.limits_history() {
@@ -245,7 +247,7 @@ fn is_revoked(row: &InboxRow, missed: &Missed) -> bool {
     row.state == InboxState::Active && row.floor < row.head && !missed.contains_key(&row.version)
 }
 
-/// Not logged in full, because it may contain messages.
+/// The error for a reply of the wrong type. Unlike [`Refused::unexpected`], it does not log the reply, which may contain messages.
 fn wrong_reply() -> Refused {
     Refused::new(Code::Internal, "unexpected reply to an inbox request")
 }

@@ -25,7 +25,7 @@ impl Requests {
             KeepChange::Hide(up_to) if up_to.seq > Seq(0) => {
                 self.check_position(&info, *up_to, &mut granted, by).await?;
             }
-            // Seq 0 is the end of an empty log, and unhides any other.
+            // Seq 0 hides the channel if its log is empty and in the given epoch. Otherwise it unhides the channel.
             KeepChange::Hide(up_to) => {
                 let end = self.page(&info, PageQuery::newest(), &mut granted, by).await?;
                 if (end.epoch, end.head) != (up_to.epoch, up_to.seq) {
@@ -78,7 +78,7 @@ impl Requests {
         }
         let coverage = version.coverage();
         if coverage == Coverage::SomeGroups {
-            // Its indexes would also cover messages that the stale groups do not show.
+            // Refuse, because the version's log indexes would also mark messages as read that the list's stale groups do not show.
             return Err(Refused::unavailable(
                 "the list is partial: request it again first",
             ));

@@ -66,7 +66,7 @@ impl Requests {
         let stored = self.context.reads.report(shard.id, read, by).await;
         let watch = &self.member.watch;
         if stored.is_err() && watch.is_personal() {
-            // The client has applied the position that was not stored.
+            // The client has already applied the position, but storing it failed, so make the client request the row again.
             watch.note_row(Cause::User, &mark.group, &mark.channel);
         }
         let read = stored?;

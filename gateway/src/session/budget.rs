@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_well_behaved_client_is_never_throttled() {
         let mut budget = Budget::default();
-        // Resumes all its subscriptions twice, then runs for an hour.
+        // The client resumes all its subscriptions twice, and then runs for an hour.
         for _ in 0..2 * SUBSCRIPTIONS_MAX / RESUME_POSITIONS_MAX {
             assert_eq!(budget.request(0, &resume(RESUME_POSITIONS_MAX)), 0);
         }

@@ -587,7 +587,7 @@ async fn next_notification(watch: Option<Arc<Watch>>) -> Notification {
     }
 }
 
-/// Waits for a change of the user's inbox; never returns unless the client has requested them.
+/// Waits for a change of the user's inbox; never returns unless the client has requested live inbox updates.
 fn inbox_news(requests: Option<&Requests>) -> impl Future<Output = InboxNews> {
     std::future::poll_fn(move |task| {
         requests.map_or(Poll::Pending, |requests| requests.member.inbox.poll_next(task))

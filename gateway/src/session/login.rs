@@ -49,7 +49,7 @@ pub(super) async fn arrive(
     let verified = caches.auth.verify(parsed, now_ms, by);
     // Holding the limits keeps them cached until the app is known to be in use.
     let ((verified, issued_ms, key), (early, _limits)) = tokio::try_join!(verified, early)?;
-    // A reload may have come before the key was watched.
+    // Check that the app is still served: a reload of the settings may have removed it before the key was watched.
     check_served(&context.settings.borrow(), &verified.app)?;
     caches.revoked_tokens.check(token, by).await?;
     let Verified {

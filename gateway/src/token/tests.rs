@@ -114,7 +114,7 @@ fn a_wrong_signature_another_algorithm_or_none_is_refused() {
     let mut respelled = token(&GOOD).into_bytes();
     *respelled.last_mut().unwrap() += 1;
     assert_refused(str::from_utf8(&respelled).unwrap(), Code::TokenInvalid);
-    // {"alg":"none","kid":"1"}, the claims of a good token, no signature.
+    // An unsigned token: the header {"alg":"none","kid":"1"}, followed by the claims of a valid token.
     let good = token(&GOOD);
     let claims = good.split('.').nth(1).unwrap();
     let none = format!("eyJhbGciOiJub25lIiwia2lkIjoiMSJ9.{claims}.");

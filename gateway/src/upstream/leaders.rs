@@ -86,7 +86,7 @@ impl Upstream {
     pub(super) fn leads_these(&self, node: NodeId, shards: &[ShardId]) {
         let late = self.probes.late();
         self.leaders.take(node, shards, &late);
-        // List polls and group signals go by the map, so no request of theirs would discover an added shard.
+        // Refresh the map if a shard may be new. List polls and group signals only address shards in the map, so they would never find it.
         if let Some(map) = self.current_map() {
             self.refresh_for(&map, shards);
         }

@@ -45,18 +45,18 @@ impl Upstream {
         self.outages.down.borrow().contains(&shard)
     }
 
-    /// The same for the shard of a key.
+    /// Like [`Self::is_down`], for the shard that owns `key`.
     pub fn is_key_down(&self, key: PlacementKey<'_>) -> bool {
         let shard = self.current_map().and_then(|map| Some(map.shard_of(key)?.id));
         shard.is_some_and(|shard| self.is_down(shard))
     }
 
-    /// Whether a shard is down although the edge reaches the core: for an edge that is cut off, all shards are down.
+    /// Whether a shard is down while the edge reaches the core. [`Self::is_down`] alone also holds for all shards when the edge is cut off.
     pub fn has_outage(&self, shard: ShardId) -> bool {
         self.is_down(shard) && self.is_steady()
     }
 
-    /// Follows the set of shards that are down.
+    /// A receiver that tracks the set of shards that are down.
     pub fn down_shards(&self) -> watch::Receiver<BTreeSet<ShardId>> {
         self.outages.down.subscribe()
     }

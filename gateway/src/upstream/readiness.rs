@@ -28,7 +28,7 @@ use crate::limits::{
     LEADER_POLL_TIMEOUT, LEADER_REPORT_TTL,
 };
 
-/// Nodes and shards named in one line; the rest are counted.
+/// The maximum number of nodes or shards that a message lists by name; it gives only a count of the rest.
 const NAMED_MAX: usize = 20;
 
 /// Planes for which a starting edge waits, since their leaders may be about to report.
@@ -423,7 +423,7 @@ impl Upstream {
             Ok(reply) => {
                 if let Reply::Leads(shards) = &reply {
                     self.leads_these(node, shards);
-                    // The probes of an unresponsive node see its recovery first.
+                    // Record the report here, because a probe sees the recovery of an unresponsive node before the regular poll does.
                     let led = shards.iter().map(|shard| (*shard, Instant::now()));
                     self.reach.reports.lock().led.extend(led);
                 }
@@ -574,7 +574,7 @@ mod tests {
 
     #[test]
     fn a_starting_edge_waits_for_management_and_messages() {
-        // The meta shard, one management shard and two message shards.
+        // The map has the meta shard, one management shard and two message shards.
         let (map, now) = (map(), Instant::now());
         let lack = |places: &[usize]| {
             let mut reports = NodeReports::default();

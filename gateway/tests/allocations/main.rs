@@ -43,12 +43,12 @@ use tokio::sync::mpsc;
 use crate::client::Client;
 use crate::stand_in::Edge;
 
-/// Audiences, the difference of which is counted. CPU contention adds allocations to each delivery, so a larger first audience would
-/// subtract that noise too.
+/// The two audience sizes whose allocation counts are subtracted from each other. The first is minimal: CPU contention adds allocations
+/// to each delivery, and a larger first audience would subtract that noise too.
 const AUDIENCES: [usize; 2] = [1, 40];
-/// Messages before the measurement, during which lanes open and buffers grow.
+/// The number of messages sent before the measurement, during which lanes open and buffers grow.
 const WARM_UP: u64 = 50;
-/// Measured messages.
+/// The number of messages sent during the measurement.
 const MESSAGES: u64 = 200;
 const CHANNEL: u64 = 7;
 const BODY: [u8; 256] = [b'x'; 256];
@@ -78,7 +78,7 @@ fn sent_by(links: &Links) -> Vec<u64> {
 /// Waits until each client has sent a packet since `since`. Clients ack immediately after `CLIENT_ACK_DATAGRAMS` datagrams, so the
 /// next message finds nothing in flight, as in a quiet channel, regardless of scheduling.
 async fn acknowledged(links: &Links, since: &mut [u64]) {
-    // Must not allocate: the number of polls varies.
+    // This check must not allocate, because it runs a varying number of times.
     let all_have = |since: &[u64]| {
         let links = links.lock();
         links
@@ -241,7 +241,7 @@ impl Delivery {
         }
     }
 
-    /// Allocations other than the one for each received datagram.
+    /// The allocations per delivery, excluding the one that each received datagram causes.
     fn own(&self) -> f64 {
         self.allocations - self.received
     }

@@ -150,7 +150,7 @@ async fn a_flood_of_pings_is_answered_at_a_bounded_rate() {
         () = flood => panic!("the edge has closed"),
         (count, ()) = async { tokio::join!(pongs, honest) } => count,
     };
-    // A burst of 200, and then 20 per second.
+    // The edge answers a burst of 200 pings, and then 20 per second.
     let at_least = Duration::from_millis((count - 201) * 1_000 / 20);
     assert!(
         begun.elapsed() >= at_least,

@@ -40,7 +40,7 @@ pub async fn in_time<T>(name: &str, event: impl Future<Output = T>) -> T {
     result.unwrap_or_else(|_| panic!("timed out waiting for {name}"))
 }
 
-/// The claims of a token.
+/// The claims of a token that is issued now and expires in `from_now_s` seconds.
 pub fn claims(app: &str, user: &str, from_now_s: i64) -> serde_json::Value {
     let now = virtual_time::unix_ms() / 1_000;
     serde_json::json!({ "app": app, "sub": user, "iat": now, "exp": now.saturating_add_signed(from_now_s) })

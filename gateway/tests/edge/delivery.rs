@@ -138,7 +138,7 @@ async fn a_client_that_stops_reading_does_not_block_other_subscribers() {
     stalled.stop_reading();
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
-    // Many times the capacity of the flow-control windows and the ring.
+    // Append many times more than the flow-control windows and the ring can hold.
     for key in 1..=2_000 {
         edge.core.append(1, key, body(4 * 1024));
     }

@@ -73,7 +73,7 @@ async fn a_member_hides_existing_messages_on_all_own_devices_only() {
     phone.ask_to_hide(EPOCH, &[]).await;
     phone.expect_refusal(Code::InvalidField.number()).await;
     assert_eq!(phone.hidden(0).await, [2, 5]);
-    // Kicked through another edge, so this one's cached grant is stale.
+    // Bob is kicked through another edge, so the grant that this edge has cached is stale.
     edge.core.kick("bob");
     bob.ask_to_hide(EPOCH, &[1]).await;
     bob.expect_refusal(Code::NotMember.number()).await;

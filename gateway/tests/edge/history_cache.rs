@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::frames::{self, expect_frame};
 use crate::stand_in::Edge;
 
-/// Two full blocks and part of a third.
+/// The number of messages in the channel: enough for two full blocks and part of a third.
 const MESSAGES: u64 = 700;
 
 fn filled(edge: Edge) -> Edge {

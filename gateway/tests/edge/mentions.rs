@@ -102,7 +102,7 @@ async fn reading_mentions_needs_membership_and_a_valid_cursor_and_limit() {
     ann.expect_refusal(Code::InvalidField.number()).await;
     let mut bob = Client::open(&edge, "bob").await;
     assert_eq!(seqs(&bob.mentions("", false, 0).await), [1]);
-    // Kicked through another edge, so this one's cached grant is stale.
+    // Bob is kicked through another edge, so the grant that this edge has cached is stale.
     edge.core.kick("bob");
     bob.ask_mentions("", false, 0).await;
     bob.expect_refusal(Code::NotMember.number()).await;

@@ -58,7 +58,7 @@ async fn a_client_that_reads_no_responses_is_still_closed_at_the_drain_deadline(
     }
     let gateway = edge.gateway.take().unwrap();
     let draining = tokio::spawn(gateway.drain(Duration::from_secs(3)));
-    // The reason shows that its session closed it, and not the shutdown of the whole endpoint.
+    // The close reason shows that the client's session closed the connection, rather than the shutdown of the whole endpoint.
     let closed = tokio::time::timeout(WAIT_MAX, client.link.closed()).await;
     assert!(
         matches!(&closed, Ok(LinkClosed::Peer { code: 502, reason }) if reason == "the edge is draining"),

@@ -146,7 +146,7 @@ async fn a_refusal_after_an_attempt_with_an_unknown_outcome_is_not_final() {
     let edge = Edge::with_follower().await;
     let mut client = Client::open(&edge, "ann").await;
     for open in [Code::Unavailable, Code::StoreFailed] {
-        // Popped from the end, so `open` comes first.
+        // The stand-in pops refusals from the end, so the first attempt is refused with the code `open`.
         let answers = vec![refusal(Code::RetryTooOld), refusal(open)];
         edge.core.refuse_appends.lock().extend(answers);
         let answer = client.send(1, 1, "a").await;
@@ -303,7 +303,7 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
     let mut client = Client::open(&edge, "ann").await;
     edge.core.hold_pages.send_replace(true);
     let by_time = Subscribe {
-        // A timestamp before the first entry, so that the edge must read a page to find its position.
+        // Use a timestamp before the first entry, so that the edge must read a page to find its position.
         ts: Ts(ts_of(Seq(1)).0 - 1),
         ..frames::subscribe(client.next_request(), 1, Position::default())
     };

@@ -56,7 +56,7 @@ async fn a_renewed_certificate_keeps_sessions_and_is_served_to_new_connections()
 
     assert!(gateway.renew_certificate(&certificate(&new)).unwrap());
     assert!(!gateway.renew_certificate(&certificate(&new)).unwrap());
-    // Repeated, because connections land on any worker, and each must serve the new certificate.
+    // Connect repeatedly, because a connection may land on any worker, and each worker must serve the new certificate.
     for _ in 0..8 {
         assert!(!can_connect(&edge, &edge.ca).await && can_connect(&edge, &new.ca).await);
     }

@@ -87,7 +87,7 @@ async fn an_edge_without_alternatives_admits_and_notifies_clients_while_the_core
     let mut ann = Client::open(&edge, "ann").await;
     link.cut(true);
     assert_eq!(ann.service().await, lost(&[]));
-    // The edge's caches suffice for her login.
+    // Ann can log in again without the core, because the edge has cached all that her login needs.
     let mut again = Client::greet(&edge).await;
     assert!(matches!(
         again.authenticate(token("ann")).await,
@@ -164,7 +164,7 @@ async fn an_outage_of_a_second_and_a_half_causes_no_service_notice() {
     let mut ann = Client::open(&edge, "ann").await;
     link.cut(true);
     let back = link.return_after(Duration::from_millis(1_500)).await;
-    // Long enough for a `Service` notice to have arrived.
+    // Keep sending for three seconds after the outage, which is long enough for a `Service` notice to arrive.
     for key in 1.. {
         ann.send(1, key, "x").await;
         if back.elapsed() > Duration::from_secs(3) {
@@ -193,6 +193,6 @@ async fn an_edge_trusts_its_balancers_from_the_first_connection_on() {
         .unwrap();
     let mut start = [0; 12];
     stream.read_exact(&mut start).await.unwrap();
-    // Either answers the health check; a refused header gets 400.
+    // Both 200 and 503 are answers to the health check. If the edge had refused the PROXY header, the status would be 400.
     assert!(start.ends_with(b"200") || start.ends_with(b"503"), "{start:?}");
 }

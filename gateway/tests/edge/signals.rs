@@ -110,7 +110,7 @@ async fn a_signal_to_the_group_is_deduplicated() {
     ann.signal(None, &[], "calling").await;
     let received = bob.datagram().await;
     assert_eq!((received.channel, &received.content_type[..]), (None, "calling"));
-    // Duplicates, as from two shards and from a retry after a lost response.
+    // Feed the same signal three times, as happens with two shards and a retry after a lost response.
     for _ in 0..3 {
         edge.core.signal(None, fed(5, true));
     }
@@ -177,7 +177,7 @@ async fn signals_are_refused_from_a_muted_user_and_above_their_rate() {
 #[tokio::test]
 async fn dropped_signals_are_counted() {
     const SIGNALS: u64 = 400;
-    // A single worker handles signals in order, so Eve's signal is a barrier.
+    // A single worker handles signals in order, so once Eve has her signal, all earlier ones have been handled.
     let edge = Edge::start().await;
     let _bob = member(&edge, "bob", &[HALL]).await;
     let eve = member(&edge, "eve", &[ANNEX]).await;

@@ -96,7 +96,7 @@ async fn a_trickled_frame_times_out_and_ends_its_session() {
     client.ping().await;
     let begun = Instant::now();
     let link = client.link.clone();
-    // A frame whose header announces 16 KiB, sent at one byte per 200 ms.
+    // Send a frame whose header announces 16 KiB, at one byte per 200 ms.
     let mut frame = vec![0; 16 * 1024];
     frame[..4].copy_from_slice(&[0x80, 0x80, 0x01, 10]);
     let frame = Bytes::from(frame);

@@ -424,7 +424,7 @@ impl State {
         self.grown.send_modify(|grown| *grown += 1);
     }
 
-    /// The feed events for the `followed` channels from the signals after the cursor, which it advances.
+    /// Builds the feed events that carry the signals from index `cursor` on to the `followed` channels, and advances `cursor`.
     fn signals_to(
         &self,
         followed: &BTreeMap<ChannelNumber, FeedCursor>,
@@ -869,7 +869,7 @@ impl Default for Setup<'_> {
 }
 
 impl Edge {
-    /// In virtual time, like all edges for which the test does not ask for workers.
+    /// Starts an edge with the default setup. It runs in virtual time, like all edges for which the test does not ask for workers.
     pub async fn start() -> Self {
         Self::set_up(|_| ()).await
     }
@@ -878,12 +878,12 @@ impl Edge {
         Self::set_up(|setup| setup.limits = limits).await
     }
 
-    /// In a cluster without session shards, as an older release created it.
+    /// Starts an edge in a cluster without session shards, like one that an older release created.
     pub async fn without_session_shards() -> Self {
         Self::set_up(|setup| setup.session_shards = 0).await
     }
 
-    /// With two worker threads, in real time: for tests of cross-thread delivery.
+    /// Starts an edge with two worker threads, in real time, for tests of cross-thread delivery.
     pub async fn threaded() -> Self {
         Self::with_workers(2).await
     }
@@ -893,41 +893,41 @@ impl Edge {
         Self::set_up(|setup| (setup.workers, setup.limits) = (Some(2), limits)).await
     }
 
-    /// With the given number of worker threads, in real time.
+    /// Starts an edge with the given number of worker threads, in real time.
     pub async fn with_workers(workers: usize) -> Self {
         Self::set_up(|setup| setup.workers = Some(workers)).await
     }
 
-    /// With a core node of the first release.
+    /// Starts an edge whose core node runs the first release.
     pub async fn of_an_older_core() -> Self {
         Self::speaking(&[FIRST_VERSION]).await
     }
 
-    /// With a core node that supports only these wire versions.
+    /// Starts an edge whose core node supports only these wire versions.
     pub async fn speaking(versions: &[u16]) -> Self {
         Self::set_up(|setup| setup.versions = versions).await
     }
 
-    /// With a core node of the first release, and an unreachable follower.
+    /// Starts an edge whose core has a leader of the first release and an unreachable follower.
     pub async fn of_an_older_core_with_dead_follower() -> Self {
         Self::set_up(|setup| (setup.versions, setup.dead) = (&[FIRST_VERSION], Some(FOLLOWER))).await
     }
 
-    /// With a follower that lags behind.
+    /// Starts an edge whose core also has a follower, which lags behind.
     pub async fn with_follower() -> Self {
         Self::set_up(|setup| setup.nodes = &[LEADER, FOLLOWER]).await
     }
 
-    /// With an unreachable follower.
+    /// Starts an edge whose core also has a follower, which is unreachable.
     pub async fn with_dead_follower() -> Self {
         Self::set_up(|setup| setup.dead = Some(FOLLOWER)).await
     }
 
-    /// With a follower, and with each node behind the proxy address that `front` returns for it.
+    /// Starts an edge whose core also has a follower. The edge reaches each node at the proxy address that `front` returns for it.
     pub async fn over(front: &dyn Fn(&str) -> String) -> Self {
         let edge = Self::set_up(|setup| (setup.nodes, setup.front) = (&[LEADER, FOLLOWER], front)).await;
         edge.core.reports_leads.store(true, Ordering::SeqCst);
-        // A distant edge that has just started would refuse its first logins as unavailable.
+        // Wait until the edge is ready: a distant edge that has just started would refuse its first logins as unavailable.
         edge.ready().await;
         edge
     }
@@ -1032,7 +1032,7 @@ impl Edge {
             _watchdog: watchdog,
         };
         if setup.workers.is_some() {
-            // Otherwise the edge's own start would use up the budget of the first login.
+            // Wait until the edge is ready, or its startup would use up the time budget of the first login.
             edge.ready().await;
         }
         edge
@@ -1061,7 +1061,7 @@ fn start_core(ca: &DevCa, state: &Arc<State>, node: NodeId, versions: &[u16]) ->
     tokio::spawn(async move {
         while let Some(handshake) = endpoint.accept().await {
             let state = Arc::clone(&state);
-            // Concurrently, as in a real node: an abandoned handshake would otherwise block all later ones.
+            // Finish handshakes concurrently, as a real node does: an abandoned handshake would otherwise block all later ones.
             tokio::spawn(async move {
                 if let Ok(connection) = handshake.finish(Duration::from_secs(5)).await {
                     serve(state, node, connection).await;

@@ -159,7 +159,7 @@ async fn an_algorithm_that_does_not_match_the_key_is_refused_with_200() {
 async fn an_unsigned_token_is_refused_with_200() {
     let good = token("ann");
     let claims = good.split('.').nth(1).unwrap();
-    // {"alg":"none","kid":"1"}
+    // The header of this unsigned token is {"alg":"none","kid":"1"}.
     refused_with(format!("eyJhbGciOiJub25lIiwia2lkIjoiMSJ9.{claims}."), 200).await;
 }
 

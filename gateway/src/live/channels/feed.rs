@@ -174,7 +174,7 @@ impl Feed {
         let (channels, channel) = (Arc::clone(&self.channels), Arc::clone(&self.channel));
         Box::pin(async move {
             let (upstream, info) = (&channels.upstream, channel.info());
-            // The channels of a lost shard must not use up the permits of the others.
+            // Skip a shard that is down: the polls of its channels would use up the semaphore's permits, which all shards share.
             if upstream.is_down(info.shard) {
                 return None;
             }

@@ -85,8 +85,8 @@ impl Lanes {
         self.open.lock().get(&node).is_some_and(|lane| lane.aggregates)
     }
 
-    /// Sends a channel's viewer count, unless the node is older. Returns whether to try again later; after a closed lane, the
-    /// next feed causes that.
+    /// Sends a channel's viewer count, if the node aggregates viewers. Returns whether to retry later because the lane's queue is full.
+    /// A closed lane needs no retry: the count is reported again when the next feed opens.
     pub fn report_viewers(&self, node: NodeId, channel: ChannelNumber, count: u32) -> bool {
         let lane = self
             .open

@@ -9,7 +9,8 @@ use tokio::time::{Duration, Instant};
 
 use crate::limits::{LIST_BUSY_RATE, LIST_NEWS_INTERVAL};
 
-/// Updates that stay marked as busy after the last summary, so that a rate around the threshold does not cause a row request each time.
+/// The number of updates of a channel that are still marked as busy after its last summary. Without this hysteresis, a message rate
+/// near the threshold would cause a row request each time it drops.
 const BUSY_AFTER_SUMMARY: u8 = 1;
 
 /// An update that is due.
@@ -32,12 +33,12 @@ pub(super) struct Backlog {
     channels: BTreeMap<ChannelId, ChannelUpdate>,
     /// The start of the time that `channels` cover.
     began: Instant,
-    /// For each busy channel, its update if nothing more happens, and how many more are marked as busy.
+    /// For each busy channel: the update to send if it gets no new entries, and how many more of its updates will be marked as busy.
     busy: BTreeMap<ChannelId, (ChannelUpdate, u8)>,
 }
 
 impl Backlog {
-    /// A backlog for the entries stored after a time.
+    /// Creates an empty backlog for the entries stored after `began`.
     pub fn new(app: AppId, group: GroupId, began: Instant) -> Self {
         Self {
             app,
@@ -53,7 +54,7 @@ impl Backlog {
         self.channels.is_empty() && self.busy.is_empty()
     }
 
-    /// Drops everything, because all members request their lists.
+    /// Drops all pending updates. Used when all members are about to request their lists anyway, or the group has no followers left.
     pub fn clear(&mut self) {
         self.channels.clear();
         self.busy.clear();
@@ -88,7 +89,7 @@ impl Backlog {
         let elapsed = now - self.began;
         let is_urgent = self.channels.values().any(|update| update.from == Seq(0));
         let weight: usize = self.channels.values().map(ChannelUpdate::weight).sum();
-        // Polls are not exactly a second apart.
+        // Polls are not exactly a second apart, so allow half a poll interval of tolerance.
         let is_early = interval > LIST_NEWS_INTERVAL && elapsed + LIST_NEWS_INTERVAL / 2 < interval;
         if is_early && !is_urgent && weight <= UPDATE_ENTRIES_MAX {
             return Vec::new();
@@ -139,7 +140,8 @@ mod tests {
 
     use super::*;
 
-    /// Polls once a second, each time with so many new entries. Returns for each poll the range, `summarize` and `busy` of its update.
+    /// Simulates one poll per second, where poll `i` finds `entries[i]` new entries. Returns for each poll the update that was due, if
+    /// any, as `(from, head, summarize, busy)`.
     fn polls(interval_s: u64, entries: &[u64]) -> Vec<Option<(u64, u64, bool, bool)>> {
         let (mut now, mut head) = (Instant::now(), 10);
         let mut backlog = Backlog::new(AppId::new("app").unwrap(), GroupId::new("town").unwrap(), now);

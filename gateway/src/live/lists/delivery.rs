@@ -15,16 +15,17 @@ use super::frames::{Frames, Source};
 use super::{Cause, Lists, leave};
 use crate::upstream::Deadline;
 
-/// The work between two yields, in followers and evaluated entries: about a millisecond, during which no list can be read.
+/// The maximum number of followers served between two yields; `ENTRIES_AT_ONCE` likewise limits the entries evaluated. Such a step
+/// takes about a millisecond, during which no list can be read.
 const FOLLOWERS_AT_ONCE: usize = 1_000;
 const ENTRIES_AT_ONCE: usize = 100_000;
 
 /// The followers that have to request a channel's row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Concerned {
-    /// All with the mark.
+    /// All followers that have the mark under which the row is listed in `Round::rows`.
     All,
-    /// Those without personal updates.
+    /// Only those of them that get no personal update for the channel.
     Base,
 }
 
@@ -33,14 +34,14 @@ enum Concerned {
 pub(super) struct Round {
     /// The floor and the newest version of the group's fences; `None` if the group has not changed.
     fences: Option<(u64, u64)>,
-    /// By user; 0 for all.
+    /// The losses of access by user. Those under user 0 apply to all users.
     losses: BTreeMap<UserNumber, Vec<Loss>>,
-    /// The marks of the followers that request their lists, and whether all do.
+    /// Followers with one of these marks must request their lists. If `all_ask` is set, all followers must.
     ask: BTreeSet<u64>,
     pub all_ask: bool,
     /// The changed channels, without their entries.
     channels: Vec<ChannelUpdate>,
-    /// By mark, the rows to request as indexes into `channels`.
+    /// For each mark, the rows that followers with that mark must request, as indexes into `channels`.
     rows: BTreeMap<u64, BTreeSet<(usize, Concerned)>>,
     /// The rows that all followers request.
     rows_of_all: Vec<usize>,
@@ -106,12 +107,13 @@ impl Round {
         follower.own_marks.iter().any(|mark| self.rows.contains_key(mark))
     }
 
-    /// Whether any follower requests its list. Delayed updates must not follow that list, which may know better.
+    /// Whether the poll makes followers with certain marks request their lists. Delayed updates must not arrive after such a list, because
+    /// it may be newer than they are.
     pub fn causes_lists(&self) -> bool {
         !self.ask.is_empty()
     }
 
-    /// Whether a public channel may have been created or deleted: the rows of both begin at 0.
+    /// Whether a public channel may have been created or deleted. In both cases the channel's update begins at seq 0.
     fn changes_channels(&self) -> bool {
         let mut channels = self.channels.iter();
         self.all_ask || channels.any(|channel| !channel.private && channel.from == Seq(0))
@@ -161,7 +163,8 @@ pub(super) struct Delivery<'a> {
     pub source: Source<'a>,
     pub round: &'a Round,
     pub frames: Frames<'a>,
-    /// For the checks at management. A poll's groups share it, so that an outage there delays the shard's updates only once.
+    /// The deadline for membership checks at management. All groups of a poll share it, so that an outage of management delays the
+    /// shard's updates only once.
     pub by: Deadline,
 }
 
@@ -182,7 +185,7 @@ impl Delivery<'_> {
             if round.singles_out(follower) {
                 follower.watch.note(Cause::Message);
             }
-            // Its next list checks the membership anew.
+            // The follower's next list request checks its membership again.
             follower.distrust(Some(shard));
             return Outcome::Done;
         }
@@ -231,7 +234,7 @@ impl Lists {
         }
     }
 
-    /// Delivers to the next followers. Returns the last one, unless none is left.
+    /// Delivers to one batch of followers, starting at `after`. Returns the last session served if the batch was full, or else `None`.
     fn deliver_step(
         &self,
         delivery: &mut Delivery<'_>,

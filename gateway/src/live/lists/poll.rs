@@ -17,7 +17,7 @@ use super::{Cause, Lists};
 use crate::limits::LIST_NEWS_INTERVAL;
 use crate::upstream::Deadline;
 
-/// The groups of one poll that are delivered concurrently, because each may wait for a check at management.
+/// The maximum number of a poll's groups that are delivered concurrently. Each may have to wait for a check at management.
 const GROUPS_AT_ONCE: usize = 64;
 
 /// The edge's position in one shard's changes.
@@ -27,13 +27,13 @@ struct Cursor {
     /// The log index through which changes were received, and when that poll began.
     index: u64,
     polled: Instant,
-    /// By the marks of followed groups.
+    /// The pending updates of followed groups, keyed by group mark.
     backlogs: BTreeMap<u64, Backlog>,
 }
 
 impl Lists {
-    /// Polls until dropped, even without a live list: the first one would otherwise get all changes since the last poll as updates. All
-    /// polls start together, so that a session's frames share packets.
+    /// Polls the message shards until dropped. It polls even while no session has a live list, or the first such list would get all changes
+    /// since the last poll as updates. The polls of all shards start together, so that a session's frames share packets.
     pub(super) async fn poll_news(&self) {
         let (mut idle, mut known) = (Vec::new(), BTreeSet::new());
         let mut polls = FuturesUnordered::new();
@@ -106,7 +106,8 @@ impl Lists {
                         .for_each(|news| self.deliver_base(shard, index, news)),
                     None => self.resync(shard),
                 }
-                // An older node goes beyond `until`, but only for the groups that had changed by then.
+                // An older node also reports changes after `until`, but only for the groups that had changed by then. To miss none of
+                // the others, do not advance beyond `until`.
                 index.min(until)
             }
             other => return unexpected(shard, &other),

@@ -51,11 +51,11 @@ struct State {
     personal: bool,
     /// The client has requested titles or levels in a live list.
     details: bool,
-    /// It overrides all other notifications.
+    /// Set when the session's token is revoked, which overrides all other notifications.
     revoked: Option<Revocation>,
     /// When the first notification setting of a list expires.
     expiry: Option<Instant>,
-    /// When the notice of fired profile watches is due.
+    /// When to notify the client that profiles which it watches have changed.
     profiles: Option<Instant>,
     notices: Notices,
     prompt: Prompt,
@@ -207,7 +207,8 @@ impl Watch {
         }
     }
 
-    /// Notifies the client when a setting of its list expires. An earlier timer stays, because the client may hold other lists.
+    /// Schedules a notification for when a notification setting in the client's list expires. A timer that is due earlier is kept, because
+    /// the client may hold other lists.
     pub fn expires_in(&self, wait: Duration) {
         let at = Instant::now() + wait.min(LIST_EXPIRY_WAIT_MAX);
         let mut state = self.state.lock();
@@ -218,7 +219,7 @@ impl Watch {
         }
     }
 
-    /// Profile watches of the session have fired. Notices are paced, because each makes a client read again.
+    /// Schedules the notice that watched profiles have changed. Notices are paced, because each makes a client read the profiles again.
     pub fn profiles_changed(&self) {
         let now = Instant::now();
         self.state.lock().profiles = Some(now + self.turns.profiles.reserve(now));
@@ -257,14 +258,14 @@ impl Watch {
         self.queue_news(Some(mark), frame);
     }
 
-    /// A capped group is not followed, and has no mark.
+    /// Queues a `ListNews` of the group with this mark. `mark` is `None` for a capped group, because those are not followed.
     fn queue_news(&self, mark: Option<u64>, frame: &Bytes) {
         let mut state = self.state.lock();
         if !state.wanted || mark.is_some_and(|mark| !state.groups.contains_key(&mark)) {
             return;
         }
         if !state.news.push(mark, frame) {
-            // One request replaces them all.
+            // The queue is full. Drop the queued updates, and make the client request its list instead.
             state.news.retain_groups(|_| false);
             drop(state);
             return self.note(Cause::Resync);

@@ -100,7 +100,7 @@ impl Lane {
             let over = self.serve(node, patience, silence).await;
             self.online.end();
             tracing::debug!(%node, shard = %self.shard, %over, "presence lane closed");
-            // Exponential backoff.
+            // Back off exponentially.
             let doubled = FOLLOW_BACKOFF_MIN * 2u32.pow(self.attempts.min(8));
             let wait = jittered(doubled.min(FOLLOW_BACKOFF_MAX));
             // The backoff ends early if a better node turns up.

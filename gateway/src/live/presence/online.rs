@@ -44,7 +44,7 @@ impl Online {
     pub fn enter(&self, member: &Arc<Member>) {
         let (user, mut users) = (member.who.number, self.users.lock());
         let is_news = users.enter(user, member.seat.session, Arc::downgrade(member));
-        // The shard repeats a sign-out only for a user's first session here.
+        // The shard reports an earlier sign-out only for a user's first session at this edge, so apply the cached one to later sessions.
         let signed_out_ms = users.signed_out_ms(user);
         drop(users);
         if is_news {
@@ -67,7 +67,7 @@ impl Online {
         of_online.max(self.sign_outs.get(&user))
     }
 
-    /// Closes the sessions whose tokens were issued up to their user's time, also those that begin later.
+    /// Records sign-outs, each a user and a time. Closes the user's current and future sessions whose tokens were issued up to that time.
     pub fn signed_out(&self, signed_out: &[(UserNumber, u64)]) {
         for &(user, at_ms) in signed_out {
             self.sign_outs.insert(user, at_ms);
@@ -176,7 +176,7 @@ impl Online {
         }
     }
 
-    /// The same for all users, because notifications are lost while there is no lane.
+    /// Like [`Self::listed`], for all users. Needed because notifications are lost while there is no lane.
     pub fn all_listed(&self) {
         self.watches().iter().for_each(|watch| watch.note(Cause::Resync));
     }

@@ -117,7 +117,7 @@ impl Egress {
         }
     }
 
-    /// The next signal that is not late.
+    /// Takes the next queued signal, dropping late ones. If there is none, returns the stream to the lane.
     fn next_signal(&self, stream: &mut Option<FrameWriter>) -> Option<Arc<Signal>> {
         let now_ms = self.context.clock.now_ms();
         let mut signals = self.signals.lock();
@@ -138,7 +138,7 @@ impl Egress {
         if let Some(signals) = self.signals.lock().as_mut() {
             let lane = &mut signals.lane;
             (lane.busy, lane.stopped) = (false, true);
-            // Including the one that was being written.
+            // The `+ 1` counts the signal that was being written.
             let dropped = lane.waiting.drain(..).count() as u64 + 1;
             self.context.metrics.signals_dropped.inc_by(dropped);
         }

@@ -11,9 +11,9 @@ use crate::live::lists::budget::Queue;
 /// A list request that is about to go to the core.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ListAttempt {
-    /// It names channels.
+    /// Whether the request is for the rows of named channels, rather than for the whole list.
     pub is_for_rows: bool,
-    /// The edge repeats it, because the user's rights changed during the last attempt.
+    /// Whether the edge is repeating the request, because the user's rights changed during the last attempt.
     pub is_retry: bool,
 }
 
@@ -22,7 +22,7 @@ pub(crate) struct ListAttempt {
 pub(super) struct Prompt {
     /// The cause of the last `ListChanged`, until a request is admitted.
     cause: Option<Cause>,
-    /// The turn of that `ListChanged`, until a request has tried to use it.
+    /// The queue of that `ListChanged`, which determines the priority of the next request that is not a retry.
     turn: Option<Queue>,
     has_listed: bool,
     /// The missing shard that has failed a request, and when. Boxed, because few sessions ever have one.
