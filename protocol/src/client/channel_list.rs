@@ -26,7 +26,7 @@ use crate::model::notify::EffectiveLevel;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelList {
     version: Bytes,
-    /// A cursor into one client's buffer of updates, so it is not stored.
+    /// The sequence number of the last client-side update applied. It refers to one client's buffer of updates, so it is not stored.
     #[serde(skip)]
     heard: u64,
     groups: BTreeMap<GroupId, BTreeMap<ChannelId, Known>>,
@@ -46,7 +46,7 @@ pub struct ChannelList {
     details: Option<BTreeMap<GroupId, Details>>,
 }
 
-/// Positional formats such as postcard report a missing last field as an error, not as an absent field.
+/// Deserializes a last field that may be missing. Positional formats such as postcard report that as an error, not as an absent field.
 fn missing_at_end<'a, D: Deserializer<'a>, T: Deserialize<'a>>(from: D) -> Result<Option<T>, D::Error> {
     Ok(Option::deserialize(from).unwrap_or_default())
 }
@@ -56,7 +56,7 @@ impl ChannelList {
     pub fn question(&self) -> ReadList {
         ReadList {
             request: UNSENT,
-            // A version from before titles and levels would leave the unchanged rows without theirs.
+            // Do not send a version from before titles and levels existed: unchanged rows would then never receive theirs.
             version: match self.details {
                 Some(_) => self.version.clone(),
                 None => Bytes::new(),
@@ -89,7 +89,7 @@ impl ChannelList {
             return Some(request);
         }
         (request.version, request.only) = (Bytes::new(), refresh.rows.clone());
-        // Stale rows wait for the `ListChanged` at the end of the outage.
+        // Do not request stale rows: they are synced after the `ListChanged` at the end of the outage.
         request
             .only
             .retain(|(group, channel)| !self.is_stale(group, channel));
@@ -132,7 +132,7 @@ impl ChannelList {
         self.remove_groups(&list, &mut details);
         let is_stale = |group: &GroupId| list.partial && !list.all.contains(group);
         if list.partial && !list.others || self.is_partial && !list.partial {
-            // Unchanged capped groups are not sent again after an outage.
+            // Unchanged capped groups are not sent again after an outage, so set or clear the stale flag of their rows here.
             for (_, rows) in self
                 .groups
                 .iter_mut()
@@ -154,7 +154,7 @@ impl ChannelList {
             // The version did not cover these channels, so the answer would name them if the user were still in them.
             self.remove_unconfirmed();
         }
-        // A page of a long list costs only its own rows.
+        // Skip this pass over all groups while more pages follow, so that applying a page only costs time for its own rows.
         if !list.more || list.partial {
             for (group, rows) in &mut self.groups {
                 if !is_capped(&details, group) && is_stale(group) {

@@ -19,7 +19,7 @@ use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq}
 use crate::model::limits::PAGE_ENTRIES_MAX;
 use crate::util::vec_map::VecMap;
 
-/// Approximate bytes of live updates that wait for the consumer: several thousand short messages.
+/// The maximum size, in approximate bytes, of the live updates that wait for the consumer: several thousand short messages.
 pub const NEWS_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The estimated memory of an update, item or entry without its variable parts.
@@ -103,13 +103,13 @@ pub struct Receiver {
     version: u64,
     /// The last cursor that the application has received.
     yielded: Bytes,
-    /// Whether a pass needs another page.
+    /// Whether the current pass, a read of the inbox that may span several pages, needs another page.
     in_pass: bool,
-    /// The highest version that was dropped since the last read began.
+    /// The highest inbox version among the live updates that were dropped since the last read began.
     missed: u64,
     /// The unconsumed items and their entries, both in reverse order. An item's `prev` advances as it is consumed.
     items: Vec<InboxItem>,
-    /// The heads of this pass's items: a channel that changes during a pass recurs with its old `prev`.
+    /// The head of each channel seen in this pass. Needed because a channel that changes during a pass recurs with its old `prev`.
     heads: VecMap<(ChannelNumber, Epoch), Seq>,
     news: VecDeque<InboxNews>,
     news_bytes: usize,
@@ -174,7 +174,7 @@ impl Receiver {
     /// Takes the response to a [`Step::Sync`].
     pub fn handle_page(&mut self, page: Page) {
         let Some(item) = self.items.last_mut() else { return };
-        // `Sync` addresses a channel by name, which may now be another log's.
+        // `Sync` addresses a channel by name, and the name may now refer to another log.
         let is_same_log = (page.channel, page.epoch) == (item.number, item.epoch);
         let Some(last) = page
             .entries
@@ -189,8 +189,8 @@ impl Receiver {
         item.entries.reverse();
     }
 
-    /// Takes the error of the last request. Returns whether it settles a `Sync`, by proving its entries inaccessible. No
-    /// other error may move the cursor past them.
+    /// Takes the error of the last request. Returns `true` if the error proves that the entries of a `Sync` are inaccessible, in which case
+    /// they are reported as gone. No other error moves the cursor past them.
     pub fn handle_refusal(&mut self, code: Code) -> bool {
         use Code::{ChannelUnknown, Forbidden, GroupUnknown, NotMember};
         match (self.items.last_mut(), code) {

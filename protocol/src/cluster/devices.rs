@@ -23,8 +23,8 @@ pub enum DeviceOperation {
         name: DeviceId,
         /// The registration.
         device: Device,
-        /// When the session's token was issued, in Unix milliseconds: a sign-out since then refuses the request. `None` for the
-        /// app itself, not from edges.
+        /// When the session's token was issued, in Unix milliseconds. The request is refused if the user has signed out since. `None`
+        /// if the app itself registers the device; edges may not send `None`.
         issued_ms: Option<u64>,
     },
     /// Lists the devices. Linearizable.

@@ -100,7 +100,7 @@ pub enum ErasureNotice {
     /// A user's sessions must end, and the name no longer resolves to the number.
     Revoked {
         number: UserNumber,
-        /// The user's name.
+        /// The salted hash of the user's name.
         digest: NameDigest,
         /// Tokens for the name that were issued up to this time are invalid, Unix milliseconds.
         requested_ms: u64,

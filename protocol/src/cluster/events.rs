@@ -60,7 +60,7 @@ event_types! {
     UserErased = "user.erased",
 }
 
-/// Selects events. An empty list selects all.
+/// A filter for events. If one of its lists is empty, that list excludes nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventFilter {
     pub types: Vec<EventType>,
@@ -201,19 +201,19 @@ pub enum EventsRequest {
     Read {
         shard: ShardId,
         app: AppId,
-        /// The read.
+        /// Which events to read.
         query: EventQuery,
     },
     /// An app's webhooks, or the one with a name. Linearizable.
     Webhooks {
         app: AppId,
-        /// The name.
+        /// The name of the webhook to return; `None` for all.
         name: Option<String>,
     },
     /// Changes a webhook. Idempotent. Answered with `Webhooks`, which has the webhook if it exists afterwards.
     ChangeWebhook {
         app: AppId,
-        /// The webhook.
+        /// The webhook's name.
         name: String,
         change: WebhookChange,
     },

@@ -200,7 +200,7 @@ impl ServerSession {
     pub fn shrink(&mut self) {
         self.events.shrink_to_fit();
         self.transmits.shrink_to(1);
-        // An emptied map keeps its root node.
+        // An emptied `BTreeMap` keeps its root node allocated, so replace the map.
         if self.in_flight.is_empty() {
             self.in_flight = BTreeMap::new();
         }
@@ -402,7 +402,7 @@ impl ServerSession {
     }
 
     fn handle_message(&mut self, now_ms: u64, mut message: Message) {
-        // For a client from before `capabilities`, seq 0 always unhides (LI-5.10-M45).
+        // For a client that predates `capabilities`, hiding up to seq 0 always unhides the channel (LI-5.10-M45).
         if let Message::KeepChannel(keep) = &mut message
             && let KeepChange::Hide(up_to) = &mut keep.change
             && up_to.seq == Seq(0)

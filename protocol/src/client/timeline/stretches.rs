@@ -88,7 +88,7 @@ impl Stretches {
         parts
     }
 
-    /// How far the log is loaded without a gap after `since`: the changes in it are known as well.
+    /// The seq up to which the log is loaded without a gap after `since`. The change entries in that range are therefore known too.
     pub(super) fn known(&self, since: Seq) -> Seq {
         let mut known = since;
         while let Some((_, stretch)) = self.0.range(..=known.next()).next_back()
@@ -99,14 +99,14 @@ impl Stretches {
         known
     }
 
-    /// Records that the entries after `prev` up to `seq` change no message up to `prev` but the `changed` ones.
+    /// Records that the entries in (`prev`, `seq`] change none of the messages up to `prev`, except those in `changed`.
     pub(super) fn advance(&mut self, prev: Seq, seq: Seq, changed: &[Seq]) {
         for seq in changed {
             self.split_before(*seq);
             self.split_before(seq.next());
         }
         self.split_before(prev.next());
-        // Only `since` changes, on which `known` does not depend.
+        // This loop changes only `since`, which does not affect the results of `known`.
         for Held { from, to, since } in self.within(Seq(0), prev) {
             if since < seq && self.known(since) >= prev && !changed.contains(&from) {
                 self.0.insert(from, Stretch { to, since: seq });

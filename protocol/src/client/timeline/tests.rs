@@ -465,13 +465,13 @@ fn an_older_page_does_not_restore_a_recalled_message() {
     };
     let mut timeline = Timeline::new(EPOCH);
     timeline.deliver(EPOCH, Seq(0), &[blank(1, EntryKind::Message)]);
-    // An edit that was read after the recall, and so already shows the hole.
+    // This edit was read after the recall, and so already shows the hole.
     let late = Entry {
         hole: 1,
         ..changed(2, 1, 0, "")
     };
     timeline.deliver(EPOCH, Seq(1), &[late]);
-    // A page that a lagging edge read before the recall.
+    // A lagging edge read this page before the recall.
     let page = Entry {
         version: Seq(2),
         body: Bytes::from_static(b"a secret"),

@@ -59,7 +59,7 @@ impl Activity {
 
     pub(super) fn poll_timeout(&self) -> Option<(u64, Reason)> {
         match self.report {
-            // Nothing is sent before then, so the lapse can wait too.
+            // No report is sent before the backoff ends, so no earlier wake-up is needed if the user becomes idle.
             Report::Backoff { until_ms } => Some((until_ms, Reason::Retry)),
             _ => self.idle_at_ms.map(|at_ms| (at_ms, Reason::Deadline)),
         }

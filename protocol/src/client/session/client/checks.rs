@@ -56,7 +56,7 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
             hide.seqs.dedup();
             at_most("seqs", hide.seqs.len(), HIDDEN_SEQS_MAX)?;
         }
-        // Unchecked, these could exceed a frame, which ends the connection and with it all other calls.
+        // Without these checks, a request could exceed the maximum frame size, which ends the connection and with it all other calls.
         Request::ReadMessages(read) => at_most("seqs", read.seqs.len(), PAGE_ENTRIES_MAX as usize)?,
         Request::ReadExpansion(read) => at_most("after", read.after.len(), TEXT_BYTES_MAX)?,
         Request::ReadInbox(read) => at_most("cursor", read.cursor.len(), INBOX_CURSOR_BYTES_MAX)?,
@@ -83,7 +83,7 @@ fn invalid(field: &'static str, problem: &'static str) -> CommandError {
     CommandError::Field { field, problem }
 }
 
-/// Only the cluster checks that an expiry is in the future: the device's clock may be wrong.
+/// Validates a notification setting. Whether its expiry is in the future is left to the cluster: the device's clock may be wrong.
 fn check_notifications(set: &SetNotifications) -> Result<(), CommandError> {
     if set.group.is_none() && (set.as_default || set.channel.is_some()) {
         return Err(invalid("group", "is required for a default or a channel"));

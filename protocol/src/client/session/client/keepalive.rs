@@ -17,10 +17,11 @@ use super::rtt::RttEstimator;
 use super::{ClientMachine, DisconnectReason, HANDSHAKE_TIMEOUT_MS, Phase, Reason};
 use crate::frames::message::{Message, Ping};
 
-/// Milliseconds after a ping without any frame or packet until a connection is dead: Centrifugo's 8 s.
+/// How long after a ping a connection counts as dead if no frame or packet arrives. Centrifugo also waits 8 s.
 pub const PONG_WAIT_MS: u64 = 8_000;
 
-/// The timeout instead of [`PONG_WAIT_MS`] while packets but no frames arrive: the largest frame in each direction at 64 kbit/s.
+/// Replaces [`PONG_WAIT_MS`] while packets arrive but no complete frame does. It is long enough to transfer the largest frame in each
+/// direction at 64 kbit/s.
 pub const PONG_WAIT_BUSY_MS: u64 = 60_000;
 
 /// The maximum time that a request waits without any incoming frame before a ping probes the edge.

@@ -80,7 +80,7 @@ pub(super) struct Operations {
     all: VecMap<OpId, Operation>,
     ready: VecSet<OpId>,
     pub(super) queues: VecMap<OrderingKey, VecDeque<OpId>>,
-    /// The latest first.
+    /// This client's recent marks as unread, by channel, with the latest first.
     pub(super) own_marks: VecDeque<OwnMarks>,
     /// The commands that are being retried after a retryable error.
     refused: VecSet<OpId>,

@@ -12,11 +12,12 @@ use crate::model::ids::{ChannelId, Epoch, GroupId, UserId};
 /// list, so only the latest marks matter.
 const OWN_MARKS_MAX: usize = 64;
 
-/// The generations of a channel's read position that this client has ended itself, by consecutive marks as unread.
+/// Records this client's consecutive marks as unread in one channel. Each such mark ends one generation of the read position, and
+/// `ended` is the range of those generations.
 #[derive(Debug)]
 pub(super) struct OwnMarks {
     key: Key,
-    /// A channel that is created again counts its generations from 0.
+    /// The epoch that the generations belong to: a channel that is created again counts them from 0.
     epoch: Epoch,
     ended: Range<u32>,
 }
@@ -124,7 +125,8 @@ impl Operations {
         }
     }
 
-    /// Moves a new call into the generation that this client's own marks have begun: only another device makes a call stale.
+    /// If a new `MarkRead` names a generation that this client has itself ended by a mark as unread, moves it to the generation after
+    /// those marks. That way, only another device's mark can make a call stale.
     pub(super) fn follow_own_marks(&self, task: &mut Task) {
         if let Task::Ask(Request::MarkRead(mark)) = task
             && let Some(own) = self
@@ -149,8 +151,8 @@ impl Operations {
         self.own_marks.truncate(OWN_MARKS_MAX);
     }
 
-    /// A mark as unread has begun the next generation. The calls queued behind it could not know that generation, and the
-    /// cluster would ignore them as stale although they are the later ones.
+    /// If `op` was a mark as unread that has begun a new generation, moves the calls queued behind it into that generation. They could not
+    /// know it when they were issued, and the cluster would ignore them as stale although they came later.
     pub(super) fn pass_generation_on(&mut self, op: OpId, answer: &message::ReadUpTo) {
         let Some(Task::Ask(Request::MarkRead(mark))) = self.task(op) else {
             return;

@@ -24,7 +24,7 @@ impl Live {
         }
     }
 
-    /// The last entry that it covers.
+    /// The seq of the last entry that the frame delivers or skips.
     pub(super) fn last(&self) -> Option<Seq> {
         match self {
             Self::Deliver(deliver) => deliver.entries.last().map(|entry| entry.seq),
@@ -33,7 +33,7 @@ impl Live {
         }
     }
 
-    /// How many entries the frame counts as against [`REORDER_ENTRIES_MAX`].
+    /// The number of entries that the frame counts towards [`REORDER_ENTRIES_MAX`].
     fn weight(&self) -> usize {
         match self {
             Self::Deliver(deliver) => deliver.entries.len(),
@@ -51,7 +51,7 @@ pub(super) struct Orphans {
     entries: usize,
     /// The highest seq of each channel's frames that were dropped on overflow.
     lost: VecMap<ChannelNumber, Seq>,
-    /// Ends of subscriptions that have not begun here yet.
+    /// The `Ended` frames that have arrived before their `Subscribed`.
     ended: VecMap<ChannelNumber, Ended>,
 }
 
@@ -77,7 +77,7 @@ impl Orphans {
         }
     }
 
-    /// Takes a channel's frames, and the position up to which others were dropped.
+    /// Takes a channel's buffered frames. Also returns the highest seq of its frames that were dropped on overflow, or 0 if none were.
     pub(super) fn take(&mut self, channel: ChannelNumber) -> (Vec<Live>, Seq) {
         let mut taken = Vec::new();
         let mut rest = VecDeque::with_capacity(self.waiting.len());

@@ -17,7 +17,7 @@ pub const LIMITED_WAIT_MS_MAX: u32 = 10_000;
 /// The maximum number of entries of [`ClientMachine::rate_limits`]; more than an application can display.
 const LIMITED_WAITS_MAX: usize = 64;
 
-/// The time that an attempt needs for its response. One in flight at the deadline would have an unknown outcome.
+/// The time reserved for an attempt's response before the deadline. An attempt still in flight then would have an unknown outcome.
 const RESPONSE_MS: u64 = 500;
 
 /// A rate limit that requests are waiting for.

@@ -182,7 +182,7 @@ fn read_positions_behind_a_mark_as_unread_take_the_generation_that_it_begins() {
 fn a_call_follows_the_clients_own_mark_that_was_answered_before_it() {
     let mut machine = machine();
     open(&mut machine, 0);
-    // Each: the call, whether it marks as unread, the generation on the wire, and the response.
+    // Each row has the call, whether it marks as unread, the generation expected on the wire, and the response.
     for (call, back, generation, holds) in [
         (read(0, 5), true, 0, read(1, 5)),
         (read(0, 3), true, 1, read(2, 3)),
