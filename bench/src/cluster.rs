@@ -38,7 +38,7 @@ pub struct Program {
 pub struct Cluster {
     pub ctl: Ctl,
     pub api: Api,
-    /// With the pids of the first start, as are the edges. [`Self::pids`] has the current ones.
+    /// The core nodes. Their pids, like those in `edges`, are from the first start; [`Self::pids`] returns the current ones.
     pub cores: Vec<Node>,
     pub edges: Vec<Node>,
     up: Running,

@@ -21,7 +21,7 @@ const GROUP: &str = "crowd";
 /// The one channel of each group.
 const CHANNEL: &str = "general";
 
-/// One thread is the cheapest load generator, and dropping its runtime ends all clients.
+/// Runs `work` on a new single-threaded runtime. One thread generates load most cheaply, and dropping the runtime ends all clients.
 pub fn on_own_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.context("starting a runtime")?.block_on(work)

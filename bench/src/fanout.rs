@@ -35,7 +35,7 @@ use crate::report::{Findings, Outcome};
 /// The maximum number of void runs in one benchmark. One more makes it fail.
 const VOID_MAX: usize = 5;
 
-/// Far longer than the timeouts of the load itself.
+/// The timeout of one step of the load process. It is far longer than that process's own timeouts.
 const STEP_TIME_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// The arguments of `throng-bench fanout`.

@@ -19,10 +19,10 @@ use crate::crowd::on_own_runtime;
 use crate::fanout::machine;
 use crate::report::{Findings, Outcome};
 
-/// How far the highest egress per edge and message may exceed the lowest.
+/// The maximum fraction by which the highest egress per edge and message may exceed the lowest.
 const SPREAD_MAX: f64 = 0.05;
 
-/// 20 messages/s: two cores deliver a message to 64 edges before the next is due.
+/// The interval between messages (20 per second). It lets two CPU cores deliver a message to 64 edges before the next is due.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(50);
 
 const BODY: &[u8] = &[b'x'; 256];
@@ -33,7 +33,7 @@ const WARM_UP_MESSAGES: u32 = 60;
 /// A delivery that takes longer is missing.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An edge's counter, with one series per core node.
+/// The edge metric that counts the bytes received from core nodes. It has one series per core node.
 const RECEIVED: &str = "throng_gateway_core_received_bytes_total";
 
 /// The arguments of `throng-bench feeds`.
@@ -63,10 +63,10 @@ struct Report {
 struct Point {
     edges: u8,
     egress_bytes_per_edge_and_message: f64,
-    /// Of all core nodes together. With few edges it is mostly noise, and may be negative.
+    /// The CPU time of all core nodes together. With few edges it is mostly noise, and may be negative.
     cpu_us_per_edge_and_message: f64,
     idle_egress_bytes_per_edge_and_s: f64,
-    /// The durations of the two phases. The CPU time is too high if the second is longer.
+    /// The duration of the baseline phase. If `measured_s` is longer, the CPU time is overestimated.
     baseline_s: f64,
     measured_s: f64,
     /// Subscribers that missed a delivery.
@@ -213,7 +213,7 @@ impl Report {
             body_bytes: BODY.len(),
             points,
             spread,
-            // Less than the body means that the measurement is wrong.
+            // An egress below the size of the message body means that the measurement is wrong.
             holds: is_complete && lowest >= BODY.len() as f64 && spread <= SPREAD_MAX,
         }
     }

@@ -22,10 +22,10 @@ use crate::fanout::load::run_bounded;
 use crate::fanout::load::throng::Factory;
 use crate::fanout::load::wire::{self, Place, Sink};
 
-/// Between two checks of a condition on all clients.
+/// The interval between two checks of a condition on all clients.
 const POLL: Duration = Duration::from_millis(50);
 
-/// The channel, and the source of its clients.
+/// The channel under test, and the factory that creates its clients.
 struct Stage {
     factory: Arc<Factory>,
     place: Place,
@@ -55,7 +55,7 @@ impl Stage {
         Ok(Self { factory, place })
     }
 
-    /// Connects a client for each sink. Those with options subscribe.
+    /// Connects a client for each sink. If `options` is set, the clients also subscribe.
     async fn connect<S: Sink>(
         &self,
         role: &'static str,

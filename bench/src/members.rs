@@ -146,7 +146,7 @@ async fn measure_baseline(program: &Path, names: Names, stages: &mut [Stage]) ->
     Ok(())
 }
 
-/// The creator is the first name, so that the group has no member besides the input.
+/// Creates a group and its channel. The creator is the first of `names`, so that the group has no member besides the imported ones.
 async fn create_group(cluster: &Cluster, group: &str, names: Names) -> Result<()> {
     let api = &cluster.api;
     api.call(Method::PUT, group, json!({"creator": names.name(0)}))

@@ -18,10 +18,10 @@ use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request is retried in search of the leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Numbers from here on are never issued to users.
+/// The user number of the first synthetic member. Numbers from here on are never issued to real users.
 const FIRST_NUMBER: u64 = 1 << 50;
 
-/// Names to try until one hashes to a given shard.
+/// The maximum number of channel names that are tried to find one that hashes to a given shard.
 const CHANNEL_NAMES_MAX: u32 = 1_000;
 
 /// The placement of an app's data.
@@ -149,7 +149,7 @@ impl Shards {
         self.of_key(PlacementKey::Session(&self.app, &UserId::new(name).ok()?))
     }
 
-    /// The first of the numbered names that hashes to a message shard.
+    /// The first of the channel names `name(0)`, `name(1)`, … that hashes to the message shard `shard`.
     pub fn channel_on(
         &self,
         shard: ShardId,

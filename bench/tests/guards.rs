@@ -29,7 +29,7 @@ const ROUNDS: [u64; 2] = [100, 600];
 /// The highest allowed relative increase.
 const RISE_MAX: f64 = 0.02;
 
-/// The `opt-level` of the profile `ci`. `dev` has debug assertions too, so they do not identify it.
+/// The `opt-level` of the profile `ci`, which identifies that profile. Debug assertions do not, because `dev` enables them too.
 const OPT_LEVEL: &str = "1";
 
 /// Whether this build has the compiler, architecture and profile of the stored figures.

@@ -26,7 +26,7 @@ use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Records per write batch.
 const BATCH: u64 = 50_000;
-/// Numbers from here on are never issued to users.
+/// The user number of the first synthetic sender. Numbers from here on are never issued to real users.
 const FIRST_SENDER: u64 = 1 << 50;
 /// Keys per synthetic sender and channel.
 const OF_SENDER: u64 = 1_000;
@@ -36,7 +36,7 @@ struct Report {
     clients: usize,
     size: usize,
     dedupe_keys: u64,
-    /// On the disk of each node.
+    /// The disk space that a key takes on each node.
     bytes_per_key: f64,
     acked_per_s: Spread,
     acked_per_s_without: Spread,
@@ -45,7 +45,7 @@ struct Report {
     wall_s: f64,
 }
 
-/// Connects with this number of channels. Right after a restart, that can fail until the shards have leaders.
+/// Connects a load with `clients` channels, and retries: right after a restart, connecting can fail until the shards have leaders.
 async fn await_load(cluster: &Cluster, clients: usize) -> Result<Load> {
     let token = cluster.factory(1)?.token("bench")?;
     let attempt = async || connect(cluster.dir(), &token, clients).await;

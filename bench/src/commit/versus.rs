@@ -153,7 +153,7 @@ pub async fn run(args: &CommitArgs) -> Result<Outcome> {
 /// A running system and its writers.
 struct System {
     name: String,
-    /// The members of etcd count as core nodes.
+    /// The server processes. The members of etcd count as core nodes.
     pids: Pids,
     backend: Backend,
 }

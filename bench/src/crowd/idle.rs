@@ -15,9 +15,9 @@ use crate::report::{Findings, Outcome};
 /// The idle time before memory is read, so that handshake keys are discarded and the allocator releases the memory that handshakes used.
 const REST: Duration = Duration::from_secs(10);
 
-/// Resident bytes of the edge per connection.
+/// The highest allowed resident memory of the edge, in bytes per connection.
 const EDGE_BYTES_MAX: f64 = 18_000.0;
-/// Anonymous bytes of all core nodes together per connection.
+/// The highest allowed anonymous memory of all core nodes together, in bytes per connection.
 const CORE_ANONYMOUS_BYTES_MAX: f64 = 3_000.0;
 
 /// The arguments of `throng-bench idle`.

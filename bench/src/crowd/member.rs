@@ -143,7 +143,7 @@ impl Member {
             group: GroupId::new(&groups[0])?,
             channel,
             progress,
-            // Above the request ids used for joining and subscribing.
+            // Start above the request ids that were used for joining and subscribing.
             requests: 1_000,
         })
     }

@@ -106,7 +106,7 @@ pub fn run(args: &LoadArgs) -> Result<()> {
         print_line("ready")?;
         await_command("go")?;
         let sent_s = offer(&order.scenario, &meter, &mut publishers).await?;
-        // The report counts the deliveries that are missing after this.
+        // Deliveries that have not arrived within `GRACE` are reported as missing.
         let _ = tokio::time::timeout(GRACE, meter.complete()).await;
         print_line(&serde_json::to_string(&Seen {
             sent_s,
@@ -118,7 +118,7 @@ pub fn run(args: &LoadArgs) -> Result<()> {
     })
 }
 
-/// Blocks the runtime, which is idle between the steps of a run.
+/// Waits for the line `command` on stdin. This blocks the runtime, which is idle between the steps of a run.
 fn await_command(command: &str) -> Result<()> {
     let mut line = String::new();
     std::io::stdin().lock().read_line(&mut line)?;

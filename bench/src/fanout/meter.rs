@@ -33,7 +33,7 @@ pub struct Seen {
     pub max_ms: f64,
     /// The latency until a message reaches its last subscriber; the median over all messages.
     pub last_ms: f64,
-    /// Seconds until the last message was published, and with throng acked.
+    /// Seconds until the last message was published or, for throng, acked.
     pub sent_s: f64,
     /// `Deliver` frames. This and the following are measured for throng only.
     pub frames: u64,
@@ -55,7 +55,8 @@ struct Deliveries {
 }
 
 impl Deliveries {
-    /// From the ack to the first delivery. It excludes the commit and the fan-out, and leaves the wait for a tick.
+    /// Milliseconds from the message's ack to its first delivery. This excludes the commit and the fan-out, so what remains is the time
+    /// for which the edge holds the message until its next tick.
     fn held_ms(&self) -> Option<f64> {
         Some(self.first?.saturating_duration_since(self.acked?).as_secs_f64() * 1e3)
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use serde::Serialize;
 use throng_transport::settings::{CLIENT_ACK_DATAGRAMS, CLIENT_ACK_DELAY};
 
-/// Connections of an edge: the default of `connections_max` of a gateway.
+/// The maximum number of connections per edge: the default of a gateway's `connections_max`.
 pub const EDGE_CONNECTIONS: u32 = 100_000;
 
 /// The projected message rates of the one channel that all clients subscribe to, below the rate at which it coalesces.
@@ -149,7 +149,7 @@ pub struct Projection {
     pub messages_per_s: f64,
     pub edges: f64,
     pub edge_cpus: f64,
-    /// Resident memory that all server processes grow by.
+    /// The growth of the resident memory of all server processes together, in GiB.
     pub gib: f64,
     /// Bytes per second that the channel's leader sends to edges.
     pub core_egress_bytes_per_s: f64,

@@ -34,7 +34,7 @@ const WRITERS: usize = 50;
 /// The interval at which the writers wake up and send the messages that have become due.
 const WRITE_TICK: Duration = Duration::from_millis(10);
 
-/// Unacknowledged messages of all writers. A slower cluster lowers the rate instead of growing a backlog.
+/// The maximum number of unacknowledged messages of all writers, so that a slow cluster lowers the rate instead of building a backlog.
 const IN_FLIGHT_MAX: usize = 1_500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
@@ -65,11 +65,11 @@ pub enum Scene {
 pub struct Expected {
     /// The number of the events that the scene is named after.
     pub events: u64,
-    /// Their duration, if it is not that of the scene.
+    /// How long those events took, if that differs from the scene's duration.
     pub took: Option<Duration>,
     channel: ChannelId,
     head: Seq,
-    /// By client.
+    /// The expected unread count of each client.
     unread: Vec<u64>,
     mentions: u64,
 }
@@ -154,7 +154,7 @@ impl Play<'_> {
         Expected::plain(self.stage, &self.channel, head.seq, unread.into())
     }
 
-    /// The owner sends `rate` messages/s, and publishes the position of each.
+    /// Sends `rate` messages/s as the owner, and stores the position of each in `head`. Returns the number of messages.
     async fn write(&self, rate: u32, head: &Cell<Position>) -> Result<u32> {
         let count = rate * self.seconds;
         for number in 0..count {
@@ -170,7 +170,8 @@ impl Play<'_> {
         Ok(self.expected(head.get(), count))
     }
 
-    /// Even clients read to the channel's head, as with an open channel. Odd ones read to their row's head, which lags.
+    /// Clients with even numbers read up to the channel's head, as if they had it open. The others read up to the head in their list row,
+    /// which lags behind.
     async fn reading(&self) -> Result<Expected> {
         let members = &self.stage.crowd.0;
         let head = Cell::new(self.send().await?);
@@ -220,7 +221,7 @@ impl Play<'_> {
         })
     }
 
-    /// Deletes in turns a message from before the clients' last list request, and one from after it.
+    /// Deletes messages, alternating between one sent before the clients' last list request and one sent after it.
     async fn deletions(&self) -> Result<Expected> {
         let mention = OutgoingMessage::new(BODY).mention_all();
         let mut head = self.stage.send(&self.channel, mention).await?;
@@ -284,7 +285,7 @@ impl Play<'_> {
         let kicks = async { self.stage.kick_others().await.map(|()| self.start.elapsed()) };
         let head = Cell::default();
         let (took, count) = tokio::try_join!(kicks, self.write(BACKGROUND_RATE, &head))?;
-        // The kicks may outlast the other messages.
+        // The kicks may outlast the background messages, so send one more message after them.
         let head = self.send().await?;
         Ok(Expected {
             events: OTHERS as u64,

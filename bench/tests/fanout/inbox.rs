@@ -22,7 +22,7 @@ fn an_inbox_delivers_all_chats_without_a_feed_and_its_costs_are_counted() {
     let seller = &report["chats"][0];
     assert_eq!(seller["connected"]["delivered"], 40, "{report}");
     assert_eq!(report["super_group"]["references_per_message"], 0.0, "{report}");
-    // Counters that stand still would meet their thresholds.
+    // A broken counter that stays at zero would meet its threshold, so check that each one has counted something.
     for figure in ["requests", "core_requests", "records_read", "bytes"] {
         for cost in ["list_return", "inbox_return"] {
             assert!(seller[cost][figure].as_u64().unwrap() > 0, "{report}");

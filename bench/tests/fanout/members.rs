@@ -12,7 +12,7 @@ fn an_imported_group_of_100_000_is_exact_and_as_cheap_to_serve_as_a_small_one() 
     assert_eq!(code, Some(0), "{report}");
     assert_eq!(report["exact"], true, "{report}");
     assert_eq!(report["delivery"]["devices_once"], 1_000, "{report}");
-    // Counters that stand still would meet their thresholds.
+    // A broken counter that stays at zero would meet its threshold, so check that each one has counted something.
     let stage = &report["stages"][0];
     for figure in ["entries_per_member", "disk_bytes_per_member", "anonymous_bytes"] {
         assert!(stage[figure].as_f64().unwrap() > 0.0, "{report}");

@@ -92,7 +92,7 @@ impl Broker {
         };
         let mut body = BytesMut::new();
         put_text(&mut body, "MQTT");
-        // Level 4 is 3.1.1; a clean session; no keep-alive.
+        // Protocol level 4 (MQTT 3.1.1), the clean session flag (2), and a keep-alive of 0, which disables it.
         body.put_slice(&[4, 2, 0, 0]);
         put_text(&mut body, name);
         broker.write_packet(CONNECT, &body).await?;

@@ -27,11 +27,11 @@ pub const SOCKETS: usize = 16;
 /// The maximum number of clients per socket: below the burst of handshakes that an edge accepts from one subnet.
 const SOCKET_CLIENTS: usize = 900;
 
-/// Messages/s of one publishing session in a channel that coalesces. The SDK has one send per channel in flight, so a single session
-/// would turn the load into a closed loop, which a slow ack keeps below the rate at which coalescing starts.
+/// The maximum messages/s of one publishing session in a channel that coalesces. The SDK has one send per channel in flight, so a single
+/// session would be a closed loop, and slow acks would keep its rate below that at which coalescing starts.
 const SESSION_RATE_MAX: u32 = 5;
 
-/// As many as `--publishers` allows.
+/// The maximum number of publishing sessions, equal to the highest value that `--publishers` accepts.
 const SESSIONS_MAX: u32 = 1_000;
 
 /// Longer than any run.
@@ -140,14 +140,14 @@ pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) ->
 }
 
 impl Factory {
-    /// For clients of another app than that of `cluster.json`.
+    /// Creates a factory whose clients belong to `app` instead of the app in `cluster.json`.
     pub fn of_app(cluster: &Path, app: &str, secret: &str) -> Result<Self> {
         let mut factory = Self::of(cluster, 0)?;
         (factory.file.app_id, factory.file.app_secret) = (app.to_owned(), secret.to_owned());
         Ok(factory)
     }
 
-    /// For this number of clients of the cluster in a directory.
+    /// Creates a factory with enough sockets for `clients` clients of the cluster in the directory `cluster`.
     pub fn of(cluster: &Path, clients: usize) -> Result<Self> {
         let file = ClusterFile::read(cluster)?;
         let trust = Trust::ca_file(&file.ca_cert)?;

@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep_until};
 /// Bytes read at once.
 const READ_BYTES: usize = 64 * 1024;
 
-/// Requests that wait to be written. A client that is further behind cannot offer its load.
+/// The maximum number of requests that wait to be written. A client with a longer backlog cannot generate the intended load.
 const QUEUE_MAX: usize = 1_024;
 
 /// Entries of the page that a client pulls: a screenful.
@@ -68,7 +68,7 @@ pub struct Client {
 struct Shared {
     sink: Arc<dyn Sink>,
     pace: AckPace,
-    /// The position, and the entries since the last ack.
+    /// The position that the client has reached, and the number of entries received since its last ack.
     progress: Mutex<(Position, u32)>,
     ack_due: Notify,
     queue: mpsc::Sender<Request>,
@@ -136,7 +136,7 @@ impl Shared {
             }
             Message::Skipped(skipped) => {
                 if skipped.reason == SkipReason::Slow {
-                    // If the pull is dropped, the screen stays old and is reported as such.
+                    // If a full queue drops the pull, the client does not get the newest page, and the report shows its screen as outdated.
                     let _ = self.queue.try_send(Request::Pull(skipped.seq));
                 }
                 (skipped.epoch, skipped.seq, 1)
@@ -374,7 +374,7 @@ async fn read_lane(mut lane: Box<dyn RecvHalf>, shared: Arc<Shared>) {
     let (mut buffer, mut begun) = (BytesMut::new(), false);
     while let Ok(true) = lane.read(&mut buffer, READ_BYTES).await {
         if !begun && !buffer.is_empty() {
-            // The stream type.
+            // Skip the stream type.
             buffer.advance(1);
             begun = true;
         }

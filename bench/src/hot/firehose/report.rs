@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::fanout::verdict::RATE_SHARE_MIN;
 use crate::hot::Refusals;
 
-/// Bytes per subscriber at any rate, over those at `REFERENCE_RATE`.
+/// The highest allowed ratio of the bytes per subscriber at any rate to those at `REFERENCE_RATE`.
 const BYTES_RATIO_MAX: f64 = 1.5;
 
 /// Every run has a phase at this rate, which is below the default limit for screens.
@@ -21,7 +21,7 @@ const REFERENCE_RATE: u32 = 40;
 const AGE_P99_MAX_MS: u64 = 1_500;
 const AT_HEAD_MAX_MS: u64 = 2_000;
 
-/// Between two samples of a screen's age.
+/// The interval between two samples of the age of a screen's newest message.
 const AGE_STEP: Duration = Duration::from_millis(10);
 
 /// The responses to the sends of a phase.
@@ -68,15 +68,15 @@ pub struct Cpu {
 pub struct Phase {
     rate: u32,
     acked: u64,
-    /// Over the time until the last ack.
+    /// Acked messages per second, measured until the end of the phase or the last ack, whichever is later.
     acked_per_s: f64,
     refused: Refusals,
-    /// The mean over all frames, without QUIC's overhead.
+    /// The mean bytes that a subscriber received in all frames, without QUIC's overhead.
     bytes_per_subscriber: f64,
     entries_per_subscriber: f64,
     /// `Skipped` frames by reason, of all subscribers together.
     skips: BTreeMap<&'static str, u64>,
-    /// The age of the newest message on a screen, over all screens and moments.
+    /// The median age of the newest message on a screen, sampled on all screens throughout the phase.
     age_p50_ms: u64,
     age_p99_ms: u64,
     /// From the end of the phase until the last screen showed the last message; `None` if one never did.
