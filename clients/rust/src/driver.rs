@@ -383,7 +383,7 @@ impl Driver {
     }
 
     fn end(&mut self, reason: &CloseReason) {
-        // The close has overtaken these calls. Their messages belong in the store, behind the earlier ones.
+        // Handle the queued calls that the close has overtaken, so that their messages are stored behind the earlier ones.
         self.take_commands();
         let now_ms = self.now_ms();
         self.machine
@@ -452,7 +452,7 @@ impl Driver {
 
     fn handle_event(&mut self, event: ClientEvent) {
         match event {
-            // The fetch began when the link came up, or earlier.
+            // There is nothing to do: the token fetch began when the link came up, or earlier.
             ClientEvent::TokenNeeded { .. } => {}
             ClientEvent::Welcomed(welcome) => self.handle_welcomed(welcome),
             ClientEvent::Attempted { op, first_attempt_ms } => self.save_attempt(op, first_attempt_ms),

@@ -18,13 +18,14 @@ use crate::client::Client;
 use crate::driver::Shared;
 use crate::error::RequestError;
 
-/// Updates that are kept regardless of their age: a minute's in one lively group. A list that has missed one sends a general request.
+/// The number of updates that are kept regardless of their age: a minute's worth for one busy group. A list that has missed an update
+/// sends a general request.
 const KEPT_MIN: usize = 64;
 
 /// Further updates are kept for this long, which outlasts a request that waits for the edge's budget.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
-/// Each busy group sends an update per second, and those of all groups arrive together.
+/// The maximum number of kept updates. Each busy group sends an update per second, and those of all groups arrive together.
 const KEPT_MAX: usize = 4 * LIST_GROUPS_MAX;
 
 /// The time over which a group's members spread their requests after retention has removed unread messages.
@@ -112,7 +113,7 @@ impl Shared {
     pub(crate) fn list_updated(&self, update: Update) {
         match &update {
             Update::Changed => self.removals.note_changed(),
-            // A hidden message causes a general notice.
+            // Row updates need no reconciling: hiding a message causes an `Update::Changed` instead.
             Update::Rows(_) => {}
             Update::News(news) => self.removals.note_news(news),
             Update::Read(read) => self.removals.note_read(read),

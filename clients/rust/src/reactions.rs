@@ -71,13 +71,13 @@ impl Client {
             ));
         }
         let session = async {
-            // Unlike `opened`, a request fails at the request deadline.
+            // Wait for the first session by making a request: unlike `opened`, that fails at the request deadline.
             match self.user() {
                 Some(_) => None,
                 None => self.groups(None).await.err(),
             }
         };
-        // Together, so that the deadline runs from the call and not from its turn.
+        // Wait for the lock and the session concurrently, so that the deadline starts at the call and not when the lock is acquired.
         let (turn, error) = join(self.shared.reacting.lock(), session).await;
         let Some((user, _)) = self.user() else {
             return Err(error.unwrap_or_else(RequestError::closed));

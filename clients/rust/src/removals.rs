@@ -52,9 +52,9 @@ pub(crate) struct Removals {
 struct Stored {
     /// The epochs that this run has stored entries of, for at most `LIST_ROWS_MAX` channels.
     epochs: HashMap<Key, Epoch>,
-    /// Channels that are new to the store, until the task takes them over. The store bounds it.
+    /// Channels that are new to the store and that the task has not yet taken over. The store's channels bound the size of this set.
     unchecked: BTreeSet<Key>,
-    /// The checkpoint was erased because of them.
+    /// Whether the store's checkpoint was erased because of such a channel, and has not been saved again.
     is_checkpoint_erased: bool,
 }
 
@@ -73,7 +73,8 @@ impl Removals {
         self.changed.notify_one();
     }
 
-    /// Reading causes no `ListChanged`, so a mark as unread shows only in the generation of a stored position.
+    /// Schedules a read of the list if a stored read position has a different generation. That is the only sign of a mark as unread,
+    /// because read positions cause no `ListChanged`.
     pub(crate) fn note_read(&self, read: &ListRead) {
         if read.stored && read.read.generation != self.generation(&(read.group.clone(), read.channel.clone()))
         {
@@ -198,7 +199,7 @@ fn is_retryable(error: &RequestError) -> bool {
 
 struct Reconciler {
     client: Client,
-    /// The version of the last list, and the one that the store has as its checkpoint.
+    /// The version of the last list that was read. `checkpoint` is the version that the store has.
     version: Bytes,
     checkpoint: Bytes,
     /// The oldest entry that was applied last, by channel.
@@ -331,7 +332,7 @@ impl Reconciler {
         }
     }
 
-    /// The queue has each channel once, so the store and the open chats bound it.
+    /// Queues a channel for a check, unless it is queued already. The stored channels and the open chats thus bound the queue's length.
     fn enqueue(&mut self, key: Key) {
         if self.queued.insert(key.clone()) {
             self.queue.push_back(key);
@@ -386,7 +387,7 @@ impl Reconciler {
         self.client.hide_in_chat(&key.0, &key.1, *epoch, seqs);
     }
 
-    /// Stores the version once all its rows are checked.
+    /// Saves the list version as the store's checkpoint, if no channel is waiting for a check.
     fn save_checkpoint(&mut self) {
         let mut stored = self.client.shared.removals.stored.lock();
         let is_checked = self.queue.is_empty() && stored.unchecked.is_empty();

@@ -20,7 +20,7 @@ const SIGNALS_BUFFERED: usize = 64;
 /// The minimum time between two typing indicators in one channel.
 const TYPING_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Channels whose last typing indicator is remembered. Beyond that, the oldest one may be repeated early.
+/// The maximum number of channels whose last typing indicator is remembered. Beyond that, the oldest one may be repeated early.
 const TYPING_CHANNELS_MAX: usize = 64;
 
 /// Rate-limits typing indicators per channel. Holds those of the last [`TYPING_INTERVAL`], oldest first.

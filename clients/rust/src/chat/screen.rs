@@ -42,7 +42,7 @@ const REFRESH_PAUSE: Duration = Duration::from_secs(1);
 /// The longest random delay before such a refresh: all subscribers receive the same skip at once.
 const REFRESH_JITTER_MS: u32 = 500;
 
-/// Own messages that are acknowledged but not known to be loaded: more than a user sends between two skips.
+/// The maximum number of the user's messages that are tracked as acked but not yet loaded: more than a user sends between two skips.
 const SENT_MAX: usize = 64;
 
 /// The state that the task of a channel and its `Chat`s share.
@@ -67,14 +67,14 @@ pub(super) struct Screen {
 /// Entries that must be visible, and may have been left out.
 #[derive(Debug, Default)]
 struct Missing {
-    /// The newest page is the one before this entry.
+    /// If set, the newest page must be loaded: the one that precedes this seq.
     newest: Option<Seq>,
     /// The user's own messages, oldest first.
     sent: Vec<Position>,
 }
 
 impl Missing {
-    /// The own messages that deliveries have passed over, ascending. Forgets those that are loaded.
+    /// The seqs of the user's messages that deliveries have skipped, ascending. Also stops tracking the messages that are now loaded.
     fn skipped_sends(&mut self, timeline: &Timeline) -> Vec<Seq> {
         let (epoch, head) = (timeline.epoch(), timeline.head());
         self.sent.retain(|sent| {
@@ -247,7 +247,7 @@ impl Screen {
             Update::Skipped(skip) => {
                 timeline.skip(&skip);
                 self.skips.fetch_add(1, Ordering::SeqCst);
-                // After the other reasons, the edge delivers the newest entries.
+                // After a `Busy` or `Overload` skip, the edge delivers the newest entries. After any other, they must be loaded.
                 if !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload) {
                     self.missing.lock().newest = Some(skip.to.seq.next());
                 }
@@ -305,7 +305,7 @@ impl Screen {
             let should_retry = self.should_retry(outcome);
             if should_retry || self.has_skipped() {
                 sleep(REFRESH_PAUSE).await;
-                // A response may be older than a skip that arrived before it.
+                // Check again even after a success: the response may be older than a skip that arrived before it.
                 if should_retry || has_succeeded {
                     self.may_be_stale.notify_one();
                 }

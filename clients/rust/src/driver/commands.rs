@@ -33,7 +33,7 @@ impl Driver {
             let send = StoredSend::from(message.clone());
             let request = message.request.clone();
             let taken = self.machine.send_request(0, request, message.first_attempt_ms);
-            // It can never be sent, so it is reported once.
+            // An invalid message can never be sent. Remove it from the store, so that its failure is reported only once.
             if message.request.check().is_err() {
                 self.forget_send(&message);
             }

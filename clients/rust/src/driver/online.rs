@@ -19,7 +19,7 @@ use super::{Control, Driver, Leave};
 use crate::config::TokenError;
 use crate::error::CloseReason;
 
-/// A longer token would not fit into its frame.
+/// The maximum size of a token that the client sends, so that the token fits into its frame.
 const TOKEN_SENT_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
 
 /// The maximum number of frames read from one stream per turn, for fairness.
@@ -209,7 +209,7 @@ impl Driver {
         if !self.machine.wants_token() {
             return None;
         }
-        // A token that is merely over the limit gets the edge's refusal.
+        // A token that exceeds `TOKEN_BYTES_MAX` but still fits into its frame is sent, and the edge refuses it.
         let token = self.token.take()?.and_then(|token| match token.len() {
             ..=TOKEN_SENT_BYTES_MAX => Ok(token),
             bytes => Err(TokenError(format!(

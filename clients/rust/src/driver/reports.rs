@@ -302,8 +302,9 @@ impl Driver {
 
     /// Submits a channel's pending position; `false` if the state machine has no room.
     fn report(&mut self, key: &Key, mut read: ReadUpTo) -> bool {
-        // Positions bypass the call queue. One must neither overtake an earlier mark as unread that waits there, nor follow a later one.
-        // A mark is noted before it is queued, so a position that is still current after both steps is later than every mark taken.
+        // Positions bypass the call queue, where a "mark as unread" may be waiting. A position must be sent after an earlier mark, and
+        // never after a later one. A mark is noted in the shared state before it is queued, so a position that is still pending after
+        // `take_commands` and `take_reports` is later than every mark taken from the queue.
         loop {
             self.take_commands();
             self.take_reports();
@@ -437,7 +438,7 @@ mod tests {
         reports.take(channel(1), call);
         assert_eq!(exchange(&mut reports, read(1, 4)), Some(read(0, 9)));
         assert_eq!(exchange(&mut reports, read(1, 9)), Some(read(1, 9)));
-        // This call has waited offline, and the mark may be the later one.
+        // This call waits for longer than `RECENT`, as if offline. It may precede the mark as unread, so it does not override it.
         reports.take(channel(1), call);
         tokio::time::advance(RECENT * 2).await;
         assert_eq!(exchange(&mut reports, read(2, 4)), Some(read(1, 9)));
@@ -455,7 +456,7 @@ mod tests {
         tokio::time::advance(RECENT / 2).await;
         assert_eq!(exchange(&mut reports, read(1, 4)), Some(read(0, 9)));
         assert_eq!(reports.at(), None);
-        // A later call counts.
+        // A call made after the mark as unread does advance the position.
         reports.take(channel(1), without_generation(9));
         tokio::time::advance(REPORT_INTERVAL).await;
         assert_eq!(exchange(&mut reports, read(1, 9)), Some(read(1, 9)));
@@ -484,7 +485,7 @@ mod tests {
         reports.take(channel(1), without_generation(9));
         let (key, sent) = reports.next().unwrap();
         reports.sent(&key, sent);
-        // It is stored, another device marks it as unread, and the user reads it again before the answer arrives.
+        // Before the response arrives, the position is stored, another device marks the message as unread, and the user reads it again.
         reports.take(channel(1), without_generation(9));
         reports.answered(&key, sent, Some(read(0, 9)));
         assert_eq!(exchange(&mut reports, read(1, 3)), Some(read(0, 9)));

@@ -20,7 +20,7 @@ use super::{Heading, Profile, ProfileChange};
 use crate::client::Client;
 use crate::error::RequestError;
 
-/// Cached users, groups and channels together: at most 2.5 MB, and half the watches that an edge keeps for a session.
+/// The maximum number of cached users, groups and channels together: at most 2.5 MB, and half the watches that an edge keeps for a session.
 pub(super) const ENTRIES_MAX: usize = 1_000;
 
 /// The lifetime of an entry, which bounds its staleness if the edge has dropped its watch.
@@ -29,7 +29,7 @@ const TIME_TO_LIVE: Duration = Duration::from_secs(5 * 60);
 /// How long a batch collects lookups: enough for the rows of one screen, and far below a frame of the display.
 const BATCH_WINDOW: Duration = Duration::from_millis(2);
 
-/// Keys in a batch of either kind.
+/// The maximum number of keys in a batch, whether they are users, or a group and its channels.
 const BATCH_MAX: usize = PROFILES_MAX;
 const _: () = assert!(BATCH_MAX <= CHANNEL_PROFILES_MAX);
 
@@ -127,7 +127,7 @@ impl ProfileCache {
         self.publish(ProfileChange { users, groups, all });
     }
 
-    /// The watches have ended with the previous connection.
+    /// Invalidates all entries, because their watches have ended with the previous connection.
     pub(crate) fn reconnected(&self) {
         self.publish(ProfileChange::ALL);
     }
@@ -218,7 +218,7 @@ impl Inner {
         Some(self.open.swap_remove(index))
     }
 
-    /// Caches the response to a batch; `None` if it has failed.
+    /// Caches the response to a batch. `found` is `None` if the request has failed.
     fn store(&mut self, batch: &Batch, found: Option<&Found>) {
         for key in &batch.keys {
             let entry = self.entries.get_mut(key);

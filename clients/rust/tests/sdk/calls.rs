@@ -28,7 +28,7 @@ async fn sends_from_many_tasks_are_stored_in_call_order() {
     const SENDS: u64 = 600;
     let (world, (group, channel)) = (World::new(), names());
     let mut config = config(&world, vec![world.edge("edge-1")]);
-    // Most calls wait for room.
+    // With so few requests allowed at a time, most calls wait in the queue.
     config.requests_max = 3;
     let client = Client::connect(config).await.unwrap();
     let mut calls = Vec::new();

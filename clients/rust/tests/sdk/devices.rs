@@ -16,7 +16,7 @@ async fn activity_survives_a_reconnect_but_not_the_background() {
     reports.wait_for(|reports| reports.len() == 2).await.unwrap();
     client.background().await;
     client.foreground().await.unwrap();
-    // A report would be sent with the first request at the latest.
+    // If the client reported its activity again, it would do so with the first of these requests at the latest.
     for _ in 0..2 {
         client.join(&names().0).await.unwrap();
     }

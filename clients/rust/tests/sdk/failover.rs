@@ -131,7 +131,7 @@ async fn failover_from_a_killed_edge_takes_under_three_seconds_and_loses_nothing
 async fn a_client_recovers_within_a_second_and_two_round_trips_after_an_outage() {
     for seed in 0..20 {
         let (net, [near, far], places) = two_edges(&World::new());
-        // Like an edge that has lost the core.
+        // The near edge refuses new connections, as it would after losing contact with the core.
         places[0].set(Admission::Refuses);
         let mut busy = Busy::new(client_of(&net, &[&near, &far], seed)).await;
         busy.send_for(Duration::from_secs(1)).await;
@@ -260,7 +260,7 @@ async fn a_client_returns_to_an_edge_whose_first_handshake_was_slow() {
 #[tokio::test(start_paused = true)]
 async fn a_client_whose_first_handshake_took_long_stays_at_the_nearest_edge() {
     let (net, [near, far], places) = two_edges(&World::new());
-    // The time that a phone's radio takes to wake up.
+    // Delay all packets for 600 ms, as when a phone's radio wakes up.
     places
         .iter()
         .for_each(|place| place.hold(Duration::from_millis(600)));

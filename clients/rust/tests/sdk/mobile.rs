@@ -114,7 +114,7 @@ async fn a_client_sends_nothing_in_the_background_and_resumes_afterwards() {
     let waits = client.send(&group, &channel, "waits");
     let waits = timeout(Duration::from_secs(60), waits).await;
     assert!(waits.is_err(), "{waits:?}");
-    // Neither timers nor a network change wake it, and `background` is idempotent.
+    // Neither timers nor a network change wake the client, and `background` is idempotent.
     sleep(Duration::from_secs(3_600)).await;
     client.rebind().await.unwrap();
     client.background().await;
@@ -124,7 +124,7 @@ async fn a_client_sends_nothing_in_the_background_and_resumes_afterwards() {
     let began = Instant::now();
     client.foreground().await.unwrap();
     assert_follows(3, &take(&mut entries, 5).await);
-    // Three round trips: the handshake, the session, and one `Resume` for all channels.
+    // Resuming takes three round trips: the handshake, opening the session, and one `Resume` for all channels.
     assert!(
         began.elapsed() < Duration::from_millis(350),
         "{:?}",

@@ -75,7 +75,7 @@ async fn until_shown(chat: &Chat, count: usize) {
 async fn a_position_that_falls_due_does_not_undo_a_later_mark_as_unread() {
     let (world, (group, channel)) = (World::new(), names());
     let client = Client::connect(simulated(&world)).await.unwrap();
-    // The driver picks at random between the timer and the call.
+    // The driver picks at random between the report timer and the `mark_unread` call, so repeat to cover both orders.
     for generation in 0..20 {
         client.has_left(&group, &channel, read(generation, 8));
         for_seconds(1, || ()).await;
@@ -139,7 +139,7 @@ async fn a_busy_private_channel_costs_a_list_read_every_five_seconds_and_no_writ
     let reads = *world.list_reads.borrow();
     assert!((12..=16).contains(&reads), "{reads}");
     assert_eq!(store.hidden_writes.load(Ordering::SeqCst), 1);
-    // A change during the pause is not lost.
+    // A message that is hidden between two rate-limited list reads still reaches the store.
     world.hidden.lock().unwrap().push(Seq(2));
     world.broadcast("edge-1", ListChanged::default());
     for_seconds(6, || ()).await;

@@ -54,13 +54,13 @@ pub struct World {
     pub read: Mutex<throng_client::ReadUpTo>,
     /// The user's hidden messages, the same in all channels.
     pub hidden: Mutex<Vec<Seq>>,
-    /// Reads of the list. Each names the row of `names()` as changed.
+    /// The number of reads of the channel list. Each response reports the channel of `names()` as changed.
     pub list_reads: watch::Sender<u32>,
     /// The requests of those reads.
     pub list_requests: Mutex<Vec<ReadList>>,
-    /// Unless it is 0, reads of the list are refused as above the budget, with this wait.
+    /// If not 0, reads of the channel list are refused as rate-limited, with this `retry_after_ms`.
     pub lists_limited_ms: AtomicU32,
-    /// While set, lists are a page of capped groups with `more`.
+    /// While set, each list response has its group marked as capped, and `more` set as if another page followed.
     pub pages_lists: AtomicBool,
     /// While it is set, reads of the list are refused as unavailable.
     pub refuses_lists: AtomicBool,
@@ -68,9 +68,9 @@ pub struct World {
     pub refuses_hidden: AtomicBool,
     /// The error for reads of the inbox.
     pub refuses_inbox: Mutex<Option<Code>>,
-    /// The `live` of each of those reads.
+    /// The `live` field of each read of the inbox.
     pub inbox_reads: watch::Sender<Vec<bool>>,
-    /// Whether edges send `Capabilities`; without, they are of an older release.
+    /// Whether edges send `Capabilities`. If not, they appear to be of an older release.
     pub has_capabilities: AtomicBool,
     /// Display names and titles, by the name of the user, group or channel. A channel without one is unknown.
     display_names: Mutex<HashMap<String, String>>,
