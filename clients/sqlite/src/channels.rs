@@ -275,7 +275,8 @@ fn save_page(
     if let Some(stale) = stale {
         // The page lacks the unchanged entries, so it does not restore a range that was evicted.
         for held in before.within(stale.from.max(oldest), stale.to) {
-            // Skips advance `since` only in the timeline. The page then lacks changes that the stored messages lack too.
+            // A skip advances `since` in the timeline, but not in the store. If the stored `since` is older, the page omits changes that
+            // the stored messages still lack, so their range must not be marked as current.
             if held.since >= stale.since {
                 after.note(held.from, held.to, page.head.max(held.to));
             }
@@ -306,7 +307,7 @@ fn save_page(
     }
     if let Some(kept) = kept {
         after.forget_before(kept);
-        // The hidden ones stay recorded: the user may scroll back, and then these entries are stored again.
+        // The records of hidden messages are kept: the user may scroll back, and then these entries are stored again.
         remove_before(connection, "entries", channel.id, kept)?;
     }
     save_stretches(connection, channel.id, &before, &after)

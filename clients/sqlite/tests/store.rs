@@ -333,7 +333,7 @@ fn a_channel_caches_only_its_newest_entries_of_the_current_epoch() {
         store.save_hidden(&group, &channel, epoch, &seqs).expect("saved");
     }
     assert_eq!(all(&store).messages().count() as u32, kept);
-    // Retention, and then a log that was rebuilt.
+    // Retention removes the older entries. Then a new epoch, as after a rebuild of the log, removes all of them.
     let mut gone = page(newest, Seq(newest), Vec::new());
     gone.oldest = Seq(newest - 10);
     store.save_page(&group, &channel, gone.clone()).expect("saved");
@@ -356,7 +356,7 @@ fn a_foreign_newer_or_invalid_file_is_refused_with_the_reason() {
     let reason = refused(&path, "bob");
     assert!(reason.contains("the store of ann, and not of bob"), "{reason}");
     let mut bytes = std::fs::read(&path).expect("a file");
-    // SQLite keeps `user_version` here.
+    // Byte 63 is the low byte of `user_version` in SQLite's file header.
     bytes[63] = 9;
     std::fs::write(&path, &bytes).expect("written");
     let reason = refused(&path, "ann");
