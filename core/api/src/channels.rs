@@ -208,8 +208,8 @@ pub async fn delete_channel(
         Ok(info) => info.number,
         // Treated as a retry of an earlier deletion. No channel has the number 0.
         Err(error) if error.code() == Code::ChannelUnknown => {
-            // An earlier attempt may have failed before it removed the rate limits. For a member, the extra step would distinguish
-            // this channel from a private one.
+            // Remove the channel's rate limits, since an earlier attempt may have failed before that. Skip this for a member: the
+            // extra step would let them distinguish a missing channel from a private one.
             if actor.by.is_none() {
                 let (group, channel) = (group.clone(), channel.clone());
                 let removal = RuleChange::RemoveChannel(ChannelNames { group, channel });
@@ -221,7 +221,7 @@ pub async fn delete_channel(
     };
     let change = AccessChange::DeleteChannel { channel, number };
     let deleted = change_by(&api, caller.clone(), group, &actor, change).await?;
-    // By number, because the name may already belong to a new channel.
+    // Remove the rate limits by channel number, because the name may already belong to a new channel.
     let target = Target::Channel(number);
     remove_deleted(&api, &caller.app, RuleChange::Remove { target, kind: None }).await?;
     Ok(deleted.0.of_deletion(number != ChannelNumber(0)))

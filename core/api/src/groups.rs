@@ -324,7 +324,7 @@ pub async fn delete_group(
         by: None,
     }
     .of(&caller.app, &group);
-    // First, because afterwards the name may already belong to a new group.
+    // Remove the rate limits before deleting the group, because afterwards the name may already belong to a new group.
     remove_deleted(&api, &caller.app, RuleChange::RemoveGroup(group)).await?;
     Ok(fenced(&api, request).await?.of_deletion(since.is_some()))
 }

@@ -60,10 +60,10 @@ pub const RETRY_AFTER_S: u64 = 1;
 /// How long the response to an erasure waits until the user is revoked, which usually takes 1.3 s. It leaves time for an election.
 pub const ERASURE_WAIT: Duration = Duration::from_secs(5);
 
-/// How often the job's status is read meanwhile.
+/// How often the erasure job's status is read during [`ERASURE_WAIT`].
 pub const ERASURE_POLL: Duration = Duration::from_millis(100);
 
-/// The longest that a sign-out waits for the next second by the shard leader's clock: that second, and as much for clock skew.
+/// The maximum time that a sign-out waits for the shard leader's clock to reach the next second: one second, plus one for clock skew.
 pub const SIGN_OUT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum channels listed with a user's unread counts: at most 250 KB.
@@ -78,10 +78,10 @@ pub const UNIX_MS_MIN: u64 = 1_000_000_000_000;
 /// The longest long poll of events; it is below the idle timeout of common proxies.
 pub const EVENTS_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Events in a webhook request, and by default in a page.
+/// The maximum number of events in a webhook request, and the default size of a page of events.
 pub const EVENTS_BATCH_MAX: u32 = 100;
 
-/// The size of the events of one page or webhook request, with room for the envelope in 1 MiB.
+/// The maximum size of the events in one page or webhook request. Leaves room for the envelope within 1 MiB.
 pub const EVENTS_BYTES_MAX: usize = 1024 * 1024 - 1024;
 
 /// How long a read of events waits for a shard before it counts as missing: longer than an election.
@@ -96,10 +96,10 @@ pub const EVENTS_POLL_MAX: Duration = Duration::from_millis(500);
 /// How long enabling events waits for the leaders of all shards to apply the setting. They usually take one heartbeat.
 pub const EVENTS_ENABLE_WAIT: Duration = Duration::from_secs(10);
 
-/// The groups in one filter; every poll carries them.
+/// The maximum number of groups in an event filter, which is sent with every poll.
 pub const FILTER_GROUPS_MAX: usize = 100;
 
-/// The length of a webhook's URL, which common servers and proxies accept.
+/// The maximum length of a webhook's URL. Common servers and proxies accept this length.
 pub const WEBHOOK_URL_BYTES_MAX: usize = 2_048;
 
 /// How long a receiver may take to respond. Standard Webhooks recommends 15 to 30 s.
@@ -114,7 +114,7 @@ pub const WEBHOOK_BACKOFF_MAX: Duration = Duration::from_secs(300);
 /// How often a node looks for webhooks to start or stop. It reads only its own replicas.
 pub const WEBHOOK_DISCOVERY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long the previous secret signs after a rotation by default: time to deploy the new one.
+/// The default time for which the previous secret still signs requests after a rotation, so that the new one can be deployed.
 pub const ROTATION_OVERLAP_S: u64 = 24 * 3_600;
 
 /// The longest overlap of two secrets.

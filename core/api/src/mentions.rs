@@ -136,7 +136,7 @@ pub async fn list_mentions(
     }))
 }
 
-/// Keeps the mentions in channels that exist and that the member can access; inboxes know neither.
+/// Keeps only the mentions in channels that exist and that the member can access. The mention inboxes track neither condition.
 async fn retain_accessible(
     api: &Api,
     app: &AppId,

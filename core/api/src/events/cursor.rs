@@ -32,7 +32,7 @@ pub struct Cursor {
     /// A hash of the cluster id and the app.
     owner: [u8; 8],
     incarnation: u32,
-    /// The start of the shards without a position: those that were added later, or have never responded.
+    /// The time from which shards without a position are read: those that were added later, or have never responded.
     floor_ms: u64,
     /// The next event of each shard.
     positions: BTreeMap<ShardId, EventPosition>,
@@ -99,7 +99,7 @@ impl Cursor {
             .filter(|(payload, sum)| short_hash(payload) == **sum);
         Some(
             match intact.map(|(payload, _)| encoding::decode::<Self>(payload, Level::THIRD)) {
-                // Anyone can compute the checksum, and webhooks replicate their cursors.
+                // Limit the cursor's size: anyone can forge the checksum, and a webhook's cursor is stored in replicated state.
                 Some(Ok((cursor, []))) if cursor.positions.len() <= POSITIONS_MAX => Ok(cursor),
                 _ => Err(ReadError::Invalid("the cursor is damaged or incomplete")),
             },

@@ -22,7 +22,7 @@ use crate::limits::{
     EVENTS_BYTES_MAX, EVENTS_ENABLE_WAIT, EVENTS_POLL_MAX, EVENTS_POLL_MIN, EVENTS_SHARD_TIMEOUT, UNIX_MS_MIN,
 };
 
-/// The clock skew that a leader, or a time in `since`, may have.
+/// The maximum clock skew that is tolerated for a shard's leader, or for a time in `since`.
 const SKEW_MS_MAX: u64 = 5_000;
 
 /// Reads the events of one app.
@@ -86,7 +86,7 @@ impl Reader {
         match since {
             "oldest" => {
                 let cursor = at_time(overview.now_ms.saturating_sub(overview.retention_ms));
-                // Newer events are gone already if the retention was raised.
+                // If the retention period was raised, events after that time may already be gone. In that case, start after the gap.
                 match self.peek(cursor.clone(), &all, 1).await {
                     Err(ReadError::Gap(gap)) => Ok(gap.resume),
                     other => other.map(|_| cursor),
@@ -212,7 +212,7 @@ impl Reader {
         refusal(Code::Internal, "unexpected reply type from the cluster")
     }
 
-    /// `None` if the shard does not respond in time.
+    /// Sends a request to a shard; `None` if the shard does not respond in time.
     async fn ask_shard(&self, shard: ShardId, request: EventsRequest) -> Option<EventsReply> {
         if self.cluster.is_down(shard) {
             return None;
@@ -238,7 +238,8 @@ impl Reader {
         })
     }
 
-    /// The pages of the shards that respond. A gap resumes from `cursor`.
+    /// Queries the shards, and returns the pages of those that respond. If events have expired, it fails with a gap whose resume cursor
+    /// is `cursor` advanced past them.
     async fn pages(
         &self,
         overview: &EventsOverview,

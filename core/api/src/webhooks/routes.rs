@@ -204,7 +204,7 @@ async fn put_webhook(State(api): State<Api>, webhook: Addressed, Input(new): Inp
             return Err(ApiError::new(Code::AlreadyExists, text));
         }
         Some(existing) => {
-            // It is unused, and may have expired since a script first created the webhook, but must be well-formed.
+            // An existing webhook ignores `since`, which may have expired since a script first created it. It must still be well-formed.
             if let Some(since) = &new.since {
                 webhook.reader.start(since).await?;
             }

@@ -47,7 +47,7 @@ impl UrlPolicy {
         }
     }
 
-    /// The reach of a client for a URL. The client checks the addresses of a name each time it connects.
+    /// Validates a URL, and returns which addresses a client may connect to for it. The client checks a name's addresses on each connect.
     pub(super) fn check(&self, url: &Url) -> Result<Reach, String> {
         check_form(url).map_err(|refusal| refusal.to_string())?;
         let listed = Allowlist::new(&[], &self.origins)

@@ -890,7 +890,7 @@ async fn empty_targets_and_null_users_mean_everybody() {
     let stored = world.get(stored).await;
     assert_eq!(stored["qualities"], Value::Null, "an ordinary message");
 
-    // The number of recipients in each signal that a shard gets; 0 is everybody.
+    // Sends a signal, and returns the number of recipients in each resulting shard request; 0 means everybody.
     let recipients = async |signal: Value| {
         world.post("/v1/groups/town/signals", signal).await;
         let signals = world

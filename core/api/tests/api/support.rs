@@ -83,7 +83,7 @@ impl World {
         Self::start_in(tempfile::tempdir().unwrap()).await
     }
 
-    /// [`Self::start`] with the [`Self::town`].
+    /// Like [`Self::start`], and also creates the group `town` with [`Self::town`].
     pub async fn with_town() -> Self {
         let world = Self::start().await;
         world.town().await;
@@ -280,7 +280,7 @@ impl World {
         (status.as_u16(), answer["error"]["code"].as_u64().unwrap())
     }
 
-    /// The text of a 400 `invalid_field`.
+    /// Makes a call that must fail with 400 `invalid_field`, and returns the error text.
     pub async fn invalid(&self, method: &str, path: &str, body: Value) -> String {
         let (status, answer) = self.ask(method, path, body).await;
         assert!(

@@ -7,7 +7,7 @@ use crate::devices::{AUTH, P256DH};
 use crate::document::{Operation, document, operations};
 use crate::support::World;
 
-/// A town with one of everything that paths refer to.
+/// A fixture with the group `town`, and one of each kind of resource that paths refer to.
 async fn furnished() -> World {
     let world = World::with_town().await;
     world.send("ann", "hello", "first").await;
@@ -15,7 +15,7 @@ async fn furnished() -> World {
     world.put("/v1/groups/town/roles/mod", role).await;
     world.put("/v1/groups/town/user-groups/staff", Value::Null).await;
     world.patch("/v1/settings", json!({"events": true})).await;
-    // No worker runs here.
+    // No webhook worker runs in this test, so the URL is never called.
     world
         .put("/v1/webhooks/hook", json!({"url": "http://127.0.0.1:1/"}))
         .await;
@@ -140,7 +140,7 @@ fn admits(schema: &Value, value: &Value) -> bool {
 /// Fields whose valid values depend on other fields, on the time or on a registry, so that a schema cannot state them.
 const DEPENDENT: [&str; 3] = ["until_ms", "zone", "url"];
 
-/// Optional fields whose absence depends on another field.
+/// Optional fields that can be omitted only in some combinations with another field.
 const PAIRED: [&str; 4] = ["text", "body", "provider", "token"];
 
 /// Values of every type, in and out of range. No field accepts a fraction.
@@ -192,7 +192,7 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
     let document = document(&world).await;
     let (mut unnamed, mut swept) = (Vec::new(), 0);
     let mut operations = operations(&document);
-    // These make the message, the sender or the limits useless for the other operations.
+    // Run these operations last: they change the message, the sender or the limits in ways that would make the others fail.
     let last = [
         "recall_message",
         "mute_member",
@@ -203,7 +203,7 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
     for operation in operations {
         let schema = &operation.spec["requestBody"]["content"]["application/json"]["schema"];
         for (field, schema) in fields(&document, schema) {
-            // All routes of rate limits share one schema, and so do all kinds but slow mode.
+            // All rate limit routes share one schema, as do all kinds of limit except slow mode, so test one route with two kinds.
             let valid = match (operation.id(), field[0].as_str()) {
                 ("update_channel_rate_limits", "message") => json!({"message": {"rate": 1}}),
                 ("update_channel_rate_limits", "slow_mode") => json!({"slow_mode": {"seconds": 1}}),
@@ -223,7 +223,7 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
                 let answer = world
                     .ask(&operation.method, &path(&operation, "", ""), body)
                     .await;
-                // A list that is too long together with its siblings is reported by their parent.
+                // The mention lists share one limit, so the error for a list that is too long names their parent, `mentions`.
                 let is_in_mentions =
                     value.is_array() && field.iter().rev().nth(1).is_some_and(|name| name == "mentions");
                 let name = field[..field.len() - usize::from(is_in_mentions)].join(".");
@@ -256,7 +256,7 @@ async fn a_wrong_value_in_a_path_or_a_query_is_reported_with_its_name() {
         for parameter in operation.spec["parameters"].as_array().into_iter().flatten() {
             let name = parameter["name"].as_str().unwrap();
             let mut values = vec!["%07", &long];
-            // These routes would wait if a value were valid.
+            // For these routes, some of the following values would be valid and make the request wait, so they are left out.
             if !["list_memberships", "count_unread", "sign_out"].contains(&operation.id()) {
                 values.extend(["", "-1", "0", "0.5", "4000000000", "%FF"]);
             }
