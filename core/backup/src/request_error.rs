@@ -10,7 +10,7 @@ use throng_http::Proxy;
 use super::config::{ADDRESSING_STYLE, Config, PROXY, VERIFY_ETAG};
 use crate::error::Error;
 
-/// Characters of a store's text that a message shows.
+/// The maximum number of characters of a store's error text that a message shows.
 const TEXT_CHARS_MAX: usize = 400;
 
 /// Error codes that are transient with any status: Amazon sends `RequestTimeout` with 400, and `InternalError` even with 200.
