@@ -10,10 +10,10 @@ use url::Origin;
 use crate::allowlist::check_public;
 use crate::{Config, Error, Reach, Refusal, Versions, is_loopback};
 
-/// The size of an unwanted response body that is still read, so that its connection can be reused.
+/// The maximum number of bytes of an unwanted response body that are still read, so that its connection can be reused.
 const DRAIN_BYTES_MAX: usize = 64 * 1024;
 
-/// The time for that: a delayed ack and a long round trip.
+/// The timeout for reading such a body: enough for a delayed ack and a long round trip.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The bounds of one request.
@@ -21,7 +21,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Limits {
     /// The time from the start of connecting to the end of the response.
     pub timeout: Duration,
-    /// The size of the response's body.
+    /// The maximum size of the response body.
     pub response_bytes: usize,
 }
 
@@ -68,7 +68,7 @@ impl Client {
                 bytes += chunk.len();
             }
         };
-        // An unfinished body only costs the connection.
+        // Ignore a timeout: an unfinished body only means that the connection cannot be reused.
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, drain).await;
         Ok(Response::from(received).map(drop))
     }
