@@ -14,7 +14,7 @@ use crate::select::{Selection, Subject, content_skip, is_expired};
 pub enum Decision {
     /// No message is due for the user in this round.
     NotDue,
-    /// No due message notifies. Of their reasons, this is the last in the order of [`Skip`].
+    /// None of the due messages notifies the user. Holds the greatest of their skip reasons, in the order of [`Skip`].
     Skip(Skip),
     /// The user gets these notifications.
     Notify(Vec<Notice>),
@@ -184,12 +184,12 @@ pub struct Decider<'a> {
     selection: &'a Selection,
     rules: Rules<'a>,
     grouping: Grouping,
-    /// For each message of the selection.
+    /// For each message of the selection, the reason to skip it that follows from its state or content type, if any.
     content_skips: Vec<Option<Skip>>,
 }
 
 impl<'a> Decider<'a> {
-    /// `policy` is the group's over the app's.
+    /// Creates a decider. `policy` is the app's policy, overridden by the group's.
     pub fn new(selection: &'a Selection, policy: &PushPolicy, rules: Rules<'a>) -> Self {
         let messages = selection.messages().iter();
         Self {
@@ -232,7 +232,7 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// Appends a subject's messages that notify a user, and returns the last reason against the other due ones.
+    /// Appends to `hits` the subject's messages that notify the user. Returns the greatest skip reason among the other due messages.
     fn collect(
         &self,
         subject: &Subject,

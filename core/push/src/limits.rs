@@ -15,7 +15,7 @@ pub const LOAD_AGE_MAX: Duration = Duration::from_millis(500);
 /// then shows "99+ more".
 pub const SUBJECT_MESSAGES_MAX: usize = 100;
 
-/// The size of a round's messages from which it is split: about 40,000 short messages that each mention another user.
+/// The total size of messages at which a round is split: about 40,000 short messages that each mention a different user.
 pub const ROUND_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The maximum number of channels of a round. One with more is split.
@@ -37,7 +37,8 @@ pub const DECISIONS_PER_YIELD: usize = 100_000;
 /// user's read positions and unread counts.
 pub const BADGE_READS_MAX: usize = 8;
 
-/// The same for all pages of a node. Without it, badges delay the reads of many concurrent pages until all of them are stale.
+/// The maximum number of badges that all pages of a node read at a time. Without this limit, badges delay the reads of many concurrent
+/// pages until all of them are stale.
 pub const NODE_BADGE_READS_MAX: usize = 64;
 
 /// The longest wait for the badges of a page. The remaining pushes leave without one.
@@ -86,7 +87,8 @@ pub const BACKOFF_MS_MIN: u64 = 1_000;
 /// The longest delay after a provider's failure, unless it requests a longer one.
 pub const PROVIDER_BACKOFF_MS_MAX: u64 = 30_000;
 
-/// The consecutive failures of a round, about 15 s, after which its next user is re-checked later if the provider accepts other pushes.
+/// The number of consecutive failures (about 15 s) after which a round counts as stuck on its next user, if the provider accepts other
+/// pushes. That user is then left to a later re-check.
 pub const STUCK_FAILURES: u32 = 4;
 
 /// The longest delay that a provider may request, so that one wrong header does not stop push for hours.
@@ -102,7 +104,7 @@ pub const SHARD_OUTAGE_MS: u64 = 10_000;
 /// The interval of polls, of saves, and of reading the policies.
 pub const TICK: Duration = Duration::from_secs(1);
 
-/// A walk triggers a poll after this many pages, so that a mention overtakes it however fast it is.
+/// A turn triggers a poll each time it has passed this many pages, so that a new mention overtakes even a fast round.
 pub const PAGES_PER_POLL: usize = 2;
 
 /// A cursor that has only passed entries without work is stored at this interval.
@@ -187,13 +189,13 @@ pub const PROBE_PUSHES_MAX: usize = 100;
 /// See [`PROBE_PUSHES_MAX`].
 pub const WARM_MS: u64 = 60_000;
 
-/// A provider is congested once a turn has waited this long for its rate limit, and until none has had to wait for as long.
+/// A provider counts as congested once a turn has waited this long for its rate limit, and until this long has passed without a wait.
 pub const CONGESTION_MS: u64 = 1_000;
 
 /// The maximum number of concurrent turns of a kind for a congested provider.
 pub const CONGESTED_TURNS_MAX: usize = 4;
 
-/// A worker uses its share of a rate only this long after it has announced its need, when the others have lowered theirs.
+/// The delay between a worker announcing that it needs a share of a rate limit and using it, so that the others can lower theirs first.
 pub const BUSY_NOTICE_MS: u64 = 2_000;
 
 /// A worker keeps its share of a rate for this long after it last needed it.
@@ -218,5 +220,5 @@ pub const FULL_REQUEST_WAIT: Duration = Duration::from_secs(1);
 /// At this bound, all of them are forgotten.
 pub const SUSPECTS_MAX: usize = 10_000;
 
-/// An older refusal of a token does not confirm a new one.
+/// The maximum age at which a service's earlier refusal of a token still confirms a new refusal of that token.
 pub const SUSPECT_AGE_MAX: Duration = Duration::from_secs(10 * 60);

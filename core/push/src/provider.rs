@@ -33,7 +33,7 @@ pub trait Provider: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Whether a device of this provider's name belongs to this entry. Only the entries of Web Push origins select.
+    /// Whether this entry handles a device registered under the provider's name. Only Web Push entries, one per origin, decline any.
     fn serves(&self, _device: &Device) -> bool {
         true
     }
@@ -44,7 +44,7 @@ pub trait Provider: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// The HTTP requests and responses of a test notification, without secrets. It is complete up to a cancellation.
+/// The HTTP requests and responses of a test notification, without secrets. If the test is cancelled, it has everything up to that point.
 #[derive(Debug, Default)]
 pub struct Transcript(Mutex<String>);
 

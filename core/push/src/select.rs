@@ -26,7 +26,7 @@ pub enum Subject {
 /// The rules that apply to a message regardless of its recipient.
 #[derive(Debug, Clone, Copy)]
 pub struct Filter<'a> {
-    /// The group's policy over the app's.
+    /// The app's policy, overridden by the group's.
     pub policy: &'a PushPolicy,
     /// The senders who are members. Needed only if the policy has sender roles.
     pub senders: &'a [AudienceMember],
@@ -35,7 +35,7 @@ pub struct Filter<'a> {
 }
 
 impl Filter<'_> {
-    /// The first reason against a message, apart from its age.
+    /// The first reason not to push a message, apart from its age.
     pub(crate) fn skip(&self, message: &Candidate) -> Option<Skip> {
         content_skip(self.policy, message).or((!self.admits_sender(message)).then_some(Skip::SenderRole))
     }
@@ -58,7 +58,7 @@ impl Filter<'_> {
     }
 }
 
-/// The reason against a message that follows from its state or its content type.
+/// The reason not to push a message that follows from its state or its content type.
 pub(crate) fn content_skip(policy: &PushPolicy, message: &Candidate) -> Option<Skip> {
     match message.excluded {
         Some(Exclusion::Removed) => Some(Skip::Removed),

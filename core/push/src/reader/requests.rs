@@ -43,7 +43,7 @@ impl Reader {
         try_join_all(requests.into_iter().map(|request| self.cluster.push(request))).await
     }
 
-    /// Sends one request to each shard, and removes the served part from `pending`. `None` is a deleted channel.
+    /// Sends one request to each shard, and removes the served part from `pending`. A deleted channel has `None` in the result.
     pub(crate) async fn next_messages(
         &self,
         pending: &mut PendingMessages,
@@ -76,7 +76,7 @@ impl Reader {
         Ok(found)
     }
 
-    /// `None` if the group does not exist.
+    /// Reads a page of the selected members of a group; `None` if the group does not exist.
     pub(crate) async fn members(
         &self,
         group: &GroupId,
@@ -120,7 +120,8 @@ impl Reader {
         Ok(known)
     }
 
-    /// The next followers of all session shards, ascending. Only the first page of them is without gaps.
+    /// Reads a page of the group's followers after `after` from each session shard, and merges them in ascending order. Beyond the size of
+    /// one page, the result may have gaps.
     pub(super) async fn followers(
         &self,
         group: &GroupId,
@@ -163,7 +164,7 @@ impl Reader {
         Ok(recipients)
     }
 
-    /// Takes one request, unless the reply would be too large.
+    /// Reads the recipients among `users` from one shard. It takes one request, or several smaller ones if the reply would be too large.
     async fn shard_recipients(
         &self,
         shard: ShardId,
@@ -198,7 +199,7 @@ impl Reader {
         Ok(recipients)
     }
 
-    /// Fails for an unknown user.
+    /// Looks up a user's number. Fails for an unknown user.
     pub(crate) async fn existing_number(&self, user: &UserId) -> Result<UserNumber, Refusal> {
         let request = UserRequest::KnownNumber {
             app: self.app.clone(),
@@ -222,7 +223,7 @@ impl Reader {
         found.pop().ok_or_else(unexpected)
     }
 
-    /// The display names that can be read.
+    /// Reads the users' display names, and omits those whose request fails.
     pub(super) async fn display_names(&self, users: Vec<UserId>) -> Vec<(UserId, String)> {
         let requests = ProfileRequest::users(&self.map, &self.app, users).into_iter();
         let answers = join_all(requests.map(|request| self.cluster.call(Request::Profile(request)))).await;

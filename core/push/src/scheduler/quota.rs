@@ -79,7 +79,7 @@ impl Usage {
             .saturating_sub(used)
     }
 
-    /// From when a kind of round may run.
+    /// The time from which a kind of round may run: the start of the next day if its quota is used up, and otherwise 0.
     pub fn available_ms(&self, kind: RoundKind) -> u64 {
         match self.left(kind) {
             0 => (self.day + 1) * DAY_MS - ZONE_MS,

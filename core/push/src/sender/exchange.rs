@@ -37,7 +37,7 @@ pub(super) enum Stop {
 
 pub(super) struct Exchange<'a> {
     call: &'a Call<'a>,
-    /// At least one, all with the same content.
+    /// The pushes of the request. There is at least one, and all have the same content.
     pushes: &'a [&'a Push],
     session: &'a Session,
     random: SystemRandom,
@@ -172,13 +172,14 @@ impl<'a> Exchange<'a> {
         match error {
             Error::Refused(refusal) => Err(Stop::Rejected(explain(refusal))),
             Error::Invalid(_) => Err(Stop::Rejected(failure.reason)),
-            // If the first request has arrived too, the second replaces its notification.
+            // Resend once. If the first request did arrive, the second only replaces its notification.
             Error::Interrupted(_) if !replace(&mut self.has_reconnected, true) => Ok(None),
             _ => self.unreachable(Stop::Unavailable(failure)).map(Some),
         }
     }
 
-    /// Any user can invent a host under a wildcard, so one that has never responded must not stop the others of its pattern.
+    /// Fails with `stop`, except that outside a test notification, pushes to a host under a wildcard that has never responded get `Retry`.
+    /// Any user can invent such a host, so it must not stop the other hosts of its pattern.
     fn unreachable(&self, stop: Stop) -> Result<Vec<Verdict>, Stop> {
         let origin = self.call.sender.origin.as_ref();
         let is_wildcard = origin.is_some_and(|origin| origin.pattern.is_wildcard());

@@ -148,7 +148,7 @@ impl<'a> Delivery<'a> {
         }
     }
 
-    /// Whether the push at an index is not a further one for the user before it.
+    /// Whether `index` is at a boundary between users: it is 0, or the push before it is for a different user.
     fn starts_user(&self, index: usize) -> bool {
         let user = |index: usize| self.pushes.get(index).map(|push| push.target.number);
         index == 0 || user(index - 1) != user(index)
@@ -224,7 +224,7 @@ impl<'a> Delivery<'a> {
         requests.collect()
     }
 
-    /// A removal that fails is repeated with the device's next push.
+    /// Removes devices whose tokens are no longer valid. A removal that fails is repeated with the device's next push.
     async fn remove_unregistered(&self, requests: Vec<DeviceRequest>) {
         let (app, cluster) = (&self.turn.key.app, &self.worker.shared.cluster);
         let removed = stream::iter(requests)

@@ -23,11 +23,11 @@ use crate::cluster::refused;
 use crate::scheduler::Scheduler;
 use crate::{Cluster, Failure, Options, Provider, Push, Verdict, Withdrawal};
 
-/// Two minutes before a day of quotas ends.
+/// The simulated time: two minutes before the daily quotas reset.
 pub const NOW_MS: u64 = 1_007_880_000;
 const LATENCY: Duration = Duration::from_millis(1);
 
-/// Each channel has one message, at Raft log index 1. The worker's stored cursor is before it.
+/// The state and faults of the scripted cluster. Each channel has one message, at Raft log index 1, after the worker's stored cursor.
 #[derive(Debug, Default)]
 pub struct Script {
     /// The members of every group, each with two devices.
@@ -36,11 +36,11 @@ pub struct Script {
     /// The rounds of the previous worker.
     pub stored: Vec<(RoundKey, String, Rounds)>,
     pub message_shards: u32,
-    /// How many of them, counted from the last, have no stored cursor.
+    /// The number of message shards, counted from the last, that have no stored cursor.
     pub unpolled_shards: u32,
-    /// Per message shard.
+    /// The number of groups per message shard.
     pub groups: u64,
-    /// Per group.
+    /// The number of channels per group.
     pub channels: u64,
     /// If set, the message has an edit at index 2 that mentions user 1.
     pub is_edited: bool,
@@ -55,7 +55,7 @@ pub struct Script {
     /// The delay of the requests for members and recipients.
     pub page_delay: Duration,
     pub badge_delay: Duration,
-    /// A request for more recipients is too large.
+    /// The maximum number of recipients in a request. A larger request is refused as too large.
     pub recipients_max: usize,
     /// The batch that fails, counted from 1.
     pub failing_batch: usize,
@@ -168,7 +168,7 @@ impl Script {
                 (1 + u32::from(self.peer.is_some()), self.message_shards, 1),
                 1,
             )),
-            // The first request for a badge. A user without groups needs no other.
+            // Any other request is the first one of a badge read. The reply lists no groups, so no further request follows.
             _ => {
                 self.badge_reads += 1;
                 let (groups, more) = (Vec::new(), false);
