@@ -164,7 +164,7 @@ impl Cluster {
         nodes.into_iter().filter(|node| *node != self.id()).collect()
     }
 
-    /// The nodes that vote in a shard and are to stay, as the map orders them.
+    /// The shard's voters in the map's order, without those that the replica's Raft group does not count as voters.
     pub fn voters_of(&self, replica: &Replica) -> Vec<NodeId> {
         let mut voters = match self.metadata.voters(replica.shard()) {
             voters if voters.is_empty() => replica.voters().to_vec(),
