@@ -45,7 +45,7 @@ pub(crate) struct Counters {
     pub sweeps: Counter,
     /// Snapshots installed from other nodes.
     pub snapshots_installed: Counter,
-    /// Log holds that were given up at their byte bound.
+    /// Holds on a Raft log, which delay its compaction, that were released because they exceeded their size limit.
     pub log_holds_exceeded: Counter,
     /// Requests refused, by code.
     pub refusals: Family<Labels, Counter>,

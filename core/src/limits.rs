@@ -16,11 +16,12 @@ pub const COMMIT_QUEUE: Bounds = Bounds {
     backlog: 8_192,
 };
 
-/// The least capacity while several apps write to the shard. The log is FIFO, so every proposal in it delays the other apps; this is
-/// the smallest batch that amortizes an append well.
+/// The minimum capacity of the commit queue while several apps write to the shard. The log is FIFO, so every proposal in it delays
+/// the other apps; this is the smallest batch that amortizes an append well.
 pub const SHARED_COMMIT_CAPACITY_MIN: usize = 256;
 
-/// Distant replicas need more in flight: this capacity for each millisecond of the round trip to a quorum, which is 16,000 messages/s.
+/// The capacity of a shared commit queue per millisecond of the round trip to a quorum, since distant replicas need more proposals in
+/// flight. It allows 16,000 messages/s.
 pub const SHARED_COMMIT_CAPACITY_PER_MS: usize = 16;
 
 /// How long a shard counts as shared after proposals of different apps: longer than the pauses of a conversation.
@@ -34,20 +35,21 @@ pub const READ_QUEUE: Bounds = Bounds {
     backlog: 4 * REQUESTS_IN_FLIGHT_PER_LANE,
 };
 
-/// The longest wait in either queue. The refusal must reach an edge before it abandons the attempt, after 900 ms, and repeats it.
+/// The maximum wait in the commit queue or the read queue. The refusal must reach an edge before the edge abandons the attempt, after
+/// 900 ms, and repeats it.
 pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Requests of one lane that are handled concurrently: all that a peer may have in flight, so that they wait in the fair queues and
-/// not in the stream. Beyond it the lane is not read, which is backpressure.
+/// The maximum number of requests of one lane that are handled concurrently. It equals the number that a peer may have in flight, so
+/// that they wait in the fair queues and not in the stream. At the limit, the lane is not read (backpressure).
 pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = RPC_IN_FLIGHT_MAX;
 
 /// The maximum number of Raft RPCs of one lane that are handled concurrently: one per shard, with a margin.
 pub const RAFT_REQUESTS_IN_FLIGHT_PER_LANE: usize = 256;
 
-/// Node heartbeats of one peer that are handled concurrently: the current one and a few delayed ones.
+/// The maximum number of node heartbeats of one peer that are handled concurrently: the current one and a few delayed ones.
 pub const HEARTBEATS_IN_FLIGHT_PER_LANE: usize = 4;
 
-/// Unanswered node heartbeats to one peer: as many as it handles concurrently. Further ones are skipped.
+/// The maximum number of unanswered node heartbeats to one peer: as many as it handles concurrently. Further ones are skipped.
 pub const HEARTBEATS_PENDING_MAX: usize = HEARTBEATS_IN_FLIGHT_PER_LANE;
 
 /// How long a new commit index may wait, under steady load, to be piggybacked on the next entries.
@@ -57,27 +59,29 @@ pub const COMMIT_NOTICE_DELAY_MAX: Duration = Duration::from_millis(10);
 /// much.
 pub const SPARE_FOLLOWER_PACE: Duration = Duration::from_millis(20);
 
-/// The time without a commit after which that follower gets its entries at once. Ack latency grows by about this much when a
-/// replica of the quorum stalls.
+/// The time without a commit after which a follower that is paced by [`SPARE_FOLLOWER_PACE`] gets its entries at once. Ack latency
+/// grows by about this much when a replica of the quorum stalls.
 pub const QUORUM_STALLS_AFTER: Duration = Duration::from_millis(4);
 
-/// Bytes of entries in a request above which the next one is not delayed: the batch is large enough, and the follower may be
-/// catching up.
+/// If a request to a follower has more bytes of entries than this, the next request is not delayed: the batch is large enough, and the
+/// follower may be catching up.
 pub const PACED_BYTES_MAX: usize = 32 * 1024;
 
 /// The longest that a proposal waits for the append in flight, whose followers may be far away, or for other deferrable proposals.
 pub const GROUP_COMMIT_DELAY_MAX: Duration = Duration::from_millis(10);
 
-/// Deferrable proposals that are appended without further delay. A larger batch saves little more.
+/// The number of waiting deferrable proposals at which they are appended without further delay. A larger batch saves little more.
 pub const DEFERRED_PROPOSALS_MAX: usize = 16;
 
-/// A channel has a crowd of senders from [`CROWD_MESSAGES_MIN`] messages in this time: 200 a second, or two per commit delay.
+/// A channel counts as having a crowd of senders once it has had [`CROWD_MESSAGES_MIN`] messages within this time. That is 200 a
+/// second, or two per commit delay.
 pub const CROWD_WINDOW: Duration = Duration::from_millis(80);
 
 /// See [`CROWD_WINDOW`].
 pub const CROWD_MESSAGES_MIN: usize = 16;
 
-/// The latest messages of a shard in which crowds are detected. A sender among them is not deferred.
+/// The maximum number of a shard's latest messages that are kept to detect crowds. A new message is not deferred if its sender also
+/// sent one of them within [`CROWD_WINDOW`].
 pub const CROWD_HISTORY: usize = 64;
 
 /// Bytes of commands after which a batch is split, to keep the log writes that others wait for short.
@@ -93,7 +97,7 @@ pub const LINEARIZE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The first backoff of a request that finds the leader without a lease; longer than a heartbeat round trip.
 pub const LEASE_RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// The longest such backoff, so that waiting requests do not overload a leader that has lost its quorum.
+/// The maximum backoff of a request that waits for the lease, so that such requests do not overload a leader that has lost its quorum.
 pub const LEASE_RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// How long an append may wait for a follower's disk. Much longer than a heartbeat, so that a slow disk does not cause repeated
@@ -107,13 +111,13 @@ pub const HEARTBEAT_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// The first wire version whose nodes reorder snapshot chunks, send keepalives and detect a stalled install.
 pub const SNAPSHOT_PIPELINE_SINCE: u16 = 11;
 
-/// Unacknowledged chunks of a snapshot: 2 MiB, a quarter of a lane's flow control window.
+/// The maximum number of unacknowledged chunks of a snapshot: 2 MiB, a quarter of a lane's flow control window.
 pub const SNAPSHOT_CHUNKS_IN_FLIGHT: usize = 8;
 
 /// How long a snapshot transfer, or the catch-up after it, may make no progress: two append timeouts.
 pub const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The same for an install, whose steps wait for checkpoints. A stall is detected within twice this time.
+/// How long the install of a snapshot, whose steps wait for checkpoints, may make no progress. A stall is detected within twice this time.
 pub const SNAPSHOT_INSTALL_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The interval of keepalives while a snapshot is spooled or installed.
@@ -125,7 +129,7 @@ pub const SNAPSHOT_SLOT_WAIT: Duration = Duration::from_secs(1);
 /// How often a waiting request checks the snapshot slot.
 pub const SNAPSHOT_SLOT_POLL: Duration = Duration::from_millis(10);
 
-/// How long a shard keeps its place in the queue for the slot without a request: a retry's backoff and a long round trip.
+/// How long a shard stays in the queue for the snapshot slot without a new request: enough for a retry's backoff and a long round trip.
 pub const SNAPSHOT_QUEUE_EXPIRY: Duration = Duration::from_millis(1_500);
 
 /// How far a transfer may run ahead of its rate, so that disk writes and timer granularity do not lower the rate.
@@ -171,7 +175,7 @@ pub const CALL_MISSED_HEARTBEATS: u32 = 3;
 /// The total timeout of a back end's request: long enough for two elections. After it, the back end retries.
 pub const BACK_END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The timeout of one attempt of such a request: [`FENCE_TIMEOUT`] with a margin.
+/// The timeout of one attempt of a back end's request: [`FENCE_TIMEOUT`] with a margin.
 pub const BACK_END_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long a login waits for prefetched grants and channels, in addition to the round trip: many times their usual latency. The
@@ -202,26 +206,27 @@ pub const FENCE_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// How long a registration waits for its push token before the caller retries, perhaps at a new leader.
 pub const TOKEN_CLAIM_TIMEOUT: Duration = Duration::from_millis(1_000);
 
-/// The first pause between its checks: about one commit.
+/// The first pause between two checks of whether a registration has got its push token: about the time of one commit.
 pub const TOKEN_CLAIM_PAUSE_MIN: Duration = Duration::from_millis(1);
 
-/// The longest pause, which bounds both the added latency and the reads of thousands of waiting registrations.
+/// The maximum pause between those checks, which bounds both the added latency and the reads of thousands of waiting registrations.
 pub const TOKEN_CLAIM_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The maximum number of sign-outs that are looked up in one read, during which the shard applies nothing, or sent in one frame of 16 KB.
 pub const SIGN_OUTS_BATCH: usize = 1_000;
 
-/// Outbox records read at a time, and sent in one request. Half of the smallest commit queue, which the target's messages share.
+/// The maximum number of outbox records that are read at a time and sent in one request. It is half of the smallest commit queue,
+/// which the records share with the target shard's messages.
 pub const OUTBOX_BATCH: usize = 128;
 
 /// The maximum number of bytes of outbox records in one request, unless it has only one record. Far below the frame limit of the cluster
 /// wire.
 pub const OUTBOX_BATCH_BYTES_MAX: usize = 128 * 1024;
 
-/// Outbox records sent per acknowledgement below cluster version 3, where each takes a round trip.
+/// The maximum number of outbox records sent per acknowledgement below cluster version 3, where each record takes a round trip.
 pub const OUTBOX_UNBATCHED_MAX: usize = 64;
 
-/// Outboxes of one shard: one per target shard, far below this.
+/// The maximum number of outboxes of one shard that are read. A shard has one per target shard, which is far fewer.
 pub const OUTBOX_TARGETS_MAX: usize = 1_024;
 
 /// Pause between two batches of references to a session shard. The entries of a channel within it share their references.
@@ -236,20 +241,21 @@ pub const JOURNAL_TRIM_DELAY: Duration = Duration::from_secs(1);
 /// The pause before outbox records are resent after a failure, for example because the target shard has no leader or is overloaded.
 pub const OUTBOX_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Bytes of inbox updates that wait for one presence lane: some ten full batches. Beyond them, its users get hints.
+/// The maximum size of the inbox updates queued for one presence lane: about ten full batches. Beyond it, the lane's users get only
+/// hints, which carry the current version of their inbox.
 pub const INBOX_QUEUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The memory of a changed row in that queue, with its share of the update.
+/// The estimated memory of one changed row in a lane's queue of inbox updates, including its share of the enclosing update.
 pub const INBOX_ROW_BYTES: usize = 512;
 
-/// Inbox versions that a presence lane reads from one view, in about a millisecond.
+/// The maximum number of inbox versions that a presence lane reads from one view, which takes about a millisecond.
 pub const INBOX_HINTS_BATCH: usize = 200;
 
 /// The pause between two purge steps, in which a shard that is removing a large channel serves its other channels.
 pub const PURGE_PAUSE: Duration = Duration::from_millis(20);
 
-/// Samples of the applied index that a replica keeps to know the age of its log entries, 24 bytes each. An entry outlives the age limit
-/// by at most this fraction of it.
+/// The maximum number of samples of the applied index, 24 bytes each, that a replica keeps to know the age of its log entries. An entry
+/// outlives the age limit by at most that limit divided by this number.
 pub const LOG_AGE_SAMPLES_MAX: u32 = 1_000;
 
 /// How long a log compaction waits for its snapshot, which takes one checkpoint. The next compaction requests another.
@@ -283,10 +289,10 @@ pub const FOLLOW_LINEARIZE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The maximum number of signals queued for one lane: 1.5 MB. A full queue drops its oldest low-priority signal, or else its oldest.
 pub const SIGNALS_PER_LANE_MAX: usize = 1_024;
 
-/// Typists that are counted in one channel: 8 MB, and a millisecond per publication. The count saturates there.
+/// The maximum number of typists that are counted in one channel. They take 8 MB, and a millisecond per publication.
 pub const TYPISTS_MAX: usize = 65_536;
 
-/// Least time between two publications of a channel's typists and viewers, each of which scans the typists.
+/// The minimum time between two publications of a channel's typists and viewers, each of which scans the typists.
 pub const AUDIENCE_PUBLISH_INTERVAL_MS: u64 = 200;
 
 /// Subscribers without `audience` get at most three typing signals in this time: the pace of `Audience` frames.
@@ -295,16 +301,16 @@ pub const TYPING_SIGNAL_INTERVAL_MS: u64 = throng_protocol::limits::AUDIENCE_INT
 /// How long a signal can be queued for a lane before it is dropped. A typing signal delayed for longer could arrive after its message.
 pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Entries and mention marks in one reply to an edge's poll for list updates: under 4 MB. Beyond it, a channel's update has only its
-/// newest entry.
+/// The number of entries and mention marks in one reply to an edge's poll for list updates after which each further channel's update
+/// has only its newest entry. That many take under 4 MB.
 pub const LIST_UPDATE_WEIGHT_MAX: usize = 100_000;
 
-/// Entries in a replica's change log, of 40 bytes each: a busy minute. A poll from an older index is answered with
-/// "anything may have changed".
+/// The maximum number of entries in a replica's change log, at 40 bytes each: enough for a busy minute. A poll from an older index is
+/// answered with "anything may have changed".
 pub const CHANGE_LOG_MAX: usize = 65_536;
 
-/// Users of one session shard waiting for a notification that their channel list has changed. Edges find the changes of further ones by
-/// polling.
+/// The maximum number of users of one session shard who wait for a notification that their channel list has changed. Edges find the
+/// changes of further users by polling.
 pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 
 /// The maximum number of online users of one session shard at one edge: five times an edge's default connection limit. Each costs about
@@ -318,13 +324,14 @@ pub const PRESENCE_GRACE: Duration = Duration::from_secs(4);
 /// The maximum number of presence lanes of a node. Each edge opens one per session shard that the node leads.
 pub const PRESENCE_LANES_MAX: usize = 4_096;
 
-/// Feed lanes of a node. An edge opens one, so this bounds the number of edges.
+/// The maximum number of feed lanes of a node. An edge opens one, so this bounds the number of edges.
 pub const FEED_LANES_MAX: usize = 1_024;
 
 /// The maximum number of connection and lane tasks of a node; each peer needs a few. At this limit, new connections are refused.
 pub const CONNECTIONS_MAX: usize = 16 * 1_024;
 
-/// Peers with traffic metrics of their own, three series each: several times the size of a cluster. Further ones are aggregated.
+/// The maximum number of peers with traffic metrics of their own, three series each. It is several times the size of a cluster.
+/// Further peers are aggregated.
 pub const TRAFFIC_PEERS_MAX: usize = 512;
 
 /// The maximum number of edges whose versions a node records: far more than a cluster has. At the limit, disconnected ones are evicted.
@@ -363,7 +370,8 @@ pub const CLOCK_UNCERTAINTY_MAX: Duration = Duration::from_millis(125);
 /// An election takes 1.2 s, or twice that after a split vote.
 pub const LEASES_WITHOUT_LEADER: u32 = 5;
 
-/// Leases without heartbeats from a majority of its nodes after which a shard counts as down: six seconds, which outlasts a restart.
+/// How long a shard must be without heartbeats from a majority of its nodes to count as down, in leader leases: six seconds by default,
+/// which outlasts a restart.
 pub const OUTAGE_LEASES: u32 = 10;
 
 /// The delay of a refusal for a shard that is down. It paces callers that retry at once, such as a backlog of push rounds.
@@ -372,7 +380,7 @@ pub const OUTAGE_REFUSAL_DELAY: Duration = Duration::from_millis(250);
 /// How long a drain waits for one voter to take over a shard, in addition to the round trip. A transfer takes a few milliseconds.
 pub const EVACUATE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How often a drain offers a shard to each other voter: one whose log lags accepts a later offer.
+/// The maximum number of times that a drain offers a shard to each other voter. A voter whose log lags can accept a later offer.
 pub const EVACUATE_ROUNDS: usize = 4;
 
 /// How long a shard and a preferred node must have been stable before the shard moves there. A node that crashes after its start
@@ -396,11 +404,11 @@ pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 /// comparisons in that time can detect a clock that has jumped forward, before it causes entries to be removed early.
 pub const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Channels examined in one read of a retention pass; each takes a few lookups.
+/// The maximum number of channels examined in one read of a retention pass; each takes a few lookups.
 pub const SWEEP_SCAN_MAX: usize = 256;
 
-/// Entries that a learner may lag when it is promoted to voter: a moment's writes of a busy shard. It stores them before it can
-/// acknowledge later ones.
+/// The maximum number of entries by which a learner may lag when it is promoted to voter: a moment's writes of a busy shard. The new
+/// voter must store them before it can acknowledge later ones.
 pub const PROMOTION_LAG_MAX: u64 = 1_000;
 
 /// Entries that a replica may lag before its node reports not ready. Such a replica cannot stand in for one that fails, since
@@ -431,7 +439,8 @@ pub const RECONCILE_PAUSE: Duration = Duration::from_millis(500);
 /// The smallest replication factor that tolerates a failure.
 pub const REPLICAS_MIN: u32 = 3;
 
-/// Voters of the meta shard once shards are placed. The other nodes are learners, so its quorum does not grow with the cluster.
+/// The maximum number of voters of the meta shard once shards are placed. The other nodes are learners, so its quorum does not grow
+/// with the cluster.
 pub const META_VOTERS_MAX: usize = 5;
 
 /// The maximum number of apps and groups that are assigned to pools. They are part of the placement record, which every change of shards
@@ -456,8 +465,8 @@ pub const VOTE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// lost a peer try to reach it more than once a second.
 pub const SOLO_BOOTSTRAP_DELAY: Duration = Duration::from_millis(1_500);
 
-/// Token buckets of rate limits on one node, at about 120 bytes each: 100,000 active scopes with two to three kinds. Full buckets
-/// are dropped, so only recent activity counts.
+/// The maximum number of rate limit token buckets on one node, at about 120 bytes each: enough for 100,000 active scopes with two to
+/// three kinds. Full buckets are dropped, so only recent activity counts.
 pub const RATE_BUCKETS_MAX: usize = 262_144;
 
 /// How often full token buckets are dropped and a window of `ctl limits top` ends.
@@ -466,32 +475,34 @@ pub const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// The shortest pause between two reloads of the rate limits, which batches a series of changes.
 pub const POLICY_RELOAD_PAUSE_MIN: Duration = Duration::from_millis(20);
 
-/// The longest such pause, after a large policy: a change still applies within a second.
+/// The maximum pause between two reloads of the rate limits, used after a large policy. A change still applies within a second.
 pub const POLICY_RELOAD_PAUSE_MAX: Duration = Duration::from_millis(400);
 
-/// Buckets that one node heartbeat debits: about 15 KB, and over 13,000 distinct users per second at the default interval.
+/// The maximum number of token buckets that one node heartbeat debits. They take about 15 KB, and cover over 13,000 distinct users per
+/// second at the default interval.
 pub const DEBITS_PER_HEARTBEAT_MAX: usize = 2_048;
 
-/// Buckets whose charges wait for one peer, among which a heartbeat selects the busiest.
+/// The maximum number of token buckets whose charges wait to be sent to one peer. A heartbeat selects the busiest of them.
 pub const DEBITS_PENDING_MAX: usize = 8 * DEBITS_PER_HEARTBEAT_MAX;
 
 /// Node heartbeats that a peer may miss before its pending debits are dropped.
 pub const DEBITS_MISSED_HEARTBEATS: u32 = 8;
 
-/// Charged messages whose retry is free: those with an unknown outcome, and refused ones. Beyond it, the oldest is charged again.
+/// The maximum number of charged messages that are remembered so that their retry is free: those with an unknown outcome, and refused
+/// ones. Beyond it the oldest is forgotten, and its retry is charged again.
 pub const UNRESOLVED_ATTEMPTS_MAX: usize = 16_384;
 
 /// How long the rate limit tokens paid for a refused message cover its retry with a newer grant. It exceeds an edge's deadline, and bounds
 /// the tokens that a user can save up.
 pub const REFUSED_PAYMENT_TTL: Duration = Duration::from_secs(30);
 
-/// Apps with their own label in the metrics of rate limits.
+/// The maximum number of apps with their own label in the metrics of rate limits.
 pub const APP_LABELS_MAX: usize = 100;
 
 /// Requests per window of `ctl limits top` that are counted exactly, before sampling starts.
 pub const TOP_EXACT_REQUESTS: u64 = 1_024;
 
-/// Scopes that one such window tracks. When it is full, the quieter half or more is dropped.
+/// The maximum number of scopes that one window of `ctl limits top` tracks. When it is full, the quieter half or more is dropped.
 pub const TOP_SCOPES_MAX: usize = 4_096;
 
 /// The shortest time from a management proposal to its reply (commit wait). Joins and gains of access are dated in milliseconds, and a

@@ -95,7 +95,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     }
 }
 
-/// Whether a shard has had no leader for so long that no other replica can be electable.
+/// Whether a shard has had no leader for so long that any other electable replica would have won an election by now.
 fn is_leaderless(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>) -> bool {
     if replica.handle().has_leader() {
         leaderless.remove(&replica.shard());

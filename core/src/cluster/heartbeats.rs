@@ -48,7 +48,7 @@ struct Heartbeat {
 pub(crate) struct Heartbeats {
     /// When each peer last initiated an exchange.
     last_request: Mutex<BTreeMap<NodeId, Instant>>,
-    /// The latest claim to each shard, from which a node knows the leaders of shards that it does not hold.
+    /// The latest claim to lead each shard. From these claims, a node learns the leaders of the shards that it does not hold.
     claims: Mutex<BTreeMap<ShardId, Claim>>,
     /// Heartbeats received, as requests or responses.
     received: AtomicU64,

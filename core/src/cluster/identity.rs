@@ -38,7 +38,7 @@ const FORMER_INTERVAL: Duration = Duration::from_secs(1);
 /// The identity of this node's store.
 #[derive(Debug)]
 pub(crate) struct Identity {
-    /// Its endpoint holds the claim.
+    /// The connection pool, whose endpoint holds this node's current [`Claim`].
     pool: ClusterPool,
     /// Serializes changes of the claim.
     changing: Mutex<()>,
@@ -46,7 +46,8 @@ pub(crate) struct Identity {
     changed: Notify,
     /// The nodes of the configuration, this one among them.
     configured: BTreeSet<NodeId>,
-    /// Whether the node may serve. A store whose map lacks configured nodes can have a quorum without them, so it waits for a survey.
+    /// Whether the node may serve. If the stored map lacks some configured nodes, the store can reach a quorum without them, so the
+    /// node first waits for a survey of its peers.
     confirmed: AtomicBool,
     /// The peers of another cluster that the last survey found, with the remedy.
     conflict: Mutex<Option<String>>,
@@ -131,7 +132,8 @@ impl Identity {
         self.confirmed.load(Ordering::Relaxed)
     }
 
-    /// Why identities keep the node from serving. A conflict is also the likely cause of shards without a leader.
+    /// Why the identity checks keep the node from serving. Once the node is confirmed, a conflict with a peer's identity is reported
+    /// only if `is_leaderless`, as the likely cause of the missing leaders.
     pub fn wait_reason(&self, is_leaderless: bool) -> Option<String> {
         let conflict = self.conflict.lock().clone();
         match self.is_confirmed() {
@@ -202,7 +204,8 @@ async fn survey(cluster: &Cluster, nodes: impl Iterator<Item = NodeId>) -> BTree
     cluster.identity.pool.survey(places).await.into_iter().collect()
 }
 
-/// A halted node keeps surveying: its handshakes relay the later incarnation to the other old nodes.
+/// Surveys the identities of the peers. This continues after a halt, so that the handshakes relay the later incarnation to the
+/// other nodes of the old one.
 async fn watch_peers(cluster: &Cluster) {
     let identity = &cluster.identity;
     loop {

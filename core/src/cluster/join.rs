@@ -246,7 +246,8 @@ async fn initialize_group(cluster: &Cluster, replica: &Replica) {
     }
 }
 
-/// The first voters of a shard. An empty node starts its replicas from its configuration, which may predate an added shard's plan.
+/// The first voters of a shard: those planned in the placement record while the shard is forming, or else the replica's own list.
+/// The plan comes first because an empty node starts its replicas from its configuration, which may predate an added shard.
 fn founders(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
     let state = cluster.metadata.current();
     let planned = state.and_then(|state| state.placement.forming.get(&replica.shard()).cloned());

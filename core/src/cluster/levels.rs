@@ -140,9 +140,9 @@ async fn raise(replica: &Replica, level: Level) -> Result<(), Refusal> {
     }
 }
 
-/// Raises the level of a shard to that of the meta shard whenever this node leads it and it is below.
+/// Raises a shard's level to that of the meta shard, whenever this node leads the shard and the shard's level is lower.
 pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
-    // Not the cluster metadata: a new cluster has none until its shards are raised.
+    // Read the level from the meta replica, not from the cluster metadata: a new cluster has no metadata until its shards are raised.
     let Some(meta) = cluster.shards.get(META_SHARD) else {
         return;
     };

@@ -230,7 +230,7 @@ async fn change_members(
     if let Some(replicas) = seen.placement.replicas {
         let mut after = seen.clone();
         if let Some((node, mut groups)) = new {
-            // It lacks only the data that the plan gives it.
+            // Count the new node as taking part: it lacks only the data that the plan is about to give it.
             groups.takes_part = true;
             after.nodes.insert(node, Some(groups));
         }
@@ -259,7 +259,7 @@ async fn change_members(
     }))
 }
 
-/// Commits a new map. Returns false if another one has come since its predecessor was read.
+/// Commits a new map. Returns false if another map was committed after the map that this one is based on was read.
 async fn commit(cluster: &Cluster, command: MetaCommand) -> Result<bool, Refusal> {
     match cluster.replica(META_SHARD)?.propose(Command::Meta(command)).await {
         Ok(StateReply::Done) => Ok(true),

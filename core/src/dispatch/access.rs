@@ -95,7 +95,7 @@ pub(super) async fn member_channels(
     })
 }
 
-/// `None` if the queried channel or user group does not exist.
+/// Answers an access query from the shard's state; `None` if the queried channel or user group does not exist.
 fn query_access(
     view: &dyn View,
     of: GroupRef<'_>,

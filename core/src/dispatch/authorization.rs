@@ -45,7 +45,8 @@ fn app_claims(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims,
 pub(super) fn claims(ctx: &Context, grant: &Grant, now_ms: u64) -> Result<GrantClaims, Refusal> {
     let state = ctx.cluster.state()?;
     if state.keys.last().is_some_and(|newest| grant.key_id < newest.id) {
-        // Issued before a disaster recovery, perhaps in a lost group whose name and versions are in use again.
+        // An older key means that the grant predates a disaster recovery. It may be for a group that was lost, and whose name and
+        // versions are in use again.
         return Err(Refusal::GrantStale);
     }
     let lifetime = Duration::from_secs(ctx.cluster.settings().borrow().grant_lifetime_seconds.into());

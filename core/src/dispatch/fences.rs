@@ -250,7 +250,7 @@ fn unacked(replica: &Replica, waits: &[Outgoing]) -> Result<Vec<Outgoing>, Refus
     })
 }
 
-/// The `pending` and `more` of the answer: the channels of shards that are late.
+/// The channels on the `late` shards that the reply may name (its `pending` field), and the number of the others (its `more` field).
 fn late_channels(
     ctx: &Context,
     replica: &Replica,

@@ -82,7 +82,7 @@ pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
 pub(super) async fn call_for_back_end(ctx: &Context, shard: ShardId, request: &Request) -> Answer {
     if outage::is_down(ctx, shard) {
         sleep(OUTAGE_REFUSAL_DELAY).await;
-        // If this node was the one that stalled, heartbeats have arrived by now.
+        // Check again after the delay: if it was this node that had stalled, the peers' heartbeats have arrived by now.
         if outage::is_down(ctx, shard) {
             let text = format!("shard {shard} is down: a majority of its replicas does not respond");
             return Err(refused(Code::Unavailable, text));
@@ -216,7 +216,7 @@ async fn attempt(
     }
 }
 
-/// The answer to a request that the leader's release lacks.
+/// The answer to a request that the leader's release does not support.
 fn of_older_node(request: &Request, error: &PeerError) -> Answer {
     if let Request::Devices(request) = request {
         return super::devices::before_upgrade(&request.operation, false);
@@ -291,7 +291,7 @@ mod tests {
         };
         let shard = ShardId(101);
         let total = Caller::BackEnd.timeout(&ShardRequest::Signal(signal).to(shard));
-        // The first shard, and then the others.
+        // The timeout counts twice, because a signal is sent to the first shard and then to the others.
         assert!(2 * total + SIGNAL_WAIT_MAX < DEDUPLICATION_WINDOW);
         assert_eq!(
             Caller::BackEnd.timeout(&MetaRequest::Map.into()),

@@ -21,7 +21,7 @@ use crate::shard::replica::Replica;
 /// The number of changes that are looked up before yielding to other tasks: about a millisecond.
 const CHANNELS_AT_ONCE: usize = 500;
 
-/// Entries that are read before other tasks run: about two milliseconds.
+/// The number of entries that are read before yielding to other tasks: about two milliseconds.
 const ENTRIES_AT_ONCE: usize = 1_000;
 
 /// The cost of opening a channel, in entries.
@@ -70,7 +70,7 @@ async fn by_group(replica: &Replica, changes: BTreeSet<Scope>) -> Result<BTreeMa
     Ok(groups)
 }
 
-/// `None` for a deleted channel, whose deletion is a change of its own.
+/// The app and group of a change. `None` for a change in a deleted channel; the deletion is recorded as a separate change.
 fn group_of(view: &dyn View, scope: &Scope) -> Result<Option<(AppId, GroupId)>, ApplyError> {
     Ok(match scope.group() {
         Ok((app, group)) => Some((app.clone(), group.clone())),
@@ -78,7 +78,8 @@ fn group_of(view: &dyn View, scope: &Scope) -> Result<Option<(AppId, GroupId)>, 
     })
 }
 
-/// The changes to some groups on a shard after a log index. An edge that names `until` takes itemized updates.
+/// The changes to some groups on a shard after the log index `since`. If the edge sets `until` (above 0), the changes end at that
+/// index, and the reply is itemized (`ListUpdates` instead of `GroupNews`) if the shard's cluster version allows it.
 pub(super) async fn of_groups(
     ctx: &Context,
     shard: ShardId,
@@ -159,7 +160,8 @@ impl Reader<'_> {
                 Scope::Group(..) | Scope::Member(..) => None,
             };
             let Some(update) = update else { continue };
-            // Of two channels with one name, the later replaces the earlier. It cannot stand in for the deletion if it is private.
+            // Of two channels with the same name, only the later is reported. If that one is private, not all members learn from it
+            // that the earlier was deleted, so all must request their lists.
             let replaced = channels.remove(&update.channel);
             let (earlier, later) = match replaced {
                 Some(other) if (other.epoch, other.gone) > (update.epoch, update.gone) => {
@@ -229,13 +231,15 @@ impl Reader<'_> {
     }
 }
 
-/// Messages do not move a group's floor. Its first channel on the shard, a fence and a deletion do.
+/// Whether these changes may have raised the group's fence floor. Messages never raise it; the group's first channel on the shard,
+/// a fence and a deletion can.
 fn may_raise_floor(scopes: &[Scope], channels: &[ChannelUpdate]) -> bool {
     scopes.iter().any(|scope| !matches!(scope, Scope::Channel(_)))
         || channels.iter().any(|channel| channel.from == Seq(0))
 }
 
-/// An update in the form of wire 10, in which a mention or a private channel makes all concerned request their lists.
+/// Converts an update to the format of wire version 10. In that format, a mention or a change in a private channel makes all
+/// affected users request their lists.
 fn base_news((update, may_hide_losses): (GroupUpdate, bool)) -> GroupNews {
     let (mut ask, mut all_ask, mut rows) = (update.ask, update.all_ask, Vec::new());
     for channel in update.channels {

@@ -98,7 +98,7 @@ pub(super) async fn join(
         }
     }
     capped::await_roster(&replica, of).await?;
-    // Also after a retry: the node that took the first attempt may not have sent the notification.
+    // Notify on a retry too: the node that handled the first attempt may not have sent the notification.
     list_notifier::notify(ctx, &app, &[(user, number)]);
     Ok(Reply::Done)
 }

@@ -24,9 +24,9 @@ pub(super) struct MembershipsWanted {
     pub(super) limit: u32,
     /// Whether to include each group's grant and readable channels.
     pub(super) open: bool,
-    /// Whether that includes titles.
+    /// Whether to include titles with the groups' channels.
     pub(super) titles: bool,
-    /// The channels of a row request.
+    /// If set, only these channels are looked up, for a request for single rows of the channel list.
     pub(super) only: Option<NamedChannels>,
     pub(super) select: Selection,
 }
@@ -50,7 +50,7 @@ pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsW
         return Err(refused(Code::InvalidField, text));
     }
     let limit = (wanted.limit as usize).clamp(1, LIST_GROUPS_MAX);
-    // One more, so that `more` is exact: a list reports it as a truncation.
+    // Read one extra group, so that `more` is exact: a channel list reports `more` to the client as a truncation.
     let found =
         replica.read(|view| query::memberships(view, app, *number, select, after.as_ref(), limit + 1))?;
     let Some(mut found) = found else {
@@ -135,7 +135,7 @@ async fn open_group(
         let limit = MEMBERSHIP_CHANNELS_MAX;
         let found = replica.read(|view| {
             let mut found = query::open_channels(view, of, number, after.as_ref(), limit)?;
-            // In the same view as the access check, so that no title from after a loss of access is read.
+            // Read the titles in the same view as the access check, so that the user never gets a title set after losing access.
             if titles && let Some(found) = &mut found {
                 for place in &mut found.channels {
                     place.title = query::heading(view, of, Some(&place.channel))?.title;
@@ -167,7 +167,7 @@ fn empty_open_group(
         return Ok(None);
     };
     let name = name.clone();
-    // After the standing, so that the values are at least as new as the grant's version.
+    // Read the details after the standing, so that they are at least as new as the grant's version.
     let Some(details) = replica.read(|view| query::list_details(view, of, number))? else {
         return Ok(None);
     };

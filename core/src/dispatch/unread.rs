@@ -230,7 +230,8 @@ fn of_channel(
     // Ignore an index beyond the log: the client may have it from a cluster that was further ahead.
     let known = ask.known > 0 && ask.known <= index;
     let is_same = known && !query::has_changed(view, ask.channel, ask.known)?;
-    // The edge relies on any answer but `Closed` when it sends the updates of a private channel.
+    // Skip the access check only if no fence is newer than the grant: the edge takes any answer but `Closed` as permission to send
+    // the user the updates of a private channel.
     if is_same && !is_fenced {
         return Ok(Ok(Counted::Same));
     }

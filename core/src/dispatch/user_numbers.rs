@@ -20,7 +20,7 @@ use crate::shard::replica::Replica;
 /// registrations can use up that range before the retry, but hardly several ranges in a row.
 const ATTEMPTS_MAX: usize = 4;
 
-/// Concurrent requests of one [`gather`].
+/// The maximum number of concurrent requests of one [`gather`].
 const CALLS_AT_ONCE: usize = 32;
 
 /// A user's number; issues one if the user has none.
@@ -174,10 +174,10 @@ pub(super) async fn known(ctx: &Context, app: &AppId, user: &UserId) -> Result<O
     read()
 }
 
-/// A known number needs no quorum. Once users can be erased it needs the leader lease: a lagging follower would return the number of the
-/// name's previous user, and edges cache it.
+/// Checks that this replica may return a user number that it already knows. That needs no quorum, but once users can be erased it
+/// needs the leader lease: a lagging follower would return the number of the name's previous user, and edges would cache it.
 async fn require_current(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
-    // A new replica that replays the log passes through the older levels.
+    // Consider the cluster's level too, because a new replica that replays the log passes through the older levels.
     match replica.level()?.max(ctx.cluster.level()).erases_users() {
         true => replica.check_lease().await,
         false => Ok(()),

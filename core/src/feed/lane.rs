@@ -39,9 +39,9 @@ struct Feed {
     replica: Arc<Replica>,
     info: ChannelInfo,
     position: FeedPosition,
-    /// The follower's last reported count.
+    /// The number of viewers that the edge last reported for the channel.
     viewers: u32,
-    /// The last state that was sent.
+    /// The channel's typists and viewers, as last sent to the edge.
     audience: Option<Arc<AudienceState>>,
 }
 
@@ -174,7 +174,7 @@ impl Lane<'_> {
         let ChannelHead { epoch, head, .. } = head;
         let from_head = position == Position::default();
         let reset = !from_head && (position.epoch != epoch || position.seq > head);
-        // The edge's fences count only together with its position.
+        // If the feed does not resume from the edge's position, ignore the fences that the edge holds: they are valid only with it.
         let (from, held) = if from_head || reset {
             (head, 0)
         } else {

@@ -23,7 +23,7 @@ pub(crate) struct QueuedSignal<T> {
 /// A FIFO of at most [`SIGNALS_PER_LANE_MAX`] signals.
 #[derive(Debug)]
 pub(crate) struct SignalQueue<T> {
-    /// Each with the number of channel wake-ups that must be dequeued before it.
+    /// The queued signals, each with the number of channel wake-ups that must be dequeued before it.
     waiting: VecDeque<(u64, QueuedSignal<T>)>,
 }
 

@@ -33,7 +33,7 @@ struct Typist {
 #[derive(Debug, Default)]
 pub(super) struct Typists {
     all: BTreeMap<UserNumber, Typist>,
-    /// A name stays for as long as its user types.
+    /// The typists who are shown by name. A user stays in this list for as long as they type.
     named: Vec<UserNumber>,
     /// When each user last sent a message. A typing signal that was delayed at an edge can arrive after that message, and is then
     /// ignored. Empty unless a user has typed recently.
@@ -51,7 +51,7 @@ impl Typists {
             return;
         }
         self.active_until_ms = self.active_until_ms.max(Some(at_ms + TYPING_TTL_MS));
-        // At once, so that the signal is forwarded even if the message follows immediately.
+        // Give the user a free name slot at once, so that the signal is forwarded even if their message follows immediately.
         if typing.name.is_some()
             && self.named.len() < TYPISTS_NAMED_MAX
             && !self.named.contains(&typing.number)
@@ -89,7 +89,7 @@ impl Typists {
         ends
     }
 
-    /// Removes expired typists, and gives free names to the most recent ones.
+    /// Removes expired typists, and fills the free slots in `named` with the most recent typists.
     pub fn refresh(&mut self, now_ms: u64) {
         self.all.retain(|_, typist| now_ms < typist.at_ms + TYPING_TTL_MS);
         self.active_until_ms = self.active_until_ms.filter(|until_ms| now_ms < *until_ms);

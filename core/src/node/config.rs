@@ -21,7 +21,7 @@ use crate::text::{NAMED_MAX, list};
 
 const MIB: usize = 1024 * 1024;
 
-/// Smallest size limit of the store that holds an empty cluster.
+/// The minimum size limit of the store, in MiB: enough to hold an empty cluster.
 const STORE_MIB_MIN: usize = 4;
 
 /// The configuration of a core node.

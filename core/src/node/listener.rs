@@ -259,7 +259,7 @@ impl Listener {
     }
 }
 
-/// Whether a node needs a request before it is added to the cluster.
+/// Whether a request is one that a core node must be able to make before it is added to the cluster.
 fn is_for_joining(request: &Request) -> bool {
     matches!(
         request,

@@ -39,7 +39,7 @@ pub(crate) struct Readiness {
     pub behind: (Vec<ShardId>, u64),
     /// The remaining shards of this node that have no leader with a quorum.
     pub leaderless: Vec<ShardId>,
-    /// The shards of other nodes that have none.
+    /// The shards of other nodes that have no leader with a quorum.
     pub remote_leaderless: Vec<ShardId>,
     /// The number of shards in the cluster.
     pub shards: usize,
@@ -58,7 +58,7 @@ impl Readiness {
     pub fn of(cluster: &Cluster) -> Self {
         let (replicas, missing) = (cluster.replicas(), cluster.missing_replicas());
         let shards = cluster.shard_ids();
-        // A recovery outdates the remedy of an earlier halt.
+        // Prefer this reason to that of an earlier halt, whose remedy no longer applies after a recovery.
         let superseded = cluster.identity.halt_reason();
         let mut readiness = Self {
             draining: cluster.draining.is_cancelled(),
@@ -215,8 +215,8 @@ impl Readiness {
         )
     }
 
-    /// A skewed node still serves, since others lead. But it timestamps the requests of back ends, such as mutes, so `/readyz`
-    /// reports the skew and the load balancer routes them elsewhere.
+    /// The line that `/readyz` reports if the clock is skewed. Such a node still serves, since others lead. But it timestamps the requests
+    /// of back ends, such as mutes, so the load balancer should route them elsewhere.
     pub fn clock_skew(&self) -> Option<String> {
         let ahead_ms = self.clock_skew_ms;
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };

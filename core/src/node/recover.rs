@@ -89,7 +89,7 @@ pub fn recover_with(
     })
 }
 
-/// Opening any other directory would create a store in it.
+/// Fails unless the directory holds a store, because opening any other directory would create a store in it.
 fn must_be_store(dir: &Path) -> Result<(), CoreError> {
     match is_store(dir) {
         true => Ok(()),

@@ -161,7 +161,7 @@ impl Users<'_> {
                     let shard = self.shard;
                     tracing::warn!(%shard, left_out, "an edge exceeds the limit of online users; the excess users receive no signals");
                 }
-                // After `enter`, so that a concurrent sign-out is either in the state or finds the user online.
+                // Do this after `enter`, so that a concurrent sign-out is either already in the state or finds the user online.
                 self.queue_sign_outs(replica, &users)
                     .map_err(|_| PresenceError::Stopped)?;
                 let entered = users.iter().filter(|user| self.edge_presence.is_online(**user));
@@ -206,7 +206,8 @@ impl Users<'_> {
         })
     }
 
-    /// The inbox versions of the next unhinted users. Any later change finds them online.
+    /// Builds the hints, with the current inbox versions, for the next batch of `unhinted` users. These users are already online, so any
+    /// later change reaches them as an update.
     fn next_hints(&mut self, replica: &Replica) -> Result<InboxUpdate, Refusal> {
         let users = std::iter::from_fn(|| self.unhinted.pop_first()).take(INBOX_HINTS_BATCH);
         let mut versions: Vec<(UserNumber, u64)> = replica.read(|view| {
@@ -228,7 +229,8 @@ impl Users<'_> {
             let event = PresenceEvent::SignedOut(some.to_vec());
             writer.write_one(cluster::encode_at(&event, version)).await?;
         }
-        // Taken first and sent last, so that a stored read position does not overtake its report.
+        // Take the list changes first and send them after the read positions, so that the notification of a stored read position
+        // does not overtake the device's report of it.
         let list_changes = self.edge_presence.take_list_changes();
         for some in self.edge_presence.take_reads().chunks(DEVICE_READS_PER_FRAME) {
             let event = PresenceEvent::Read(some.to_vec());

@@ -8,17 +8,17 @@ use throng_protocol::cluster::{
 use throng_protocol::ids::UserNumber;
 use throng_protocol::message::ChannelName;
 
-/// Users per `Listed` frame, at about five bytes each.
+/// The maximum number of users per `Listed` frame, at about five bytes each.
 const LISTED_PER_FRAME_MAX: usize = 10_000;
 
-/// Queued row changes, at some 150 bytes each. The users of further ones request their lists.
+/// The maximum number of queued row changes, at about 150 bytes each. Users with further changes request their whole lists instead.
 const ROWS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(super) struct ListChanges {
     /// Users with a change that names no channel: at most those who are online at the edge.
     users: BTreeSet<UserNumber>,
-    /// By user, channel, and whether the change is a read position.
+    /// The row changes, keyed by user, channel, and whether the change is a read position.
     rows: BTreeMap<(UserNumber, ChannelName, bool), Option<ReadUpTo>>,
 }
 

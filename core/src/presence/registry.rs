@@ -119,7 +119,7 @@ impl EdgePresence {
         users
     }
 
-    /// The part of an inbox update that concerns them.
+    /// The part of an inbox update that concerns the users who are online at the edge.
     pub fn share_of(&self, update: &InboxUpdate) -> InboxUpdate {
         let online = self.online.read();
         update.restricted_to(|user| online.contains(&user))

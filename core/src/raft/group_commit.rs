@@ -36,13 +36,13 @@ pub(crate) enum Urgency {
     Deferrable,
 }
 
-/// The duty of a proposer whose proposal was queued.
+/// The action that a proposer must take after its proposal was queued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Duty {
     None,
-    /// Its proposal is the first of this turn's batch.
+    /// Start the flush timer of this turn, because the proposal is the first of its batch.
     StartTimer(u64),
-    /// Its proposal has ended the deferral of this turn's batch.
+    /// Flush this turn's batch, because the proposal has ended its deferral.
     Flush(u64),
 }
 
@@ -59,7 +59,7 @@ pub(super) struct GroupCommit {
 struct Queue {
     /// Whether an append is in flight or deferred, so that new proposals are queued.
     is_busy: bool,
-    /// Whether the waiting proposals wait only for others, and for no append.
+    /// Whether the queued proposals are waiting only for more proposals, and not for an append in flight.
     is_deferred: bool,
     /// Whether one of the waiting proposals is [`Urgency::Immediate`].
     is_urgent: bool,
@@ -159,7 +159,7 @@ impl GroupCommit {
         Ok((duty, answered))
     }
 
-    /// At the end of an append: leaves the queued proposals to their timer if all are deferrable.
+    /// Called when the append of turn `after` ends. If all queued proposals can be deferred, leaves them to their timer and returns true.
     fn defer(&self, after: u64) -> bool {
         let mut queue = self.queue.lock();
         let defers = queue.turn == after && queue.may_defer();

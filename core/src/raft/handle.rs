@@ -262,7 +262,7 @@ impl ShardHandle {
         }
     }
 
-    /// A node heartbeat claims this shard in a term; counts only if this replica follows that node in that term.
+    /// Records that a heartbeat of `node` claims this shard in `term`. Ignored unless this replica follows that node in that term.
     pub fn on_node_heartbeat(&self, node: NodeId, term: u64) {
         let known = self.leadership();
         if known.leader == Some(node) && known.term == term {
@@ -270,7 +270,7 @@ impl ShardHandle {
         }
     }
 
-    /// A node heartbeat does not claim this shard; counts only if this replica follows that node.
+    /// Records that a heartbeat of `node` does not claim this shard. Ignored unless this replica follows that node.
     pub fn on_leadership_unclaimed(&self, node: NodeId) {
         let known = self.leadership();
         if known.leader == Some(node) {
@@ -308,8 +308,8 @@ impl ShardHandle {
         self.watchdog.has_caught_up(self.position())
     }
 
-    /// A leader has addressed a later incarnation of this node's disk. If it sends nothing to this one for a while, this replica
-    /// has been replaced.
+    /// Records that a leader has addressed a later incarnation of this node's disk. If this replica has accepted no message from a leader
+    /// for [`SUPERSEDED_AFTER`], it then counts as replaced.
     pub(super) fn on_successor_message(&self) {
         let is_replaced = self.accepted.lock().elapsed() > SUPERSEDED_AFTER;
         self.is_replaced.fetch_or(is_replaced, Ordering::Relaxed);
@@ -395,7 +395,7 @@ impl ShardHandle {
         self.group.get().is_some_and(|group| group.exceeds(target))
     }
 
-    /// On the leader, takes the next step to remove those.
+    /// On the leader, takes the next step to remove the members that `target` does not have.
     pub async fn shrink(&self, target: &Target) -> Result<(), String> {
         self.group()?.shrink(target).await
     }

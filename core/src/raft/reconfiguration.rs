@@ -118,7 +118,7 @@ impl Group {
     }
 
     fn check_admission(&self, node: NodeId, target: &Target) -> Result<(), String> {
-        // Followers check this too.
+        // This check precedes the leadership check, so that followers make it too.
         if !target.contains(node) {
             return Err(format!(
                 "the map does not place the shard on core node {node}; if the node is not a member of the cluster, add it with \
@@ -131,7 +131,8 @@ impl Group {
             .voters
             .into_iter()
             .filter(|id| target.wants_vote(*id));
-        // With fewer staying voters there may be no successor yet.
+        // A leaving leader transfers its leadership first, but only if a majority of the target's voters already votes. With fewer, it
+        // may have no successor yet.
         match !target.wants_vote(self.member.id()) && staying.count() * 2 > target.voters.len() {
             true => Err("the shard's leader is leaving it and transfers leadership first".to_owned()),
             false => Ok(()),
@@ -216,7 +217,7 @@ impl Group {
         .await
     }
 
-    /// A joint configuration with a dead majority would stop the shard.
+    /// Fails unless a majority of `voters` is alive, because a joint configuration with a dead majority would stop the shard.
     fn check_majority_alive(&self, voters: &BTreeSet<u64>) -> Result<(), String> {
         match voters.iter().filter(|id| self.is_alive(**id)).count() * 2 > voters.len() {
             true => Ok(()),

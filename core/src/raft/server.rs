@@ -137,7 +137,7 @@ impl Group {
         heartbeat_timeout: Duration,
     ) -> Result<RaftAnswer, String> {
         let raft = &self.member(life)?.raft;
-        // Before the response, which a hanging disk withholds. The commit index of a deposed leader is valid too.
+        // Record the commit index before the append, which never completes on a hanging disk. A deposed leader's index is valid too.
         if let Some(committed) = request.leader_commit {
             self.handle.watchdog().on_commit(committed.index);
         }

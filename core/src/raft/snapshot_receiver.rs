@@ -276,7 +276,7 @@ impl Transfer {
 
 /// A rate limiter by virtual scheduling (GCRA).
 struct Throttle {
-    /// The time at which the bytes so far are within the rate.
+    /// The time by which the bytes received so far would have arrived at the permitted rate.
     due: Instant,
 }
 

@@ -138,7 +138,7 @@ impl ChangeLog {
         })
     }
 
-    /// The same for a management shard, with the marks of the changed groups.
+    /// Like [`Self::since`] for a management shard. Each change has the mark (hash) of its group.
     pub fn managed_since(&self, index: u64) -> (u64, Option<BTreeSet<(u64, Affected)>>) {
         self.select_since(index, |change| match change {
             Change::Managed(mark, affected) => Some((*mark, *affected)),

@@ -33,7 +33,7 @@ use crate::shard::replica::Replica;
 pub(crate) struct JournalSignals {
     /// Counts the added records.
     added: watch::Sender<u64>,
-    /// That count when the journal was last found empty, so that scrapes of an idle shard read nothing.
+    /// The value of `added` when the journal was last found empty, so that metrics scrapes of an idle shard read nothing.
     empty_at: Mutex<Option<u64>>,
     /// For each sender with a backlog, when the backlog began.
     behind: Mutex<BTreeMap<usize, Instant>>,
@@ -75,7 +75,7 @@ pub(super) async fn run(context: Arc<ShardContext>, env: Arc<impl ShardEnv>, rep
     .await;
 }
 
-/// Returns only if the replica has failed.
+/// Runs the senders while this node leads the shard. Returns only if the replica has failed.
 async fn lead(context: &ShardContext, env: &impl ShardEnv, replica: &Replica) {
     replica.journal().behind.lock().clear();
     let targets = loop {

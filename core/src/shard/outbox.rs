@@ -112,7 +112,7 @@ async fn drain(context: &ShardContext, env: &impl ShardEnv, replica: &Replica, t
     loop {
         let Ok(level) = replica.level() else { return };
         let limit = match (is_retry, level.batches_outboxes()) {
-            // The target would log every record behind one that it keeps refusing.
+            // Retry with a single record: in a batch, the target would log all the records behind one that it keeps refusing.
             (true, _) => 1,
             (false, true) => OUTBOX_BATCH,
             (false, false) => OUTBOX_UNBATCHED_MAX,

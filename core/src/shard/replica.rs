@@ -60,7 +60,7 @@ pub(crate) struct ReplicaGauges {
 pub(crate) struct Encoded {
     bytes: Bytes,
     flow: Option<Flow>,
-    /// Set for a message.
+    /// The channel and the sender, if the command is a message.
     source: Option<Source>,
 }
 
@@ -191,7 +191,7 @@ impl Replica {
     pub fn encode(&self, command: &Command) -> Result<Encoded, Refusal> {
         self.may_serve()?;
         let level = self.level()?;
-        // A second line behind the named gates: replicas of an older release could not decode the entry.
+        // This backs up the version checks of the individual features: replicas of an older release could not decode the entry.
         if command.since() > level && !matches!(command, Command::Raise { .. }) {
             let text = format!(
                 "the command needs cluster version {}, and shard {} is at {level}",

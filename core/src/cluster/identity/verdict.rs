@@ -19,9 +19,10 @@ pub(super) const CHECKING: &str =
 pub(super) enum Verdict {
     /// No peer serves another cluster.
     Agreed,
-    /// Some do, but more nodes serve this one.
+    /// Some peers serve another cluster, but more nodes serve this one.
     Prevails(String),
-    /// At least as many do, but no majority. A node that serves continues; one that is starting waits.
+    /// At least as many nodes serve other clusters as this one, but no other cluster has a majority. A node that is already serving
+    /// continues; one that is starting waits.
     Disputed(String),
     /// A majority serves one other cluster.
     Foreign(String),

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::Leaders;
 
-/// How often a shard's backoff doubles at most: from half a minute to sixteen minutes.
+/// The maximum number of times that a shard's backoff doubles. By default, it grows from half a minute to sixteen minutes.
 const DOUBLINGS_MAX: u32 = 5;
 
 /// After this many maximum backoffs without a failure, the failure count resets.

@@ -71,7 +71,7 @@ impl Survey {
                 *known = group;
             }
         }
-        // Without placed shards, the meta shard's quorum implies all others.
+        // Drop the groups without a quorum. If every node holds every shard, the meta shard's quorum implies that all others have one.
         groups.retain(|_, group| self.placement.replicas.is_none() || self.has_quorum(group));
         groups
     }
@@ -229,7 +229,7 @@ impl Survey {
         }
         let answers = |info: &NodeInfo| matches!(self.nodes.get(&info.id), Some(Some(_)));
         let replaced = self.leaving.iter().max_by_key(|info| answers(info));
-        // With `force`, a dead predecessor leaves too.
+        // With `force`, a predecessor that does not respond is not restored to the map, so it leaves too.
         let replaced = replaced.filter(|info| answers(info) || !force);
         let is_addition = self.voters().all(|voter| self.map.has(voter));
         if self.map.nodes.len() > 1 && self.is_new(node) && (replaced.is_some() || is_addition) {
@@ -258,7 +258,7 @@ impl Survey {
         Ok(Some(self.with(None, Some(node))))
     }
 
-    /// Cancels the change that brings in `new`. The node that it was to replace `stays`.
+    /// Cancels the change that adds the node `new`. `stays` is the node that it was to replace, which returns to the map.
     fn cancel(&self, new: NodeId, stays: Option<&NodeInfo>) -> Planned {
         self.check_settled(Some(new))?;
         let others = self.map.nodes.iter().filter(|node| node.id != new);
@@ -352,7 +352,7 @@ impl Survey {
             .any(|node| Some(node.node) == except && node.address.is_some());
         let matters =
             |node: &&NodeStanding| Some(node.node) != except && !(never_came && node.address.is_none());
-        // A joining node first: a leaving one only waits for it.
+        // Report a joining node in preference to a leaving one, which is only waiting for the join to complete.
         let changing = report
             .changing()
             .filter(matters)
@@ -556,7 +556,7 @@ mod tests {
             planned(&five, NodesChange::Remove(NodeId(5))),
             Some(vec![1, 2, 3, 4])
         );
-        // A retry, while the old node is still a voter.
+        // The replacement is retried while the old node is still a voter.
         let replaced = seen(&[1, 2, 4], &[1, 2, 3], &[3]);
         assert_eq!(planned(&replaced, replace(3, 4)), None);
         // A node that is stuck joining can be removed.

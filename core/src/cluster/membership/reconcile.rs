@@ -46,13 +46,14 @@ async fn step(cluster: &Cluster, replica: &Replica) -> bool {
     {
         return true;
     }
-    // This node may have missed a map. It goes by the one that it has after the answer: the one before may be older.
+    // This node may have missed a map, so it proceeds only if it has the newest version. It reads its own map after the answer
+    // arrives, because the map that it had before may be older.
     let newest = newest_version(cluster, None).await;
     if cluster.metadata.current().map(|state| state.map.version) != newest {
         return false;
     }
     let target = target();
-    // After an undone move, a wanted leader may be a learner.
+    // Check first whether this leader must give up its vote: after a move was undone, the map may keep it only as a learner.
     let result = if !cluster.voters_of(replica).contains(&me) {
         transfer_to_any(cluster, replica, cluster.voters_of(replica)).await
     } else if replica.handle().exceeds(&target) {

@@ -56,12 +56,12 @@ impl<'a> Demand<'a> {
         }
     }
 
-    /// Its kinds, except slow mode.
+    /// The kinds of rate limit that the request counts against, except slow mode.
     pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> {
         std::iter::once(self.kind).chain(self.is_mass_mention.then_some(Kind::MassMention))
     }
 
-    /// The owners of its buckets, except slow mode.
+    /// The owners of the token buckets that the request counts against, except for slow mode.
     pub(super) fn subjects(&self) -> impl Iterator<Item = Subject> {
         let subjects = [
             self.user.map(|(number, _)| Subject::User(number)),
@@ -72,7 +72,7 @@ impl<'a> Demand<'a> {
         subjects.into_iter().flatten()
     }
 
-    /// Its charges to the buckets that have a limit.
+    /// The request's charges to those token buckets that have a limit.
     pub(super) fn charges(&self, policy: &Policy) -> Vec<Charge> {
         let rates = self.kinds().filter(|kind| policy.limits(*kind));
         let rates = rates.flat_map(|kind| self.subjects().map(move |subject| (subject, kind)));

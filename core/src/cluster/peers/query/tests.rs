@@ -58,7 +58,7 @@ struct Fixture {
     dir: TempDir,
     peers: Peers,
     address: SocketAddr,
-    /// Holds the address, and answers nothing, until the node starts.
+    /// A socket that reserves the node's address, and answers nothing, until the node starts.
     silent: Option<UdpSocket>,
     /// Makes the node answer only the hello of its next connection.
     stall_next: Arc<AtomicBool>,
@@ -96,7 +96,7 @@ impl Fixture {
         }
     }
 
-    /// Does not yield, so the pool learns nothing about the node before the next query.
+    /// Starts the node. This function does not yield to the runtime, so the pool learns nothing about the node before the next query.
     fn start(&mut self, claim: Claim) -> Process {
         let tls = tls(&self.dir, NODE);
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
@@ -131,7 +131,7 @@ fn assert_answered(outcome: Result<Answer, PeerError>) {
     assert_eq!(outcome.unwrap(), Ok(Reply::Done));
 }
 
-/// The error is that of the dial: the query has not used up its own time limit.
+/// Asserts that a query failed because connecting timed out, and not because the query used up its own time limit.
 #[track_caller]
 fn assert_unreachable(outcome: Result<Answer, PeerError>) {
     let error = outcome.unwrap_err();
@@ -197,9 +197,9 @@ async fn an_emptied_node_answers_although_the_last_hello_had_its_former_identity
     pooled.await.unwrap().close(0, "stopped");
     drop(node);
     let _node = fixture.start(Claim::Open);
-    // An answer that arrives together with the hello would still be read.
+    // Stall the connection after the hello: an answer that arrived together with the hello would still be read.
     fixture.stall_next.store(true, Ordering::Relaxed);
-    // An open lane would fail for the previous connection, which is not the subject here.
+    // Forget the previous connection. Otherwise its open lane would fail, which is not what this test is about.
     fixture.peers.pool.forget(PeerId::Core(NODE));
     assert_answered(fixture.query_at().await);
 }
