@@ -131,7 +131,7 @@ pub enum JobCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
-    /// Compare-and-swap of the checkpoint of some jobs.
+    /// Advances the checkpoint of some jobs, as a compare-and-swap.
     Advance {
         jobs: Vec<JobRef>,
         /// Jobs at another checkpoint are skipped.
@@ -219,7 +219,8 @@ fn mark(view: &dyn View, index: u64, number: UserNumber, effects: &mut Effects) 
     Ok(tombstone)
 }
 
-/// The cursor lists the last record of each outbox at the first step, so that later traffic does not prolong the wait.
+/// Checks whether the outbox records that existed at the first step are acknowledged; returns a cursor until they are. The cursor lists
+/// the last such record of each outbox, so that later traffic does not prolong the wait.
 fn flush(view: &dyn View, cursor: &[u8]) -> Outcome<Option<Bytes>> {
     let awaited: Vec<(ShardId, u64)> = match cursor.is_empty() {
         true => {

@@ -93,7 +93,7 @@ fn record(at: &At<'_>, plane: Plane, command: &RecordEvents, effects: &mut Effec
         }
     }
     for (stream, references) in streams {
-        // Fair queuing and clock skew reorder proposals, and a start by time needs ascending times.
+        // Keep the times ascending, which a read that starts at a given time relies on. Fair queuing and clock skew reorder proposals.
         let at_ms = command.proposed_ms.max(last_ms(at.view, stream)?);
         effects.put(keys::event(stream, at.index), &EventRecord { at_ms, references });
     }
@@ -116,7 +116,7 @@ fn new_entries(view: &dyn View, effects: &[Effect]) -> Result<Captured, ApplyErr
                     EntryKind::Recall => EventType::MessageRecalled,
                     EntryKind::Delete => EventType::MessageDeleted,
                     EntryKind::Expand => EventType::MessageExpanded,
-                    // The notice of a change in another channel, which has its own event there.
+                    // Skip the notice of a change in another channel: the change has its own event there.
                     _ => continue,
                 };
                 let log: LogRecord = read_present(view, &keys::log(*channel))?;
@@ -160,7 +160,7 @@ fn add_scrubbed(view: &dyn View, effects: &[Effect], captured: &mut Captured) ->
             _ => continue,
         };
         let reference = EventReference::Scrubbed { kind, channel, seq };
-        // A message that the step deletes has that event alone.
+        // A message that this step deletes gets only the deletion event.
         let is_covered = captured.iter().any(|(_, known)| match known {
             EventReference::Message {
                 channel: of, target, ..
@@ -202,7 +202,7 @@ pub(crate) fn close_logs(
         }
     }
     if !closed.is_empty() {
-        // It expires together with the last reference that can need the names.
+        // Reuse the last record's time, so that this record expires together with the last reference that can need the names.
         let references = vec![EventReference::Closed(closed)];
         effects.put(keys::event(stream, at.index), &EventRecord { references, ..last });
     }

@@ -38,7 +38,7 @@ pub const APP_KEYS_MAX: usize = 16;
 /// The maximum number of ids of present and former core nodes that are remembered: decades of replacements in one small record.
 pub const PAST_NODES_MAX: usize = 1_024;
 
-/// Ids of removed keys that an app remembers, of each kind: years of weekly rotations.
+/// The maximum number of ids of removed keys that an app remembers, of each kind: enough for years of weekly rotations.
 pub const REMOVED_KEYS_MAX: usize = 256;
 
 /// The maximum number of Server API keys of an app: one per back end, and two during its rotation.
@@ -118,26 +118,27 @@ pub const MIXED_MENTIONS_COUNTED_MAX: usize = 1_000;
 /// cluster around the time of sending, and a removal rarely follows many of them.
 pub const CHANGES_LOOKED_MAX: usize = 100;
 
-/// Fences read in one scan for a list update.
+/// The maximum number of fences read in one scan for a list update.
 pub const FENCES_PER_SCAN: usize = 200;
 
-/// Hidden messages that the search for a user's last message can skip, and entries that it reads one by one. After those it skips to
-/// counted messages.
+/// The maximum number of hidden messages that the search for a user's last message can skip, and of entries that it reads one by one.
+/// After that many entries, it jumps to the messages that count as unread.
 pub const LAST_LOOKED_MAX: usize = 100;
 
-/// Ended intervals in the access history of a channel or a member, and deletions of roles and user groups in that of a group: about
-/// 2 KB each. A whole access list fits. Access that depends on an evicted interval counts as interrupted at its end.
+/// The maximum number of ended intervals in the access history of a channel or a member, and of deleted roles and user groups in that
+/// of a group: about 2 KB per history. A whole access list fits. Access that depends on an evicted interval counts as interrupted at
+/// that interval's end.
 pub const ACCESS_SPANS_MAX: usize = 128;
 
 /// The maximum number of channels that one query for a member's channels examines, during which the shard applies nothing. A group may have
 /// 10,000 that the member cannot access.
 pub const CHANNELS_LOOKED_MAX: usize = 500;
 
-/// Index entries after which a page of members ends, full or not: a few milliseconds. Entries of former members, and of members with
-/// other roles than a private channel's, add no member to the page.
+/// The number of index entries after which a page of members ends, even if it is not full: a few milliseconds. Entries of former
+/// members, and of members without any of a private channel's roles, add no member to the page.
 pub const MEMBER_INDEX_READS_MAX: usize = 1_000;
 
-/// The same for a page of a push round, which has more members.
+/// Like [`MEMBER_INDEX_READS_MAX`], for a page of a push round, which has more members.
 pub const PUSH_INDEX_READS_MAX: usize = 5_000;
 
 /// The maximum number of pairs of a member and a channel in a page of a push round's walk. Rounds of more than 100 channels get shorter
@@ -147,38 +148,41 @@ pub const PUSH_WALK_ACCESSES_MAX: usize = 50_000;
 /// Bytes after which a page of stored push rounds ends.
 pub const PUSH_ROUNDS_PAGE_BYTES: usize = 256 * 1024;
 
-/// The push rounds in one scan of that page. Most records are tiny, but one with all channels of a group has some 500 KB.
+/// The maximum number of records in one scan for a page of push rounds. Most are tiny, but one with all channels of a group takes
+/// about 500 KB.
 pub const PUSH_ROUNDS_SCAN_MAX: usize = 16;
 
-/// Rows in a block of an inbox. A user who is active in this many channels costs one write of some 500 bytes per reference.
+/// The maximum number of rows in a block of an inbox. A user who is active in this many channels costs one write of about 500 bytes
+/// per reference.
 pub const INBOX_BLOCK_ROWS: usize = 8;
 
-/// Stale rows that a block may keep: a full one is rewritten once before it is deleted.
+/// The maximum number of stale rows that an inbox block may keep. With this value, a full block is rewritten once before it is deleted.
 pub const INBOX_STALE_ROWS_MAX: usize = INBOX_BLOCK_ROWS / 2 - 1;
 
-/// Rows of a group that are searched for an active one: the channels of a capped group, and nine times as many tombstones.
+/// The maximum number of a group's inbox rows that are searched for an active one: enough for the channels of a capped group, and nine
+/// times as many tombstones.
 pub const INBOX_GROUP_ROWS_MAX: usize = 1_000;
 
-/// Batches whose inbox tombstones one command purges. Most have a single one.
+/// The maximum number of batches whose inbox tombstones one command purges. Most batches have a single tombstone.
 pub const INBOX_EXPIRY_RECORDS_MAX: usize = 32;
 
 /// The maximum number of records in one scan of a log's purge: about 13 MiB with the largest bodies.
 pub const PURGED_MAX: usize = 100;
 
-/// Scans of [`PURGED_MAX`] records in one purge from cluster version 3 on: 1,000 records, or 500 messages with their idempotency
-/// records, in a few milliseconds.
+/// The maximum number of scans of [`PURGED_MAX`] records in one purge from cluster version 3 on. That makes 1,000 records, or 500
+/// messages with their idempotency records, in a few milliseconds.
 pub const PURGED_SCANS_MAX: usize = 10;
 
-/// Bytes after which such a purge begins no further scan, so that large bodies do not lengthen it.
+/// The number of bytes after which a purge of logs begins no further scan, so that large bodies do not lengthen it.
 pub const PURGED_BYTES_MAX: usize = 1024 * 1024;
 
-/// The maximum number of deleted channels that such a purge works on; each costs a dozen lookups even if it is empty.
+/// The maximum number of deleted channels that one purge works on; each costs a dozen lookups even if it is empty.
 pub const PURGED_LOGS_MAX: usize = 32;
 
 /// The maximum number of pin and draft records that one command removes or indexes: with the largest drafts it reads 4 MiB.
 pub const FORGOTTEN_RECORDS_MAX: usize = 1_000;
 
-/// Deleted channels after which no more are added to one such command; each costs two lookups.
+/// The number of deleted channels after which no more are added to one command that removes pins and drafts; each costs two lookups.
 pub const FORGOTTEN_CHANNELS_MAX: usize = 500;
 
 /// The maximum number of unfinished deletions that are searched for those of one group: a few milliseconds.
@@ -223,13 +227,13 @@ pub const ERASURE_JOBS_MAX: usize = 1_000;
 /// The maximum number of records that one step of an erasure scans: a few milliseconds, during which the shard applies nothing else.
 pub const ERASURE_SCAN_MAX: usize = 2_000;
 
-/// Bytes of records after which such a step ends.
+/// The number of bytes of scanned records after which a step of an erasure ends.
 pub const ERASURE_SCAN_BYTES_MAX: usize = 1024 * 1024;
 
 /// The number of rewrites, message deletions and kicks after which an erasure step ends. Each costs about as much as an append.
 pub const ERASURE_WRITES_MAX: usize = 128;
 
-/// Notices of erasures that the meta shard keeps, of about 50 bytes each. An edge that starts needs those of the last day.
+/// The maximum number of erasure notices that the meta shard keeps, at about 50 bytes each. A starting edge needs those of the last day.
 pub const ERASURE_NOTICES_MAX: u64 = 200_000;
 
 /// The maximum number of notices in one reply to an edge: about 30 KiB.
@@ -238,8 +242,8 @@ pub const ERASURE_NOTICES_PAGE: usize = 1_000;
 /// The maximum number of outboxes that an erasure waits for on one shard: more than a cluster has shards.
 pub const FLUSHED_OUTBOXES_MAX: usize = 1_024;
 
-/// Profile changes that a management shard logs for edges, which poll every second; all of them make a reply of 160 KB. An edge that falls
-/// further behind fires its watches on that shard.
+/// The maximum number of profile changes that a management shard logs for edges, which poll every second. All of them together make a
+/// reply of 160 KB. An edge that falls further behind fires its watches on that shard.
 pub const PROFILE_CHANGES_MAX: usize = 16_384;
 
 /// Limits that tests lower in order to reach them. Production always uses the defaults.
@@ -273,19 +277,20 @@ pub const CHANNEL_COUNTER_BITS: u32 = 40;
 /// Entries that a page reads per scan, so that a page of large bodies does not load many times its own size.
 pub const PAGE_SCAN_ENTRIES: usize = 16;
 
-/// The latest expiry of a notification setting: ten years ahead, so that a time in microseconds is caught.
+/// How far ahead a notification setting may expire: ten years, so that a time given in microseconds by mistake is rejected.
 pub(crate) const NOTIFY_EXPIRY_MS_MAX: u64 = 3_653 * 24 * 60 * 60 * 1_000;
 
-/// The entries, tails, users or read positions that a push query reads in one view: about a millisecond without `apply`.
+/// The maximum number of entries, tails, users or read positions that a push query reads in one view, which blocks `apply` for about a
+/// millisecond.
 pub const PUSH_READS_PER_VIEW_MAX: usize = 256;
 
-/// The same for one poll or request for messages, which then ends with a partial reply.
+/// The maximum number of reads for one push poll or request for messages, over all its views. It then ends with a partial reply.
 pub const PUSH_READS_PER_REQUEST_MAX: usize = 8_192;
 
-/// Copying this much of a body counts as one more read.
+/// The number of body bytes whose copying counts as one more read against the read limits of push queries.
 pub const PUSH_BODY_BYTES_PER_READ: usize = 8 * 1024;
 
-/// The new entries of a channel that a poll classifies. If there are more, it reports all kinds of rounds.
+/// The maximum number of a channel's new entries that a push poll classifies. If there are more, it reports all kinds of rounds.
 pub const PUSH_POLL_ENTRIES_MAX: usize = 256;
 
 /// A reply with messages for push ends once it has this size, far below the cluster wire's frame limit of 8 MiB.
@@ -294,20 +299,20 @@ pub const PUSH_MESSAGES_BYTES_MAX: usize = 1024 * 1024;
 /// The largest reply with recipients: half of the cluster wire's frame limit, and more than any single user needs.
 pub const PUSH_RECIPIENTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Journal records that one batch of references reads, or one command trims. `apply` waits meanwhile.
+/// The maximum number of journal records that one batch of references reads, or one command trims. `apply` waits meanwhile.
 pub const JOURNAL_SCAN_MAX: usize = 512;
 
-/// Event records fetched by one scan. One holds at most 500 names, 37 KB.
+/// The maximum number of event records fetched by one scan. A record holds at most 500 names, or 37 KB.
 pub const EVENT_SCAN_RECORDS: usize = 32;
 
-/// Events that one read examines, which bounds the cost of a selective filter to a few milliseconds.
+/// The maximum number of events that one read examines, which bounds the cost of a selective filter to a few milliseconds.
 pub const EVENTS_EXAMINED_MAX: usize = 2_000;
 
-/// Size of a page of events, unless its only event is larger. Either fits into a frame.
+/// The maximum size of a page of events, unless its only event is larger. In both cases the page fits into a frame.
 pub const EVENT_PAGE_BYTES_TARGET: usize = 128 * 1024;
 
-/// Records that one trim removes. At 40 steps a second, a shard trims faster than it can append.
+/// The number of deletions after which one trim of events ends. At 40 steps a second, a shard trims faster than it can append.
 pub const EVENT_TRIM_WRITES_MAX: usize = 2_000;
 
-/// Bytes that one trim decodes.
+/// The number of decoded bytes after which one trim of events ends.
 pub const EVENT_TRIM_BYTES_MAX: usize = 256 * 1024;

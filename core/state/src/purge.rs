@@ -150,7 +150,8 @@ fn remove_of_log(
         budget.records -= found.len();
         match found.last().filter(|_| found.len() == limit) {
             None => drop(doomed.ranges.pop()),
-            // The view does not show this command's deletions, and a later scan need not skip them.
+            // Move the range's start past these records. The view does not show this command's deletions, so the next scan would find
+            // them again, and a later command's scan would have to skip them.
             Some((last, _)) if effects.level().scrubs_channels() => {
                 *from = Bytes::from([&last[..], &[0]].concat())
             }

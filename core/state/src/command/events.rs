@@ -18,7 +18,7 @@ pub enum EventsCommand {
     /// Removes the oldest event records of a stream. Reply: [`Purged`](crate::reply::Reply::Purged).
     Trim {
         stream: Stream,
-        /// References from this time on stay, Unix milliseconds.
+        /// Event references from this time on are kept, Unix milliseconds.
         before_ms: u64,
     },
     /// Changes a webhook. Reply: [`Webhook`](crate::reply::Reply::Webhook).
@@ -39,7 +39,8 @@ impl EventsCommand {
     }
 }
 
-/// A command of apps that have events on. `apply` cannot read the meta shard, so the proposer adds that fact.
+/// A command whose events are to be recorded. The proposer adds which apps have events enabled, because `apply` cannot read that from
+/// the meta shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordEvents {
     /// The streams of those apps. Only an erasure step can have several.

@@ -103,7 +103,8 @@ pub enum ForgetStep {
     /// Removes the next records of deleted channels, and rejects later writes for them.
     Channels {
         channels: Vec<ChannelNumber>,
-        /// The message shard that lists them, and the position in its list that is reached once nothing of them is left.
+        /// The message shard that lists these channels as deleted, and the position in its list that is reached once all their records
+        /// are removed.
         source: Option<(ShardId, u64)>,
     },
     /// Adds the next batch of drafts and pins from before cluster version 3 to the index by channel.

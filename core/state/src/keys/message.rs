@@ -132,7 +132,7 @@ pub fn retained(channel: ChannelNumber) -> Key {
     Parts::new(RETAINED).u64(channel.0).done()
 }
 
-/// Such channels with a greater number, as a range.
+/// The [`retained`] keys of the channels with a number above `channel`, as a range.
 pub fn retained_after(channel: ChannelNumber) -> (Bytes, Bytes) {
     let from = [&retained(channel)[..], &[0]].concat();
     (Bytes::from(from), Parts::new(RETAINED + 1).bytes())

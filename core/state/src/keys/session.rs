@@ -15,7 +15,7 @@ pub fn user_mention(app: &AppId, user: &UserId, group: &GroupId, index: u64) -> 
     of_user.name(group.as_str()).u64(index).done()
 }
 
-/// The index of those mentions by the message's position.
+/// An entry of the index of a user's mentions by name, keyed by the message's position.
 pub fn user_mentioned(app: &AppId, user: &UserId, channel: ChannelNumber, at: Position) -> Key {
     let of_user = Parts::of_user(USER_MENTIONED, app, user);
     of_user.u64(channel.0).u32(at.epoch.0).u64(at.seq.0).done()

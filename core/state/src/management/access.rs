@@ -68,7 +68,7 @@ pub(crate) struct MemberAccess<'a> {
     /// The group version at which the membership began. An access list entry is valid for only one membership.
     since: u64,
     badges: Badges,
-    /// The member's side of the access paths, read when the first channel needs it.
+    /// The intervals in the member's access history, including the current roles and user groups. Read when the first channel needs them.
     spans: OnceCell<Vec<AccessSpan>>,
 }
 
@@ -145,7 +145,8 @@ impl<'a> MemberAccess<'a> {
         Ok(listed.map(|listed| AccessSpan::open(AccessPath::Name(channel.info.number), listed.at_ms)))
     }
 
-    /// Accompanies the removal of that entry. If it interrupts the access, no later query needs the interval.
+    /// Records the end of the member's own entry on a channel's access list in the access history. It does so only if the member keeps
+    /// access in another way: after an interruption, no query needs the interval.
     fn end_name(&self, channel: &ChannelRecord, at_ms: u64, effects: &mut Effects) -> Result<(), ApplyError> {
         let span = self
             .by_name(channel)?
@@ -528,7 +529,7 @@ impl Access<'_> {
         })
     }
 
-    /// Records that the next version of a group changes a member's list.
+    /// Records that the next version of a group changes a member's channel list.
     fn announce(&self, group: &GroupRecord, number: UserNumber, effects: &mut Effects) {
         let version = group.version.saturating_add(1);
         effects.affects(self.app, self.group, Affected::Member { number, version });

@@ -56,7 +56,7 @@ fn leave_group(
 ) -> Outcome<bool> {
     let of = GroupRef { app, group };
     let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
-        // A super group is deleted, and its members await the purge.
+        // The group was a super group that has been deleted, and its member records still await the purge.
         effects.delete(keys::member(app, group, *number));
         membership::end(of, GroupKind::Super, *number, effects);
         return Ok(true);
@@ -64,7 +64,7 @@ fn leave_group(
     let name = erased_user();
     let target = Target::new(app, group, &name, *number);
     let mut batch = Batch::new(view, effects);
-    // The other user's row has the erased name.
+    // In a direct chat, the other user's inbox row shows the erased name, so that row must be refreshed.
     if record.kind == GroupKind::Direct
         && !batch.run(|view, effects| {
             roster::try_send(

@@ -30,7 +30,8 @@ pub(super) fn create_group(
     refuse_erased(view, number)?;
     let key = keys::group(app, group);
     let existing = read::<GroupRecord>(view, &key)?;
-    // An ordinary group from before the reservation keeps its name. Otherwise the refusal must not reveal whether the chat exists.
+    // Names of direct chats are reserved, unless an ordinary group had the name before the reservation. The refusal is the same
+    // whether or not the chat exists, so that it reveals nothing.
     if kind != GroupKind::Direct
         && effects.level().caps_groups()
         && direct_users(group).is_some()

@@ -104,7 +104,7 @@ impl Scrub<'_> {
             let mut after = entry.clone();
             if let Some(sender) = sender {
                 after.sender = erased_user();
-                // Even of a message that stays: a push text often names its sender.
+                // Blank the push text even if the message is not deleted, because a push text often names the sender.
                 after.blank_push_text();
                 let sent = keys::sent(channel, entry.sender_number, entry.client_message_id);
                 if view.get(&sent)?.is_some() {
@@ -181,7 +181,7 @@ impl Scrub<'_> {
                 user_groups: Vec::new(),
                 limits: None,
             },
-            // Unique in the channel: the head grows with every deletion.
+            // This id is unique in the channel, because the head grows with every deletion.
             client_message_id: ClientMessageId(u64::MAX - tail.head.0),
             first_attempt_ms: self.now_ms,
             proposed_ms: self.now_ms,

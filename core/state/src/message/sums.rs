@@ -83,7 +83,7 @@ impl<'a> Sums<'a> {
         Ok(())
     }
 
-    /// Sets or clears the flag of a position. A flag must not outlive the position's number.
+    /// Sets or clears the flag of a position. A flag must not stay set once the position's value is 0.
     pub(super) fn flag(&mut self, of: Of, seq: Seq, mut is_set: bool) -> Result<(), ApplyError> {
         let mut part = seq.0;
         for level in 0..ALL {

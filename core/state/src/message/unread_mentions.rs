@@ -81,7 +81,7 @@ pub(crate) fn marks(entry: &EntryRecord) -> Vec<u64> {
     }
 }
 
-/// The mentions of a message that count, for list updates.
+/// A message's mentions in the form that list updates carry; empty if the message was sent as uncounted.
 pub(crate) fn marked(entry: &EntryRecord) -> Mentioned {
     let counted = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
     let Some(kept) = counted.filter(|kept| !kept.said.mentions.is_empty()) else {
@@ -160,7 +160,7 @@ fn add_to_all(sums: &mut Sums<'_>, seq: Seq, entry: &EntryRecord, times: i64) ->
 /// The unread messages that mention a user.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct MentionCounts {
-    /// By name, by role, by user group or as one of everybody.
+    /// The number of messages that mention the user by name, by role, by user group or as one of everybody.
     pub(crate) mentions: u64,
     /// Those of them that mention the user by name.
     pub(crate) named: u64,

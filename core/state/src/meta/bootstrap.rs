@@ -55,7 +55,8 @@ pub(super) fn put_map(view: &dyn View, map: &ClusterMap, effects: &mut Effects) 
     Ok(Reply::Done)
 }
 
-/// Records the node ids of maps. Current members count too, because a recovery drops them without a command.
+/// Adds the node ids of `maps` to the record of past nodes. Current members are added too, because a recovery drops them from the map
+/// without a command.
 fn record_nodes(
     view: &dyn View,
     maps: &[&ClusterMap],

@@ -147,8 +147,8 @@ pub fn fence_table(
     fence_table_since(view, channel, from, 0)
 }
 
-/// [`fence_table`] for an edge that holds the fences up to version `held`, in the log's current epoch: those are neither
-/// read nor listed. The table is full if the floor has reached `held`, or if this replica has not.
+/// [`fence_table`] for an edge that holds the fences up to version `held`, in the log's current epoch: those are neither read nor listed.
+/// The complete table is returned if the floor has reached `held`, or if this replica's fences have not reached it.
 pub fn fence_table_since(
     view: &dyn View,
     channel: ChannelNumber,

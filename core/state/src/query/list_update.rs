@@ -17,13 +17,13 @@ use crate::{ApplyError, View, keys};
 /// A range of a channel's entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateRange {
-    /// Those applied after this log index.
+    /// The range has only entries that were applied after this Raft log index.
     pub since: u64,
-    /// And up to this one.
+    /// The range has only entries that were applied up to this Raft log index.
     pub until: u64,
-    /// And up to this entry; `None` for the head.
+    /// The seq after which the range has no entries; `None` for the head.
     pub through: Option<Seq>,
-    /// At most this many, the newest.
+    /// The maximum number of entries. If there are more, the newest are taken.
     pub limit: usize,
 }
 
@@ -96,7 +96,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// The readers of a targeted message request the row, so that updates hold nothing of it.
+    /// Makes the readers of a targeted message request the channel's row, so that the update contains nothing of the message.
     fn ask_readers(&mut self, message: &EntryRecord) {
         let readers = unread::exceptions(message).into_iter();
         self.update
@@ -104,7 +104,7 @@ impl Builder<'_> {
             .extend(readers.map(|(user, _)| Whom::User(user).mark()));
     }
 
-    /// Adds a message, or with `removes` its removal.
+    /// Adds a message to the update or, if `removes` is not 0, the removal of that message.
     fn push(&mut self, seq: Seq, removes: Seq, message: &EntryRecord) -> Result<(), ApplyError> {
         let is_removal = removes > Seq(0);
         let mentioned = self.mentioned(if is_removal { removes } else { seq }, message)?;
@@ -122,7 +122,7 @@ impl Builder<'_> {
 
     /// The mentions of a message, or those that it had when it was recalled or deleted. The latter are stored from cluster version 3 on.
     fn mentioned(&mut self, seq: Seq, message: &EntryRecord) -> Result<Mentioned, ApplyError> {
-        // A removed message has no body, which saves the others a read.
+        // A removed message has no body, so a message with a body needs no read of its change record.
         let changed = match message.body.is_empty() {
             true => read::<ChangedRecord>(self.view, &keys::changed(self.update.number, seq))?,
             false => None,
@@ -206,7 +206,7 @@ pub fn losses_since(view: &dyn View, of: GroupRef<'_>, since: u64) -> Result<(Lo
         newest: ends.last,
         recent: Vec::new(),
     };
-    // Usually the newest fence is older than the index.
+    // Start by reading a single fence, because usually even the newest one is older than `since`.
     let (mut through, mut limit) = (ends.last, 1);
     loop {
         let fences = fence_order::newest(view, of, ends.floor, through, limit)?;

@@ -36,7 +36,7 @@ pub fn cluster_keys(view: &dyn View) -> Result<Vec<ClusterKey>, ApplyError> {
     let (from, to) = keys::cluster_keys();
     let mut found = view.scan_back(&from, &to, CLUSTER_KEYS_MAX)?;
     if found.len() == CLUSTER_KEYS_MAX {
-        // The first key determines the cluster id, however many recoveries have followed.
+        // Always include the first key: it determines the cluster id, however many recoveries have followed.
         found.pop();
         found.extend(view.scan(&from, &to, 1)?);
     }
