@@ -4,7 +4,7 @@
 //! price of one addition. Beyond it they wait in a two-level weighted round robin, FIFO within a group. A full queue sheds from
 //! the longest group of the longest app, low priority first.
 //!
-//! A turn alone would still make a quiet app wait for a busy app's request to finish. A small reserve on top of the capacity
+//! With the round robin alone, a quiet app would still wait for a busy app's request to finish. A small reserve on top of the capacity
 //! therefore admits groups without a backlog at once, like the sparse flows of FQ-CoDel.
 //!
 //! `protocol/transport/src/fair_gate.rs` wraps this module in an asynchronous semaphore. `core/src/shard/queues.rs` uses that for a
@@ -21,8 +21,8 @@ use throng_planted::planted;
 use self::queue::{Entry, Fifo, Queue as _, RoundRobin};
 use crate::model::ids::{AppId, GroupId};
 
-/// The backlog of an app, in cost units, from which its low-priority requests are refused: thousands of likes must not queue ahead
-/// of its conversation.
+/// Once an app's backlog reaches this many cost units, its low-priority requests are refused instead of queued: thousands of likes
+/// must not queue ahead of its ordinary messages.
 pub const LOW_PRIORITY_BACKLOG_MAX: usize = 128;
 
 /// The number of apps that can use their whole share of a reserve at once. A group may use half of its app's share.
@@ -35,7 +35,7 @@ pub enum Priority {
     Low,
     /// The default.
     Normal,
-    /// Leaving, kicks and mutes. They take turns like a separate app, so they never wait behind the flood that they are to stop.
+    /// Leaving, kicks and mutes. They are queued like a separate app, so they never wait behind the flood that they are meant to stop.
     Moderation,
 }
 
@@ -100,11 +100,11 @@ type FlowKey = (AppKey, Option<GroupId>);
 /// The bounds of a [`Scheduler`], in cost units. The last request admitted may exceed `capacity` or `reserve`, so none is too large.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// The cost in flight from which requests wait.
+    /// Requests start to wait once the total cost in flight reaches this.
     pub capacity: usize,
     /// Additional cost in flight for groups without a backlog.
     pub reserve: usize,
-    /// The total cost of waiting requests.
+    /// The maximum total cost of waiting requests.
     pub backlog: usize,
 }
 
@@ -283,7 +283,8 @@ impl Reserve {
         (size / RESERVE_SHARES / 2).max(1)
     }
 
-    /// Capped, so that one group's large request does not use up the share of its whole app.
+    /// The amount that a request counts against the shares of its app and group. It is capped at a group's share, so that one group's
+    /// large request does not use up the share of its whole app.
     fn charge(cost: usize, size: usize) -> usize {
         cost.min(Self::group_share(size))
     }

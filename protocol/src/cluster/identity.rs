@@ -21,7 +21,7 @@ pub const FIRST_INCARNATION: u32 = 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClusterId([u8; 16]);
 
-/// A text is not a [`ClusterId`].
+/// The error for a text that cannot be parsed as a [`ClusterId`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a cluster id has 32 hexadecimal digits")]
 #[non_exhaustive]
@@ -105,8 +105,8 @@ impl ClusterIdentity {
         self.proof == proof(first, self.incarnation, self.fingerprint)
     }
 
-    /// The identity that more core nodes claim than any other cluster's, with their number. Within a cluster the latest incarnation
-    /// counts, however few nodes it has. `None` without members, or on a tie.
+    /// Finds the cluster that the most `Member` claims name, and returns its identity and the number of those claims. The identity is
+    /// that of its latest incarnation, however few nodes claim that one. `None` without `Member` claims, or on a tie.
     pub fn plurality(claims: &[Claim]) -> Option<(Self, usize)> {
         let mut votes: BTreeMap<ClusterId, usize> = BTreeMap::new();
         for member in claims.iter().filter_map(|claim| claim.member()) {
@@ -138,7 +138,7 @@ impl Claim {
         }
     }
 
-    /// The identity of a process that serves it.
+    /// The identity of a `Member` claim; `None` for all other claims.
     pub fn member(self) -> Option<ClusterIdentity> {
         match self {
             Self::Member(identity) => Some(identity),
@@ -146,7 +146,7 @@ impl Claim {
         }
     }
 
-    /// The identity of a core node's store, whether it is served or not.
+    /// The identity of a core node's store, whether the node is serving or has halted.
     pub fn store(self) -> Option<ClusterIdentity> {
         match self {
             Self::Halted { store, .. } => Some(store),
@@ -154,7 +154,7 @@ impl Claim {
         }
     }
 
-    /// The live incarnation that the claim is evidence of.
+    /// The latest incarnation that the claim proves to exist: a member's own, or the successor that a halted node reports.
     pub fn latest(self) -> Option<ClusterIdentity> {
         match self {
             Self::Halted { successor, .. } => successor,
@@ -278,7 +278,7 @@ mod tests {
         assert!(!forged.is_authentic(&[1; 32]) && !of(2, 7).is_authentic(&[1; 32]));
     }
 
-    /// Operators' files and other releases hold these values.
+    /// These values must never change, because operators' files and other releases contain them.
     #[test]
     fn the_derivation_and_the_encoding_are_pinned() {
         let id = of(1, 1).id();

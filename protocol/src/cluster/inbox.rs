@@ -16,14 +16,14 @@ use crate::model::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, Sh
 /// The first version of the cluster wire with inboxes.
 pub const INBOX_SINCE: u16 = 11;
 
-/// The text of the refusal of inbox reads below cluster version 3.
+/// The error message with which inbox reads are refused below cluster version 3.
 pub const INBOX_UNSUPPORTED: &str =
     "inboxes need cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
 
-/// References after which a batch takes no further journal record.
+/// Once a batch holds this many references, no further journal record is added to it.
 pub const BATCH_REFERENCES_MAX: usize = 2_000;
 
-/// Bytes of entries that accompany a batch. Clients fetch further entries with `Sync`.
+/// The maximum number of bytes of entries that accompany a batch. Clients fetch further entries with `Sync`.
 pub const BATCH_ENTRY_BYTES_MAX: usize = 1024 * 1024;
 
 /// The maximum number of records in an [`InboxPage`].
@@ -99,7 +99,7 @@ pub struct ReferenceBatch {
 /// Entries for the online recipients of a channel's references. They are never stored outside the channel's log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveEntries {
-    /// The entries after the lowest `prev`, ascending. A targeted entry is only for the users beside it.
+    /// The entries after the lowest `prev`, ascending. A targeted entry is paired with the only users who may receive it.
     pub entries: Vec<(Entry, Option<Vec<UserNumber>>)>,
     /// No entry up to this one is missing.
     pub through: Seq,
@@ -107,7 +107,7 @@ pub struct LiveEntries {
     pub touched: bool,
 }
 
-/// The record of a user and a channel.
+/// The record in a user's inbox for one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboxRow {
     /// The inbox version of the record's last change.
@@ -180,7 +180,7 @@ pub struct MissedEntries {
     pub oldest: Seq,
     /// The first entries after `prev`, up to the record's head.
     pub entries: Vec<Entry>,
-    /// Whether the byte budget has omitted further ones.
+    /// Whether further entries were omitted because the byte budget was used up.
     pub more: bool,
 }
 
@@ -194,7 +194,7 @@ pub enum InboxRequest {
         /// The entries that accompany them.
         live: BTreeMap<ChannelNumber, LiveEntries>,
     },
-    /// To the user's session shard.
+    /// Reads a page of a user's inbox. Sent to the user's session shard.
     Read {
         app: AppId,
         user: UserId,
@@ -202,7 +202,7 @@ pub enum InboxRequest {
         /// The records.
         range: InboxRange,
     },
-    /// To a message shard.
+    /// Reads the entries that a user has missed since a cursor. Sent to a message shard.
     Missed {
         /// At most [`INBOX_PAGE_MAX`] reads.
         ranges: Vec<MissedRange>,

@@ -24,7 +24,7 @@ pub struct GroupUpdate {
     pub channels: Vec<ChannelUpdate>,
     /// The [marks](super::Whom::mark) of the members whose set of channels may have changed.
     pub ask: BTreeSet<u64>,
-    /// Whether that is so for all members.
+    /// Whether the set of channels may have changed for any member.
     pub all_ask: bool,
     /// The group's fences, read after the entries: a member whom they do not affect had access when all of those were written.
     pub losses: Losses,
@@ -72,7 +72,7 @@ pub struct ChannelUpdate {
     pub epoch: Epoch,
     /// Whether it is private.
     pub private: bool,
-    /// Whether it was deleted. Only public channels are reported so.
+    /// Whether the channel was deleted. Only the deletion of a public channel is reported this way.
     pub gone: bool,
     /// The entry before the first one covered.
     pub from: Seq,
@@ -88,7 +88,7 @@ pub struct ChannelUpdate {
     pub last: Option<LastMessage>,
     /// The [marks](super::Whom::mark) of the members whose row changes in a way that `entries` do not convey.
     pub ask: BTreeSet<u64>,
-    /// Whether that may be so for any member.
+    /// Whether any member's row may change in a way that `entries` do not convey.
     pub all_ask: bool,
 }
 
@@ -171,7 +171,7 @@ impl ChannelUpdate {
         }
     }
 
-    /// Extends the update backwards by the one before it. Does nothing if that is of another log, or does not end where this one begins.
+    /// Prepends the preceding update, `earlier`. Does nothing if `earlier` is of another log, or does not end where this update begins.
     pub fn prepend(&mut self, mut earlier: Self) {
         if (earlier.number, earlier.epoch, earlier.head) != (self.number, self.epoch, self.from) {
             return;
@@ -184,7 +184,7 @@ impl ChannelUpdate {
         self.all_ask |= earlier.all_ask;
     }
 
-    /// The number of its entries and marks, of at most 20 bytes each.
+    /// A measure of the update's size: the number of its entries and marks, each of which takes at most 20 bytes.
     pub fn weight(&self) -> usize {
         let mentions = self.entries.iter().filter_map(|entry| entry.mentioned.as_deref());
         let marks: usize = mentions.map(|some| some.audiences.len() + some.users.len()).sum();

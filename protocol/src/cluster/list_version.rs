@@ -14,7 +14,7 @@ use crate::model::limits::LIST_VERSION_BYTES_MAX;
 /// The format tag of an encoded version. A client whose version has an unknown tag gets the full list.
 const FORM: u8 = 1;
 
-/// The form of a recovered cluster: the incarnation number, followed by a version of [`FORM`].
+/// The format tag in a recovered cluster. The incarnation number follows it, and then a version in the format [`FORM`].
 const RECOVERED_FORM: u8 = 2;
 
 /// The state that a client's channel list reflects.
@@ -75,7 +75,7 @@ impl ListVersion {
         [prefix(incarnation), self.encode()].concat()
     }
 
-    /// [`Self::decode`] for an incarnation of the cluster; a version of any other is void, since log indexes mean nothing there.
+    /// Like [`Self::decode`], but returns `None` for a version from another incarnation of the cluster, whose log indexes do not apply.
     pub fn decode_in(bytes: &[u8], incarnation: u32) -> Option<Self> {
         Self::decode(bytes.strip_prefix(prefix(incarnation).as_slice())?)
     }

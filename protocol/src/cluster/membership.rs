@@ -9,19 +9,20 @@ use super::{Grant, GroupKind};
 use crate::cluster::encoding::Since;
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, ShardId, UserId};
 
-/// A reply with a user's groups takes no further group once it holds this many channels.
+/// Once a reply that lists a user's groups holds this many channels, no further group is added to it.
 pub const MEMBERSHIP_CHANNELS_MAX: usize = 10_000;
 
-/// Bytes of titles after which a reply begins no further group. The last one may add 2.5 MB, which still fits a cluster frame.
+/// Once a reply holds this many bytes of titles, no further group is added to it. The last group may add 2.5 MB, which still fits
+/// into a cluster frame.
 pub const MEMBERSHIP_TITLE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The channels of a row request, by group.
+/// The channels that a row request (a channel list request for named channels) asks for, by group.
 pub type NamedChannels = BTreeMap<GroupId, BTreeSet<ChannelId>>;
 
 /// The maximum number of groups in [`Selection::Named`]: those of one inbox page.
 pub const SELECTED_GROUPS_MAX: usize = super::inbox::INBOX_PAGE_MAX;
 
-/// The groups that a read of memberships selects. Each kind has its own index, so the other kinds cost nothing.
+/// The groups that a read of memberships selects. Each kind of group has its own index, so kinds that are not selected cost nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Selection {
     /// All kinds.

@@ -24,7 +24,7 @@ const RECOVERED_VERSION: u8 = 2;
 /// A log index above that of every record.
 const END: u64 = u64::MAX;
 
-/// The text is not a valid cursor.
+/// The error for a text that is not a valid cursor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid cursor: use the `next` of an earlier response")]
 pub struct NoCursor;
@@ -91,8 +91,8 @@ impl Cursor {
         Self::open_in(FIRST_INCARNATION, text, shards, newer)
     }
 
-    /// [`Self::open`] in an incarnation of the cluster. A cursor of any other counts as empty: a recovered shard reuses the places
-    /// of lost mentions, and the cursor would skip the new ones.
+    /// Like [`Self::open`], but a cursor from another incarnation of the cluster counts as empty: a recovered shard reuses the log
+    /// indexes of lost mentions, so that cursor would skip the new ones.
     pub fn open_in(incarnation: u32, text: &str, shards: &[ShardId], newer: bool) -> Result<Self, NoCursor> {
         let recovered = (incarnation > FIRST_INCARNATION).then_some(incarnation);
         let given = if text.is_empty() { None } else { Some(read(text)?) };

@@ -7,7 +7,8 @@ use sha2::{Digest, Sha256};
 use crate::frames::listing::NewsRow;
 use crate::model::ids::{Badge, ChannelNumber, GroupId, Seq, UserNumber};
 
-/// The update of one group for edges of wire 10, and from shards below level 3. Others use [`GroupUpdate`](super::GroupUpdate).
+/// The list update of one group, in the form used with edges of wire version 10 and by shards below cluster version 3. Otherwise
+/// [`GroupUpdate`](super::GroupUpdate) is used.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupNews {
     /// The hash that identifies the group; see [`group_mark`](super::group_mark).
@@ -58,7 +59,7 @@ impl Whom<'_> {
         format!("\u{2}{user_group}")
     }
 
-    /// The marks of users who have hidden these messages of a channel, one for each message.
+    /// Returns one [mark](Self::mark) for each of these messages of a channel, which stands for the users who have hidden that message.
     pub fn hiding(channel: ChannelNumber, messages: &[Seq]) -> Vec<u64> {
         if messages.is_empty() {
             return Vec::new();

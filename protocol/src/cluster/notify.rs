@@ -42,7 +42,7 @@ pub enum NotifyRequest {
         app: AppId,
         user: UserId,
         number: UserNumber,
-        /// The group whose settings are wanted beside the global ones.
+        /// The group whose settings are returned in addition to the global ones.
         group: Option<GroupId>,
         /// The time to convert to the zone of the quiet hours, in Unix milliseconds.
         at_ms: u64,

@@ -41,7 +41,7 @@ pub struct BlockState {
     /// The seq of the last change to any of its messages; 0 if there is none.
     pub version: Seq,
     /// The timestamp of that change, or 0 if retention has removed it. A restored log may have a different change at the same seq.
-    /// An erasure, which rewrites entries without a change, adds its log index, so compare this only for equality.
+    /// An erasure rewrites entries without appending a change, and adds its log index to this value. Compare it only for equality.
     pub ts: Ts,
 }
 

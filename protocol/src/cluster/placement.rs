@@ -116,7 +116,7 @@ pub struct NodeInfo {
 pub struct ShardInfo {
     pub id: ShardId,
     pub plane: Plane,
-    /// The nodes that should hold a voting replica, the preferred leader first. During a move the Raft group still has others.
+    /// The nodes that should hold a voting replica, the preferred leader first. During a move, the actual voters may differ.
     pub voters: Vec<NodeId>,
 }
 
@@ -213,7 +213,7 @@ impl ClusterMap {
         of_plane.map(|shard| shard.id)
     }
 
-    /// Whether this map lacks a shard that a newer one may have. Only message shards are added.
+    /// Whether the shard `id` is missing from this map but could be in a newer one. Only message shards are ever added.
     pub fn may_gain(&self, id: ShardId) -> bool {
         (SHARDS_PER_PLANE_MAX + 1..=2 * SHARDS_PER_PLANE_MAX).contains(&id.0) && self.shard(id).is_none()
     }

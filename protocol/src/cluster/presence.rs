@@ -15,7 +15,7 @@ use crate::model::ids::{AppId, ChannelId, EdgeId, GroupId, Region, ShardId, User
 /// The lane kind for presence: [`PresenceRequest`]s in one direction and [`PresenceEvent`]s in the other, one per frame.
 pub const PRESENCE_LANE: u8 = 3;
 
-/// The text of the refusal of presence for clients below cluster version 3.
+/// The error message with which clients' presence requests are refused below cluster version 3.
 pub const PRESENCE_UNSUPPORTED: &str =
     "presence needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
 

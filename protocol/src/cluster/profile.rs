@@ -183,7 +183,7 @@ pub enum ProfileRequest {
     Changes {
         /// The management shard.
         shard: ShardId,
-        /// The position of the last change that is not wanted.
+        /// Only the changes after this position in the log are returned.
         after: u64,
     },
     /// An app's settings. Not from edges.
@@ -258,6 +258,6 @@ pub enum ProfileReply {
 pub struct ChangedProfiles {
     /// The position of the shard's last change.
     pub through: u64,
-    /// The [`user_mark`] or [`group_mark`](super::group_mark) of each change up to that one. A channel's change has its group's mark.
+    /// The [`user_mark`] or [`group_mark`](super::group_mark) of each change up to `through`. A channel's change has its group's mark.
     pub marks: Vec<u64>,
 }

@@ -45,7 +45,7 @@ pub enum PushRequest {
         /// The management shard.
         shard: ShardId,
         app: AppId,
-        /// At most a page.
+        /// The names to look up; at most one page of users.
         users: Vec<UserId>,
     },
     /// A group's state, and a page of its members with their access to some channels, from one view.
@@ -125,7 +125,7 @@ pub enum PushRequest {
         user: UserId,
         /// One device; `None` for all.
         device: Option<DeviceId>,
-        /// Whether the results have transcripts. Only operators may see them: a user chooses the host that answers a Web Push.
+        /// Whether the results include transcripts. Only operators may see those, because a user chooses the host that answers a Web Push.
         show: bool,
     },
     /// Evaluates a message for a user now, and sends nothing.
@@ -187,7 +187,7 @@ pub enum PushReply {
     Rounds(Vec<(RoundKey, String, Rounds)>),
     /// Reply to `Save`.
     Saved {
-        /// Whether a later claim has refused the update.
+        /// Whether the update was refused because there is a later claim.
         superseded: bool,
     },
     /// In the order of the request, each with its default notification level. An unknown app has the defaults, and a deleted one is paused.

@@ -252,16 +252,16 @@ pub enum Reply {
     },
     /// Reply to `GroupNews` with `until`.
     ListUpdates {
-        /// The log index through which they go.
+        /// The log index through which updates are reported.
         index: u64,
         /// The requested groups that have changed.
         groups: Vec<super::GroupUpdate>,
     },
     /// Reply to `Delivery` and `SetDelivery`.
     Delivery {
-        /// The settings of exactly that group or channel.
+        /// The settings made on the requested group or channel itself, without inherited ones.
         own: super::DeliverySettings,
-        /// The policy in effect there.
+        /// The policy in effect for that group or channel.
         #[serde(with = "crate::cluster::encoding::DeliveryPolicy")]
         effective: crate::model::DeliveryPolicy,
     },

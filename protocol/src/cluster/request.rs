@@ -216,7 +216,7 @@ pub enum GroupRequest {
         /// At most [`ONLINE_USERS_MAX`](crate::model::limits::ONLINE_USERS_MAX).
         users: Vec<UserNumber>,
     },
-    /// About a cap, a direct chat or a block.
+    /// A request about a group's member cap, a direct chat, or one user blocking another.
     Capped(Box<super::CappedRequest>),
 }
 
@@ -446,14 +446,14 @@ pub enum ShardRequest {
         limit: u32,
         /// Whether to include the user's grant and accessible channels for each group.
         open: bool,
-        /// Whether `open` includes titles. An older node, which has none, ignores it.
+        /// Whether `open` includes titles. A node of an older release has no titles, and ignores this field.
         #[serde(with = "Since::<3>")]
         titles: bool,
         /// Restricts the reply to these channels, at most [`LIST_NAMED_MAX`](crate::model::limits::LIST_NAMED_MAX), in one page and as
         /// with `open`. An older node ignores it.
         #[serde(with = "Since::<3>")]
         only: Option<NamedChannels>,
-        /// The groups, unless `only` is set. An older node, which has only super groups, ignores it.
+        /// Which groups to list, unless `only` is set. A node of an older release has only super groups, and ignores this field.
         #[serde(with = "Since::<3>")]
         select: super::Selection,
     },
@@ -582,8 +582,8 @@ pub enum UserRequest {
         user: UserId,
         /// At most [`UNREAD_CHANNELS_MAX`](super::UNREAD_CHANNELS_MAX).
         channels: Vec<ChannelNumber>,
-        /// To read notification settings too: the user's number, and at most [`LIST_GROUPS_MAX`](crate::model::limits::LIST_GROUPS_MAX)
-        /// groups. An older node, which has none, ignores it.
+        /// If set, notification settings are read too. It holds the user's number and at most
+        /// [`LIST_GROUPS_MAX`](crate::model::limits::LIST_GROUPS_MAX) groups. A node of an older release ignores this field.
         #[serde(with = "Since::<3>")]
         settings: Option<(UserNumber, Vec<GroupId>)>,
     },

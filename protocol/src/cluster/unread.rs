@@ -89,7 +89,7 @@ pub struct UserReads {
     /// The user's notification settings; empty unless they were requested.
     #[serde(with = "Since::<3>")]
     pub settings: Box<UserSettings>,
-    /// If settings were requested: whether the user's inbox was ever written. The lists of other users need not read theirs.
+    /// If settings were requested: whether the user's inbox was ever written. If it was not, building the channel list need not read it.
     #[serde(with = "Since::<3>")]
     pub has_inbox: bool,
     /// The log index of the user's last `ReadAll`.

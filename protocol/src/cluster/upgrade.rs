@@ -28,7 +28,7 @@ pub enum UpgradeRequest {
         /// As in `Survey`.
         without: Vec<EdgeId>,
     },
-    /// `Finish` that also gives up on dead core nodes. Admin only.
+    /// Like `Finish`, but also ignores the given core nodes if they are unreachable. Admin only.
     FinishWithout {
         /// As `without` in `Survey`.
         edges: Vec<EdgeId>,

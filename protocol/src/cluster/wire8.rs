@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn error_codes_match_their_golden_bytes() {
-        // Each code's refusal in the first wire version and in the newest.
+        // Each row has a code, and the bytes of its refusal in the first wire version and in the newest.
         let golden: [(Code, &[u8], &[u8]); 5] = [
             (
                 Code::MalformedFrame,
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn an_unknown_code_decodes_to_the_nearest_known_one() {
-        // Unassigned numbers, with each class.
+        // An unassigned code number decodes to a known code, chosen with the help of its class.
         for (bytes, expected) in [
             (&[1, 1, 0xdb, 4, 0, 0], Code::Unavailable),
             (&[1, 1, 0xdb, 4, 1, 0], Code::Draining),

@@ -25,16 +25,16 @@ const DRAFT: u64 = 1 << 3;
 const LAST: u64 = 1 << 4;
 const GONE: u64 = 1 << 5;
 const CONTENT: u64 = 1 << 6;
-/// Requested by `ReadList.titles`.
+/// The flag of a row that has a title. Set only for clients that request titles with `ReadList.titles`.
 const TITLE: u64 = 1 << 7;
-/// Requested by `ReadList.levels`.
+/// The flag of a row that has a notification level. Set only for clients that request levels with `ReadList.levels`.
 const LEVEL: u64 = 1 << 8;
 
-/// The flags that every client can read. Frozen: a part has no length, so a client cannot skip one that it does not know. Any other flag
-/// is allowed only for a client that has requested its part (LI-5.10-M18).
+/// The row flags that every client can read. Frozen: each flag announces a part of the row without a length prefix, so a client cannot
+/// skip an unknown part. Any other flag is allowed only for a client that has requested its part (LI-5.10-M18).
 const BASE_FLAGS: u64 = 0x7f;
 
-/// The titles of the channels that have one. They travel beside the rows, because [`ListRow`] is frozen.
+/// The titles of the channels that have one. They are kept separately from the rows, because [`ListRow`] is frozen.
 pub type ChannelTitles = BTreeMap<ChannelId, String>;
 
 /// The notification levels of the rows that differ from their group's, or have mentions by name at the level `named`.
@@ -50,7 +50,7 @@ pub struct RowLevel {
 }
 
 impl RowLevel {
-    /// The part of a row with this level and `named` unread mentions by name.
+    /// The notification part of a row that has the level `effective` and `named` unread mentions by name.
     pub fn new(effective: EffectiveLevel, named: u64) -> Self {
         let named = if effective.level == NotifyLevel::Named {
             named
@@ -219,7 +219,7 @@ fn put_last(out: &mut Vec<u8>, head: Seq, last: &LastMessage, now_s: u64) {
     }
 }
 
-/// Writes the flags that announce the parts of a row. `readable` has those that the receiver knows.
+/// Writes the flags that announce the parts of a row. `readable` is the mask of the flags that the receiver knows.
 fn put_flags(out: &mut Vec<u8>, flags: u64, readable: u64) {
     assert_eq!(
         flags & !readable,

@@ -132,7 +132,7 @@ pub const LIST_GROUPS_MAX: usize = 1_000;
 /// The intervals between a group's list updates that an app can set, in seconds. The shortest is the default.
 pub const LIST_INTERVALS_S: std::ops::RangeInclusive<u8> = 1..=60;
 
-/// Maximum number of channels that a `ReadList` or a `ListChanged` names: as many rows as a response has last messages for.
+/// Maximum number of channels that a `ReadList` or a `ListChanged` names. A response has last-message previews for this many rows.
 pub const LIST_NAMED_MAX: usize = 50;
 
 /// Maximum number of shards in the `news` of a `MarkAllRead`: well above the 100 message shards that a cluster can have.
@@ -192,7 +192,7 @@ pub const PROFILES_CHANGED_MAX: usize = 100;
 /// Maximum number of profile watches of a session: twice the entries of the Rust SDK's cache. Beyond it, the oldest is dropped.
 pub const PROFILE_WATCHES_MAX: usize = 2_000;
 
-/// Maximum number of changed messages that a `Skipped` names: 512 bytes. With more, the client revalidates its cache.
+/// Maximum number of changed messages that a `Skipped` names, in 512 bytes. If more have changed, the client revalidates its cache.
 pub const SKIPPED_CHANGES_MAX: usize = 64;
 
 /// Maximum number of typists that an `Audience` names: as many as fit in one line of a screen.
@@ -213,7 +213,8 @@ pub const ONLINE_USERS_MAX: usize = 100;
 /// Maximum number of items in an `Inbox` or `InboxNews`: about 44 KiB with the longest names.
 pub const INBOX_ITEMS_MAX: usize = 200;
 
-/// Maximum number of entries in all those items. Each has up to three tables, which keeps the frame within [`VERIFIER_TABLES_MAX`].
+/// Maximum total number of entries in an `Inbox` or `InboxNews`. Each entry has up to three FlatBuffers tables, so this keeps the frame
+/// within [`VERIFIER_TABLES_MAX`].
 pub const INBOX_ENTRIES_MAX: usize = 256;
 
 /// Longest inbox cursor in bytes: over twenty bytes for each of 1,024 message shards.
@@ -222,7 +223,7 @@ pub const INBOX_CURSOR_BYTES_MAX: usize = 24 * 1024;
 /// Maximum number of users in a `Blocks`: about 75 KiB with the longest names.
 pub const BLOCKS_LISTED_MAX: usize = 1_000;
 
-/// FlatBuffers verifier: nesting of tables. The schema's deepest is 5.
+/// FlatBuffers verifier: maximum nesting depth of tables. The schema's deepest nesting is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 
 /// FlatBuffers verifier: maximum number of tables in one payload. It covers a full page whose entries all have options and quotes.

@@ -111,7 +111,7 @@ mod tests {
         RoleId::new(name).expect("valid")
     }
 
-    /// A member since version 5, in the role `helper` since 9, and in the user group `staff` since 11.
+    /// The claims of a member who joined at group version 5, got the role `helper` at 9, and entered the user group `staff` at 11.
     fn ann() -> GrantClaims {
         GrantClaims {
             limits: Default::default(),

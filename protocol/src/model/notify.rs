@@ -14,7 +14,7 @@ use throng_planted::planted;
 
 pub use quiet::{LocalTime, QuietHours, QuietHoursError, ZONE_BYTES_MAX};
 
-/// Without any setting, a group notifies of mentions only once it has had more members than this.
+/// The maximum size of a small group. Without any setting, a group that has had more members than this notifies only of mentions.
 pub const SMALL_GROUP_MEMBERS_MAX: u64 = 500;
 
 /// Which messages notify a user. Each level includes the ones before it.
@@ -66,7 +66,7 @@ impl NotifyLevel {
         match self {
             Self::All => unread,
             Self::Mentions => mentions,
-            // A client that has read the channel resets only its mentions.
+            // When a client reads the channel, it resets `mentions` but not `named`, so cap one by the other.
             Self::Named => named.min(mentions),
             Self::None => 0,
         }
@@ -79,7 +79,7 @@ impl fmt::Display for NotifyLevel {
     }
 }
 
-/// A text that names no [`NotifyLevel`].
+/// The error for a text that is not the name of a [`NotifyLevel`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("unknown notification level: use all, mentions, named or none")]
 #[non_exhaustive]
@@ -219,7 +219,7 @@ impl EffectiveLevel {
 }
 
 impl Default for EffectiveLevel {
-    /// The level without any setting, and of a server without notification settings.
+    /// The level that applies when nothing is set, or when the server does not support notification settings.
     fn default() -> Self {
         Self::new(NotifyLevel::All, NotifyRule::SmallGroup, 0)
     }
@@ -287,7 +287,8 @@ impl Preferences {
                 NotifyRule::LargeGroup,
             ))
             .unwrap_or_default();
-        // It must not raise: push finds the users at `all` by an index per group, which a global level does not update.
+        // The global level may only lower the result: push finds the users at `all` through a per-group index, which a global level
+        // does not update.
         if let Some(global) = chosen(self.global, NotifyRule::Global)
             && (global.level < result.level || planted!("global_level_raises"))
         {

@@ -1,4 +1,5 @@
-//! Offline push: rounds, their stored progress, and the app's policy. `throng-push` runs the rounds.
+//! Offline push: rounds, their stored progress, and the app's policy. A round is one pass over the users whom a range of a group's
+//! messages may notify. `throng-push` runs the rounds.
 //!
 //! These types are stored, so the order of their fields and variants is fixed.
 
@@ -29,7 +30,8 @@ pub const PUSH_TEXT_BYTES_MAX: usize = 1_024;
 /// The maximum number of providers of an app that can be paused by name.
 pub const PAUSED_PROVIDERS_MAX: usize = 64;
 
-/// Whether rounds may be stored under this name: a provider's name, and for one Web Push origin also `@` and a hash of the origin.
+/// Whether rounds may be stored under this name. A valid name is a provider's name, followed for a single Web Push origin by `@` and a
+/// hash of the origin.
 pub fn is_queue_name(name: &str) -> bool {
     name.splitn(2, '@').all(is_provider_name)
 }
@@ -92,7 +94,7 @@ pub struct RoundKey {
 pub struct Round {
     /// Its log range.
     pub spans: Spans,
-    /// The last user who is done; 0 at the start.
+    /// The last user that the round has processed; 0 at the start.
     pub after: UserNumber,
     /// When its first message was seen, or its window opened if that is later, in Unix milliseconds.
     pub due_ms: u64,
@@ -144,7 +146,7 @@ pub struct DailyUsage {
     pub provider: String,
     /// The days since 1970 in the time zone of quotas.
     pub day: u64,
-    /// The pushes.
+    /// The number of pushes sent.
     pub sent: u64,
 }
 

@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(uncounted.clone().boxed(), Some(Box::new(uncounted)));
     }
 
-    /// Source compatibility with programs written for the first release.
+    /// Programs written for the first release must still compile.
     #[test]
     #[expect(deprecated, reason = "programs may name every field that there ever was")]
     fn every_released_field_can_be_named() {

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use limiter::{Charge, Limited, Limiter, Subject, Verdict};
 pub use policy::{Limit, LimitError, Policy, Rule, SLOW_MODE_SECONDS_MAX, Target};
 
-/// A name that is not a [`Scope`] or a [`Kind`].
+/// The error for a text that is not the name of a [`Scope`] or a [`Kind`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("expected one of {}", .0.join(", "))]
 pub struct UnknownName(&'static [&'static str]);
@@ -58,7 +58,7 @@ macro_rules! named {
     };
 }
 
-// Both are stored in the meta shard, so the order of variants is fixed.
+// `Scope` and `Kind` are stored in the meta shard, so the order of their variants is fixed.
 named! {
     /// The traffic that shares one rate limit.
     Scope {

@@ -15,10 +15,10 @@ pub struct ReadUpTo {
 }
 
 impl ReadUpTo {
-    /// The cluster treats a generation that it has not issued yet as the current one.
+    /// A wildcard generation. It works because the cluster treats a generation that it has not issued yet as the current one.
     const CURRENT: u32 = u32::MAX;
 
-    /// A position that counts whichever generation is current.
+    /// A read position with the wildcard generation, which applies whichever generation is current.
     pub fn in_current_generation(position: Position) -> Self {
         Self {
             position,
@@ -26,7 +26,7 @@ impl ReadUpTo {
         }
     }
 
-    /// Whether a later mark as unread cannot make this position stale.
+    /// Whether this position has the wildcard generation, so that a later "mark as unread" cannot make it stale.
     pub(crate) fn is_always_current(&self) -> bool {
         self.generation == Self::CURRENT
     }
@@ -46,7 +46,7 @@ pub enum KeepChange {
 /// Whether a channel still delivers to a user's inbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InboxState {
-    /// It does.
+    /// The channel delivers to the inbox.
     Active,
     /// The group has become a super group. The user may still read it.
     Uncapped,

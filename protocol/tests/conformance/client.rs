@@ -10,7 +10,7 @@ use super::raw::{Value, framed};
 use super::samples::group;
 use super::support::{Client, Outcome, error, read, request_of, welcome};
 
-/// A distinct group for each number, because the client would send joins and leaves of the same group one at a time.
+/// Returns a distinct group for each number. Tests need these because the client sends joins and leaves of one group one at a time.
 fn group_number(number: u32) -> GroupId {
     GroupId::new(&format!("group-{number}")).expect("a name")
 }

@@ -32,7 +32,7 @@ struct Case {
     current: EffectiveLevel,
 }
 
-/// A case on Monday at noon. Each setting is a rule, its level and its expiry.
+/// Builds a case whose local time is Monday at noon. Each of `settings`, and the expected `result`, is a rule, a level and an expiry time.
 fn case(
     name: &str,
     settings: &[(NotifyRule, NotifyLevel, u64)],

@@ -196,7 +196,8 @@ fn personal() -> Vec<Sample> {
     ]
 }
 
-/// A group at `level` whose rows have 9 unread messages and 5 mentions, and each row's expected badge count.
+/// Returns a group at `level` whose rows each have 9 unread messages and 5 mentions, and each row's expected badge count. `inherited`
+/// is the count expected for the row that has no level of its own.
 fn leveled_group(name: &str, level: EffectiveLevel, inherited: u64) -> (ListGroup, Vec<u64>) {
     use NotifyLevel::{All, Mentions, Named};
     let own = |level, named| {
@@ -229,7 +230,7 @@ fn leveled_group(name: &str, level: EffectiveLevel, inherited: u64) -> (ListGrou
             .extend(level.map(|level| (row.channel.clone(), level)));
         group.rows.push(row);
     }
-    // The parts of a row follow the order of their flags.
+    // Give one row both a title and a level, to check that a row's parts are encoded in the order of their flags.
     group
         .channel_titles
         .insert(group.rows[0].channel.clone(), "Everything".to_owned());

@@ -317,7 +317,7 @@ pub fn list_with(alter: impl FnOnce(&mut List)) -> Message {
     response.into()
 }
 
-/// Sequences that must leave no stale row.
+/// Frame sequences after which the client's list must not contain a stale row.
 pub fn stale_samples() -> Vec<Sample> {
     [unconfirmed(), late()].concat()
 }
@@ -387,7 +387,7 @@ fn late() -> Vec<Sample> {
     ]
 }
 
-/// A response with complete groups, given by name and whether they are capped.
+/// Builds a `List` response with whole groups, each given as its name and whether it is capped, and then applies `change` to it.
 fn page(groups: &[(&str, bool)], change: impl FnOnce(&mut List)) -> Message {
     let Message::List(mut page) = list(1, 0) else {
         unreachable!("a list");

@@ -191,7 +191,7 @@ fn payloads() -> Vec<Malformed> {
     out
 }
 
-/// Name fields of client frames, each absent, empty, too long, and with a control character.
+/// Vectors in which a name field of a client frame is absent, empty, too long, or contains a control character.
 fn names() -> Vec<Malformed> {
     let request = (0, Value::U64(5));
     let group = (1, text("g"));
@@ -264,7 +264,7 @@ fn ranges() -> Vec<Malformed> {
     };
     let place: Table = vec![(0, text("g")), (1, text("c"))];
     let places = |count| vec![(0, Value::U64(6)), (1, Value::Tables(vec![place.clone(); count]))];
-    // Sets both a position field and a timestamp. The epoch is 32 bits wide.
+    // Builds a table that sets both a position field (`slot`) and a timestamp (`ts`). An epoch has 32 bits, the other fields 64.
     let both = |slot: u16, ts: u16| {
         let number = if slot == 3 && ts == 5 {
             Value::U32(1)
@@ -408,7 +408,7 @@ fn changes() -> Vec<Malformed> {
     ]
 }
 
-/// Sends with invalid message options, and `ReadMessages` with invalid positions.
+/// `Send` frames with invalid message options, and `ReadMessages` frames with invalid positions.
 fn qualities() -> Vec<Malformed> {
     let names = || vec![(0, Value::U64(8)), (1, text("g")), (2, text("c"))];
     let many = |count: usize| Value::Texts((0..count).map(|n| n.to_string()).collect());

@@ -16,7 +16,7 @@ use super::support::at;
 const OWN: ChannelNumber = ChannelNumber(7);
 const OTHER: ChannelNumber = ChannelNumber(8);
 
-/// A frame and, if it is a page, the index of an earlier step: the page answers the first read that was pending after that step.
+/// An incoming frame. A page also has the index of an earlier step, and answers the first read that was pending after that step.
 pub struct Step(Message, Option<usize>);
 
 /// A named sequence of steps.
@@ -85,7 +85,7 @@ fn original(seq: u64, version: u64, hole: Hole) -> Entry {
     }
 }
 
-/// Originals that are fetched, refetched after a change, gone or inaccessible.
+/// Samples in which quoted originals are fetched, are fetched again after a change, are gone or are inaccessible.
 pub fn samples() -> Vec<Sample> {
     let there = |seq, version| original(seq, version, Hole::None);
     vec![

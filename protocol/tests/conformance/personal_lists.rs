@@ -93,7 +93,7 @@ fn changed(channels: &[&str]) -> Message {
     ListChanged { channels }.into()
 }
 
-/// The list of [`list`] in a group at the level `named`, so that the badge shows the mentions by name.
+/// The response of [`list`] with its group at the notification level `named`, so that the badge counts the mentions by name.
 fn at_level_named(named: u64) -> Message {
     list_with(|list| {
         let group = &mut list.groups[0];

@@ -287,7 +287,7 @@ fn skipping(name: &'static str, steps: &[Step]) -> Sample {
     }
 }
 
-/// Skipped ranges, and the frames that they overtake (SPEC.md §6.8).
+/// Samples in which the edge skips ranges, including `Skipped` frames that overtake other frames (SPEC.md §6.8).
 pub fn skips() -> Vec<Sample> {
     let wait = || Step::Wait(GAP_WAIT_MS);
     let slow = Skipped {
@@ -334,7 +334,7 @@ pub fn skips() -> Vec<Sample> {
     ]
 }
 
-/// Skipped ranges around a new epoch, retention and a kick.
+/// Samples in which a skipped range coincides with a new epoch, removal by retention, or a kick.
 pub fn skip_faults() -> Vec<Sample> {
     let kept_from_18 = Deliver {
         oldest: Seq(18),

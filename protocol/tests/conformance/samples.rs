@@ -21,7 +21,7 @@ use super::support::at;
 /// A named message.
 pub type Sample = (&'static str, Message);
 
-/// A 64-byte name: the longest.
+/// A name of the maximum length, 64 bytes.
 const LONG: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 /// A channel number as clusters issue them: shard 3, counter 7.
 const CHANNEL: u64 = (3 << 40) | 7;

@@ -50,7 +50,7 @@ fn the_largest_payload_is_accepted_and_one_more_byte_fails_at_the_header() {
     whole.put_bytes(0, FRAME_BYTES_MAX);
     let frame = frame::decode(&mut whole).expect("allowed").expect("whole");
     assert_eq!(frame.payload.len(), FRAME_BYTES_MAX);
-    // The length 196609 as a varint, without a payload.
+    // The input is only a length prefix: the varint 196,609, which is one byte over the frame limit.
     let refused = frame::decode(&mut BytesMut::from(&[0x81, 0x80, 0x0c][..]));
     assert_eq!(refused.map_err(|error| error.code()), Err(Code::FrameTooLarge));
 }

@@ -1,4 +1,4 @@
-//! The tables of SPEC.md against the constants of the code.
+//! Checks that the tables of SPEC.md match the constants in the code.
 
 use std::collections::BTreeMap;
 use std::fs;

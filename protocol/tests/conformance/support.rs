@@ -129,7 +129,7 @@ impl Client {
         self.events();
     }
 
-    /// Subscribed to the sample channel after (1, `seq`), at time 0.
+    /// A client at time 0 that is subscribed to the sample channel, at the position `seq` of epoch 1.
     pub fn subscribed(seq: u64) -> Self {
         let mut client = Self::open(0, welcome());
         client

@@ -132,7 +132,7 @@ fn at_version(version: u64, entry: Entry) -> Entry {
     Entry { version, ..entry }
 }
 
-/// Loaded ranges, and the parts of them that may be stale.
+/// Samples that check which ranges the timeline has loaded, and which parts of them may be stale.
 pub fn stretches() -> Vec<Sample> {
     vec![
         (
@@ -236,7 +236,7 @@ fn entries(seqs: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
     seqs.map(|seq| entry(seq, b"")).collect()
 }
 
-/// A client that returns after an absence, and the gaps that this leaves.
+/// Samples in which a client returns after an absence, which can leave gaps in its timeline.
 pub fn absence() -> Vec<Sample> {
     vec![
         (

@@ -24,7 +24,7 @@ const NAMES: u32 = 2;
 /// The key that marks the version of a partial list.
 const PARTIAL: u32 = 3;
 
-/// The number of buckets: with eight message shards, a version has 317 bytes.
+/// The number of hash buckets. With this many buckets and eight message shards, an encoded version takes 317 bytes.
 const BUCKETS: usize = 32;
 
 /// The key of the first bucket.
@@ -60,7 +60,7 @@ pub struct GroupDigest {
 }
 
 impl GroupDigest {
-    /// `salt` is any state that invalidates the client's rows without changing the set of channels.
+    /// Computes the digest of a group. `salt` is any state that invalidates the client's rows without changing the set of channels.
     pub fn new(membership: &Membership, salt: &[u64]) -> Self {
         Self {
             name: Name::of(&membership.group),
@@ -72,11 +72,11 @@ impl GroupDigest {
 /// The rows that a client holds of a group in its current state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeldRows {
-    /// None that can be relied on: the group must be sent whole.
+    /// The client has no rows that can be relied on, so the whole group must be sent.
     Unknown,
-    /// Those that fitted into a frame.
+    /// The client has only the rows that fitted into a frame.
     Truncated,
-    /// All of them.
+    /// The client has all rows.
     Complete,
 }
 
@@ -85,7 +85,7 @@ pub enum HeldRows {
 pub enum Coverage {
     /// All rows.
     Complete,
-    /// All groups, but only the rows on the message shards that it names.
+    /// All groups, but only the rows on the message shards that the version names.
     SomeShards,
     /// Only some groups: the client may hold stale rows on any message shard.
     SomeGroups,
@@ -204,7 +204,8 @@ impl ListVersion {
         }
     }
 
-    /// Adds the entry of one group: its membership if the client has received it whole, or `None` if it must be sent again.
+    /// Adds the entry of one group. `received` is the membership if the client has received the whole group, or `None` if the group must
+    /// be sent again.
     pub fn note(&mut self, group: &GroupId, received: Option<&Membership>) {
         self.insert(Name::of(group), received.map(|found| hash_of_state(found, &[])));
     }
@@ -214,7 +215,7 @@ impl ListVersion {
     }
 
     fn insert(&mut self, name: Name, state: Option<u32>) {
-        // Two groups with one key are sent whole each time.
+        // If two groups hash to the same key, the state is set to 0, so both are sent in full each time.
         let entry = self.groups.entry(name.key());
         entry.and_modify(|known| *known = 0).or_insert(state.unwrap_or(0));
     }
@@ -243,7 +244,7 @@ fn hash_of_state(membership: &Membership, salt: &[u64]) -> u32 {
         hash.update(place.since_ms.to_be_bytes());
         hash.update([u8::from(place.private)]);
     }
-    // The mentions of a lost role no longer count.
+    // Include the member's roles and user groups: after losing one, its mentions no longer count.
     let claims = membership.open.as_ref().and_then(|open| open.grant.read().ok());
     for badge in claims.iter().flat_map(GrantClaims::badges) {
         hash.update(badge.0.to_be_bytes());
@@ -289,7 +290,7 @@ mod tests {
         groups.iter().map(membership).collect()
     }
 
-    /// Applies responses of `page` groups each. A group whose state is a multiple of 7 does not fit into a frame.
+    /// A model client that applies responses of `page` groups each. A group whose state is a multiple of 7 counts as too large for a frame.
     #[derive(Default)]
     struct Client {
         version: Vec<u8>,
@@ -350,7 +351,7 @@ mod tests {
     #[test]
     fn a_version_names_its_app_and_user() {
         let mut version = ListVersion::default();
-        // A group of an older release that has a reserved key.
+        // In a version from an older release, a group's name may hash to a reserved key.
         version.groups.insert(OWNER[0], 5);
         assert_eq!(version.owner(), None);
         version.record(owner("app", 1), &[]);
@@ -370,7 +371,7 @@ mod tests {
             version.restrict(Coverage::SomeGroups);
             assert_eq!(version.coverage(), Coverage::SomeGroups);
             client.version = version.encode();
-            // The stale group.
+            // The client still holds a stale group, which the version does not cover.
             client.groups.insert(count, 1);
             groups.extend((!has_left).then_some((count, 2)));
             client.sync(&groups, 1_000);
@@ -385,10 +386,10 @@ mod tests {
     }
 
     proptest! {
-        // Hashes of 24 bits do collide, so the cases are fixed.
+        // The seed is fixed, because 24-bit hashes would occasionally collide in random cases.
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::with_cases(32) })]
 
-        /// Half of 64 groups are present on average, so the number keeps crossing [`BUCKETS`].
+        /// On average half of the 64 groups are present, so the number of groups keeps crossing [`BUCKETS`].
         #[test]
         fn a_client_that_applies_responses_has_a_fresh_list(
             rounds in prop::collection::vec(

@@ -94,7 +94,7 @@ fn seqs(digest: &Digest) -> Vec<u64> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(throng_tools::cases(256)))]
 
-    /// Holds for any records and any outages of shards.
+    /// The property must hold for any records and any outages of shards.
     #[test]
     fn every_mention_is_returned_exactly_once(
         steps in proptest::collection::vec((0_usize..3, 1_u64..4, any::<bool>(), 0_usize..4, 1_u32..6), 1..80),

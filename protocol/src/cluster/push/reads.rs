@@ -14,8 +14,8 @@ use crate::model::push::{PushPolicy, RoundKind};
 /// The messages to read from one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageSelection {
-    /// The messages that entries of a range make due in rounds of a kind, newest entry first, without [excluded](Exclusion) ones.
-    /// An edit stands for its message, which may therefore occur twice.
+    /// The messages that the entries of a range cause a round of the given kind to push, newest entry first, without
+    /// [excluded](Exclusion) ones. An edit selects the message that it changes, so a message may occur twice.
     Range {
         kind: RoundKind,
         /// The entry before the first.
@@ -105,7 +105,7 @@ pub struct Candidate {
 /// The members to read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberSelection {
-    /// Those of at most a page of users who are members, in the given order.
+    /// The members among the given users, in the given order. The list has at most one page of users.
     Listed(Vec<UserNumber>),
     /// The next page of the members in any of these audiences, ascending. [`Audience::User`] selects nobody.
     Walk {
@@ -135,7 +135,7 @@ pub struct AudiencePage {
 }
 
 impl AudiencePage {
-    /// The group's policy over its app's.
+    /// The app's policy, with the group's overrides applied.
     pub fn effective_policy(&self, app: &PushPolicy) -> PushPolicy {
         self.policy.over(&app.inherited(self.defaults.direct))
     }
@@ -167,7 +167,7 @@ pub struct RecipientsRequest {
     pub channels: Vec<RecipientChannel>,
     /// Only devices of these providers; `None` for all devices, and for users without any too.
     pub providers: Option<Vec<String>>,
-    /// At most a page.
+    /// The users to read; at most one page.
     pub users: Vec<(UserId, UserNumber)>,
     /// The time to convert to the zones of quiet hours, in Unix milliseconds.
     pub at_ms: u64,

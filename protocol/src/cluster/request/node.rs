@@ -57,7 +57,8 @@ pub enum NodeRequest {
     },
     /// Records that a backup was completed and verified. For the leader of the meta shard. Admin only.
     RecordBackup,
-    /// Consecutive outbox records, each as in `Deliver`. Answer: `Delivered`, or that of `Deliver` if the first one is not accepted.
+    /// Consecutive outbox records, each as in `Deliver`. The reply is `Delivered` or, if the first record is not accepted, what
+    /// `Deliver` would reply for that record.
     DeliverBatch {
         /// The target shard.
         shard: ShardId,

@@ -1,5 +1,5 @@
 //! Packed encoding of list updates (`ListNews`). A base update is identical for all members of a group, and each client derives the
-//! effect for its user. In a personal update the edge has done so.
+//! effect on its user. In a personal update, the edge has already derived that effect.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::model::limits::{LIST_ROWS_MAX, NEWS_ITEMS_MAX};
 const REMOVES: u64 = 1;
 const MENTIONS_ALL: u64 = 1 << 1;
 const UNCOUNTED: u64 = 1 << 2;
-/// The bits above the flags hold the sender, or in a personal update `2 × more + named`.
+/// The number of flag bits in an item's varint. The bits above them hold the sender, or in a personal update `2 × more + named`.
 const SENDER_SHIFT: u32 = 3;
 
 const LAST: u64 = 1;
@@ -18,7 +18,7 @@ const CONTENT: u64 = 1 << 1;
 const GONE: u64 = 1 << 2;
 /// The channel was deleted, whereas `GONE` refers to its last message.
 const CHANNEL_GONE: u64 = 1 << 3;
-/// Only in personal updates.
+/// The flag for [`NewsRow::busy`], which occurs only in personal updates.
 const BUSY: u64 = 1 << 4;
 
 /// The flags that every client can read; frozen like those of list rows (LI-5.10-M18).
@@ -43,7 +43,7 @@ pub struct NewsRow {
     pub last: Option<LastMessage>,
     /// Whether the channel was deleted. If so, only `channel` and `epoch` are meaningful.
     pub gone: bool,
-    /// In a personal update: whether the items are a summary. An update without it follows when the channel has calmed down.
+    /// In a personal update: whether the items are a summary. An update without this flag follows once the channel is less busy.
     #[serde(skip)]
     pub busy: bool,
 }
@@ -82,8 +82,8 @@ pub struct NewsItem {
     /// In a personal update: whether the message mentions the user by name.
     #[serde(skip)]
     pub named: bool,
-    /// In a personal update: how many earlier entries of the same kind the item also stands for. `removes` is then the oldest of their
-    /// messages.
+    /// In a personal update: the number of earlier entries of the same kind that this item summarizes. For removals, `removes` is then
+    /// the oldest of the removed messages.
     #[serde(skip)]
     pub more: u64,
 }
@@ -303,7 +303,7 @@ mod tests {
         let row = |items: &[u8]| [&[0, 1, b'a', 1, 9, 3, 1], items, &[0]].concat();
         assert_eq!(of(&row(&[0])), Ok(1));
         assert_eq!(of(&row(&[2, 1, 8, 2, 8])), Ok(1));
-        // A duplicate seq, a seq beyond the head, a removal of a seq before the log's start, and a missing item.
+        // The invalid cases are a duplicate seq, a seq beyond the head, a removal of a seq before the log's start, and a missing item.
         for items in [&[2, 1, 8, 0, 8][..], &[1, 4, 8], &[1, 1, 1, 99], &[2, 1, 8]] {
             assert!(of(&row(items)).is_err(), "{items:?}");
         }

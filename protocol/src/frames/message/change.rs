@@ -230,7 +230,7 @@ fn check_target(fields: &Fields<'_>, t: &v1::ReadExpansion<'_>) -> Decoded<()> {
     fields.message("seq", t.epoch(), t.seq()).map(drop)
 }
 
-/// An error in the seqs takes precedence.
+/// Checks the seqs and then the epoch, so that an error in the seqs is the one reported.
 fn check_messages(fields: &Fields<'_>, t: &v1::ReadMessages<'_>) -> Decoded<()> {
     MESSAGES.read(fields, "seqs", t.seqs())?;
     fields.epoch_given(t.epoch())

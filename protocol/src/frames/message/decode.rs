@@ -18,7 +18,7 @@ pub enum DecodeError {
         kind: u8,
     },
     /// A field is missing or outside its range.
-    // The response to a request needs no frame name, which means nothing to the caller of an SDK.
+    // The message names the frame only if there is no request id: a frame name means nothing to an SDK user whose request failed.
     #[error("{}`{field}`: {reason}", if *request == 0 { format!("{}: ", name(*kind)) } else { String::new() })]
     Field {
         /// The frame type.

@@ -10,13 +10,13 @@ macro_rules! direct {
         list! { $($listed)*
             /// Client: creates or finds the direct chat with a user.
             OpenDirect = 95 asks Direct of nothing,
-            /// Server: its group and channel.
+            /// Server: the group and channel of a direct chat.
             Direct = 96 answers request,
             /// Client: blocks or unblocks a user.
             SetBlock = 97 asks Done of nothing,
             /// Client: a page of the blocked users.
             ReadBlocks = 98 asks Blocks of nothing,
-            /// Server: that page.
+            /// Server: a page of the blocked users.
             Blocks = 99 answers request,
         }
     };

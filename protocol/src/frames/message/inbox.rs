@@ -16,7 +16,7 @@ macro_rules! inbox {
         list! { $($listed)*
             /// Client: the entries of the user's capped groups after a cursor.
             ReadInbox = 92 asks Inbox of nothing,
-            /// Server: a page of them.
+            /// Server: a page of entries from the user's inbox.
             Inbox = 93 answers request,
             /// Server: a live change of the inbox.
             InboxNews = 94,
@@ -38,7 +38,7 @@ tables! {
         pub live: bool,
     }
 
-    /// A change of one channel: the user's entries after `prev`, up to and including `head`, are due.
+    /// A change of one channel: the entries after `prev`, up to and including `head`, are due for delivery to the user.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct InboxItem: Element<InboxItemArgs> {
         /// The group's name.
@@ -51,7 +51,7 @@ tables! {
         pub epoch: Epoch,
         /// The position before the due entries.
         pub prev: Seq,
-        /// The position after them.
+        /// The position after the due entries.
         pub head: Seq,
         /// The oldest retained entry; 0 if unknown.
         pub oldest: Seq,
@@ -72,13 +72,13 @@ tables! {
         pub cursor: Bytes = Cursor,
         /// The inbox version of that position.
         pub version: u64,
-        /// Whether the pass continues with another page.
+        /// Whether another page follows.
         pub more: bool,
         /// At most `INBOX_ITEMS_MAX`, with at most `INBOX_ENTRIES_MAX` entries in all.
         pub items: Vec<InboxItem> = optional_list(INBOX_ITEMS_MAX),
     }
 
-    /// See [`Message::InboxNews`](super::Message::InboxNews). With `after` equal to `version` it is only a hint to read.
+    /// See [`Message::InboxNews`](super::Message::InboxNews). If `after` equals `version`, it is only a hint to read the inbox.
     #[derive(Debug, Clone, Default, PartialEq, Eq)]
     pub struct InboxNews: Notice<InboxNewsArgs> {
         /// The inbox version before the change.
@@ -92,7 +92,7 @@ tables! {
     }
 }
 
-/// Decodes a copy, because a cursor outlives its frame.
+/// The codec of an inbox cursor. It copies the bytes when decoding, because a cursor outlives its frame.
 struct Cursor;
 
 impl Codec<Bytes> for Cursor {

@@ -16,7 +16,7 @@ tables! {
     }
 }
 
-/// An error in the channel takes precedence.
+/// Checks the channel name before the other fields are decoded, so that an error in it is the one reported.
 fn check_channel(fields: &Fields<'_>, t: &v1::Intent<'_>) -> Decoded<()> {
     fields
         .optional_name::<ChannelId>("channel", t.channel())

@@ -61,9 +61,9 @@ tables! {
         pub titles: bool,
         /// Whether the client wants their notification levels.
         pub levels: bool,
-        /// With `live`: whether the client takes personal updates.
+        /// With `live`: whether the client accepts personal updates, which the edge has filtered for this user.
         pub personal: bool,
-        /// Unless empty, this is a row request: only for these channels, and without a version.
+        /// If not empty, the request is a row request: it asks only for the rows of these channels, and has no version.
         pub only: Vec<ChannelName> = optional_list(LIST_NAMED_MAX),
         /// Whether the client accepts a partial list while shards are down.
         pub partial: bool,
@@ -94,7 +94,7 @@ tables! {
     /// See [`Message::ListChanged`](super::Message::ListChanged).
     #[derive(Debug, Clone, Default, PartialEq, Eq)]
     pub struct ListChanged: Notice<ListChangedArgs> {
-        /// With personal updates: the rows that have changed. If there are none, anything may have.
+        /// With personal updates: the channels whose rows have changed. If the list is empty, any row may have changed.
         pub channels: Vec<ChannelName> = optional_list(LIST_NAMED_MAX),
     }
 
@@ -107,7 +107,7 @@ tables! {
         pub channel: ChannelId,
         /// The read position, with the generation that the reporting device last saw.
         pub read: ReadUpTo as (epoch, seq, generation),
-        /// With personal updates: whether this is the stored position.
+        /// With personal updates: whether this is the position that the cluster has stored, as opposed to a device's report.
         pub stored: bool,
     }
 }
@@ -166,7 +166,7 @@ pub struct List {
     pub now_s: u64,
     /// Whether the user's set of groups differs from that of the request's version.
     pub others: bool,
-    /// All groups that the user is in, with `others`; the current ones, with `partial`; otherwise none.
+    /// If `others` is set, all groups that the user is in. If `partial` is set, the groups whose rows are up to date. Otherwise empty.
     pub all: Vec<GroupId>,
     /// The groups that have changes, in display order.
     pub groups: Vec<ListGroup>,
@@ -436,7 +436,7 @@ fn check_epoch(fields: &Fields<'_>, t: &v1::ListRead<'_>) -> Decoded<()> {
     fields.epoch_given(t.epoch())
 }
 
-/// The opaque version of a list.
+/// The codec of a list's opaque version (sync token).
 struct Version;
 
 impl Codec<Bytes> for Version {

@@ -101,7 +101,7 @@ impl Fields<'_> {
         Ok(level.map(|level| NotifySetting::until(level, until_ms)))
     }
 
-    /// An unset level is the default, which servers without notification settings imply.
+    /// Decodes an effective level. An unset level, as servers without notification settings send it, decodes to the default.
     pub(super) fn effective_level(
         &self,
         level: u8,

@@ -35,7 +35,7 @@ pub struct Hello {
     pub client: String,
 }
 
-/// Omitted if there are none, as released clients do.
+/// The codec of the prefetch hints. It omits an empty list, as released clients do.
 const HINTS: Bounded = optional_list(INTENTS_MAX).of("hints");
 
 tables! {

@@ -27,7 +27,7 @@ tables! {
     }
 }
 
-/// An error in the edges takes precedence.
+/// Checks `edges` before the other fields are decoded, so that an error in it is the one reported.
 fn check_edges(fields: &Fields<'_>, t: &v1::Service<'_>) -> Decoded<()> {
     fields.texts("edges", t.edges(), TEXT_BYTES_MAX).map(drop)
 }

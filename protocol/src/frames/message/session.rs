@@ -188,7 +188,7 @@ fn class(class: Class) -> v1::ErrorClass {
     }
 }
 
-/// An error in the edges takes precedence.
+/// Checks `edges` before the other fields are decoded, so that an error in it is the one reported.
 fn check_edges(fields: &Fields<'_>, t: &v1::Drain<'_>) -> Decoded<()> {
     fields.texts("edges", t.edges(), TEXT_BYTES_MAX).map(drop)
 }

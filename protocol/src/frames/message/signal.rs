@@ -71,7 +71,7 @@ impl Signal {
     }
 }
 
-/// Whether the priority is low.
+/// The codec between the `priority` field on the wire and a `bool` that is true for low priority.
 struct Priority;
 
 impl Codec<bool> for Priority {

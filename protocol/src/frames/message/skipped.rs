@@ -1,4 +1,4 @@
-//! The frame by which an edge replaces a range of entries, for subscribers that allow it.
+//! The frame that an edge sends in place of a range of entries, to subscribers that allow skipping.
 
 use super::DecodeError;
 use super::table::{Builder, Payload, Table};
@@ -21,7 +21,7 @@ macro_rules! skipped {
 pub enum SkipReason {
     /// The channel is over its allowed rate.
     Busy,
-    /// The subscriber has fallen behind the edge's hot ring.
+    /// The subscriber has fallen behind the edge's buffer of the channel's newest entries (its hot ring).
     Slow,
     /// The edge is overloaded, and has lowered the allowed rate.
     Overload,
@@ -74,7 +74,7 @@ pub struct Skipped {
     pub seq: Seq,
     /// The reason.
     pub reason: SkipReason,
-    /// The messages among the skipped entries; an upper bound with `revalidate`.
+    /// The number of messages among the skipped entries. If `revalidate` is set, it is only an upper bound.
     pub messages: u32,
     /// The messages up to `prev` that skipped entries have changed: ascending, at most `SKIPPED_CHANGES_MAX`.
     pub changed: Vec<Seq>,

@@ -134,7 +134,7 @@ fn check_epoch(fields: &Fields<'_>, t: &v1::MarkRead<'_>) -> Decoded<()> {
     fields.epoch_given(t.epoch())
 }
 
-/// An error in this name takes precedence over one in the group.
+/// Checks `after_name` before the other fields are decoded, so that an error in it is reported ahead of one in the group.
 fn check_after(fields: &Fields<'_>, t: &v1::ReadUnread<'_>) -> Decoded<()> {
     fields
         .optional_name::<ChannelId>("after_name", t.after_name())
