@@ -158,7 +158,7 @@ mod tests {
         );
         let whole = sent(&[(0x04, 70_000), (MIN_ACK_DELAY, 1_000)]);
         for length in 0..whole.len() {
-            // A prefix is valid only at a parameter boundary; none may panic.
+            // Parsing a truncated input must not panic. The result is ignored, because a cut at a parameter boundary is valid.
             let _ = client_parameters(&whole[..length], DELAY);
         }
         assert_eq!(

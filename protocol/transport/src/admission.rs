@@ -105,7 +105,8 @@ impl Admission {
         self.state.limiters.lock().networks.set_limits(limits.network);
     }
 
-    /// Decides on an Initial packet. `validated`: its address is validated. `full`: the server accepts no connections at present.
+    /// Decides on an Initial packet. `validated` means that its source address is validated, and `full` that the server currently accepts
+    /// no connections.
     pub fn decide(&self, address: IpAddr, validated: bool, full: bool) -> Decision {
         let (state, limits) = (&self.state, self.limits());
         let Some(open) = self.room(&limits, full) else {
@@ -164,8 +165,8 @@ impl Admission {
                 per_second: limits.unproven_per_second,
                 burst: limits.unproven_per_second,
             };
-            // A spoofed handshake that is aborted at once costs as much CPU time but never adds to `open`,
-            // so the rate is limited as well.
+            // Limit the rate as well as `open`: a spoofed handshake that is aborted at once costs as much CPU time as any other,
+            // but never adds to `open`.
             if open >= limits.retry_above || !limiters.unvalidated.take(rate, now_ms) {
                 return Verdict::Retry;
             }

@@ -22,8 +22,8 @@ use crate::tls::{self, TlsError};
 #[derive(Clone)]
 pub struct Trust {
     crypto: Arc<QuicClientConfig>,
-    /// For servers without a configured name. It has its own ticket cache, because resumption skips the name check. With the
-    /// system's CAs there is no fallback to `localhost`, so it is the same configuration as `crypto`.
+    /// The configuration for servers without a configured name. It has its own ticket cache, because resumption skips the name check.
+    /// With the system's CAs there is no fallback to `localhost`, so it is the same configuration as `crypto`.
     by_host: Arc<QuicClientConfig>,
 }
 
@@ -48,7 +48,8 @@ impl Trust {
         Ok(Self::exact(Self::roots(certificates)?.crypto))
     }
 
-    /// Without the fallback to `localhost`: one such certificate from any installed CA could impersonate every host.
+    /// Trust roots without the fallback to `localhost`. With the fallback, a `localhost` certificate from any installed CA could
+    /// impersonate every host.
     fn exact(crypto: Arc<QuicClientConfig>) -> Self {
         Self {
             by_host: Arc::clone(&crypto),

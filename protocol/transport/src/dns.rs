@@ -160,7 +160,7 @@ mod tests {
         }
         assert_eq!(lookups.load(Ordering::Relaxed), 1);
 
-        // The DNS server does not respond.
+        // A refresh becomes due, and the DNS server does not respond to it until a permit is added below.
         advance(REFRESH_INTERVAL).await;
         for _ in 0..1_000 {
             let result = timeout(Duration::from_millis(1), names.look_up(NODE)).await;

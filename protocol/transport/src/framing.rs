@@ -105,7 +105,7 @@ impl FrameReader {
         }
     }
 
-    /// Whether buffered bytes have not been returned as a frame yet, which distinguishes a stalled peer from an idle one.
+    /// Whether the buffer holds bytes that have not been returned as a frame yet. This distinguishes a stalled peer from an idle one.
     pub fn is_inside_frame(&self) -> bool {
         !self.buffer.is_empty()
     }

@@ -236,7 +236,7 @@ mod tests {
     fn spoofed_addresses_cost_their_network_only_a_retry() {
         let mut networks = Networks::new(LIMITS);
         for packet in 0..10_000u32 {
-            // Each handshake ends at once, so only the rate limit applies, not that on open handshakes.
+            // Each handshake ends at once, so only the rate limit applies, and not the limit on open handshakes.
             if let Verdict::Admit(counted_at) = networks.check(0, v4(1, packet as u8), false) {
                 networks.ended(counted_at);
             }

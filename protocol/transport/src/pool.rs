@@ -60,7 +60,7 @@ struct Peer {
     dials: Mutex<HashMap<SocketAddr, Dial<ClusterConnection>>>,
 }
 
-/// The current connection to a node, and the traffic of its predecessors.
+/// The current connection to a node, and the byte counts of earlier connections to it.
 #[derive(Debug, Default)]
 struct Connections {
     /// The latest connection, which may have ended.

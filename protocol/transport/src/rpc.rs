@@ -237,7 +237,7 @@ async fn read_answers(shared: Arc<Shared>, mut reader: LaneReader) {
         }
         let (id, status) = (frame.get_u64(), frame.get_u8());
         let mut waiting = shared.waiting.lock();
-        // No entry: the caller has given up.
+        // If the id has no entry, the caller has given up, and the response is dropped.
         if let Some(answer) = waiting.as_mut().and_then(|waiting| waiting.remove(&id)) {
             let _ = answer.send(if status == ANSWERED {
                 Ok(frame)

@@ -38,9 +38,9 @@ pub const SERVER_DATAGRAM_BUFFER: usize = 16 * 1024;
 pub const CRYPTO_BUFFER: usize = 8 * 1024;
 /// The interval of path MTU discovery. quinn's ten minutes would wake every idle connection needlessly.
 pub const MTU_INTERVAL: Duration = Duration::from_secs(3_600);
-/// Bytes buffered per connection that is not accepted yet: one handshake flight.
+/// The maximum number of bytes buffered per connection that is not accepted yet: one handshake flight.
 pub const INCOMING_BUFFER: u64 = 16 * 1024;
-/// Bytes buffered for all connections that are not accepted yet.
+/// The maximum number of bytes buffered for all connections that are not accepted yet.
 pub const INCOMING_BUFFER_TOTAL: u64 = 4 * 1024 * 1024;
 /// A client acknowledges at once after this many datagrams; quinn's default is two. If losses shrink the
 /// congestion window below that, a bulk sender waits for [`CLIENT_ACK_DELAY`] in each round trip until the
@@ -66,7 +66,7 @@ pub const CLIENT_WINDOW: u32 = 2 * 1024 * 1024;
 // An application that stops consuming stalls all delivery streams. Replies and pongs must still arrive, so those
 // streams must not exhaust the connection's window, which quinn updates in steps of an eighth.
 const _: () = assert!((LIVE_LANES as u32 + 2) * CLIENT_STREAM_WINDOW + CLIENT_WINDOW / 8 <= CLIENT_WINDOW);
-/// Unacknowledged bytes that a client buffers: several of the largest message bodies.
+/// The maximum number of unacknowledged bytes that a client buffers: several of the largest message bodies.
 pub const CLIENT_SEND_WINDOW: u64 = 1024 * 1024;
 /// A client's datagram buffer per direction.
 pub const CLIENT_DATAGRAM_BUFFER: usize = 64 * 1024;
@@ -75,7 +75,7 @@ pub const CLIENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Largest frame between nodes: a batch of Raft entries or a snapshot chunk. Senders keep batches well below it.
 pub const CLUSTER_FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Lanes a node may open on one connection: a handful of kinds, and edges' feeds.
+/// The maximum number of lanes that a node may open on one connection: enough for a handful of lane kinds and for edges' feeds.
 pub const CLUSTER_LANES_MAX: u32 = 256;
 /// The receive window per lane: as large as the largest frame, so that flow control rarely delays one.
 pub const CLUSTER_STREAM_WINDOW: u32 = 8 * 1024 * 1024;
@@ -156,7 +156,7 @@ pub(crate) fn server_transport() -> Arc<TransportConfig> {
     let mut transport = base(idle(Duration::from_millis(u64::from(IDLE_TIMEOUT_MS))));
     let mut acks = AckFrequencyConfig::default();
     acks.ack_eliciting_threshold((CLIENT_ACK_DATAGRAMS - 1).into())
-        // The lower bound; `ack_frequency` raises it to each client's own delay. Without this setting, quinn would request
+        // This is the shortest delay; `ack_frequency` raises it to each client's own delay. Without this setting, quinn would request
         // a longer delay while the round-trip time is unknown.
         .max_ack_delay(Some(CLIENT_ACK_DELAY.start))
         .reordering_threshold(1u32.into());

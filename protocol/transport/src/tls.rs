@@ -208,7 +208,7 @@ fn tcp_client_config_with(
     Ok(config)
 }
 
-/// [`tcp_client_config_by_host`] for QUIC.
+/// Like [`tcp_client_config_by_host`], but for QUIC.
 pub(crate) fn client_config_by_host(
     roots: RootCertStore,
     alpn: &[&[u8]],

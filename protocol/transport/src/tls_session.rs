@@ -48,7 +48,7 @@ pub(crate) struct ServerCrypto {
 }
 
 impl ServerCrypto {
-    /// `quinn` must be built from `tls`.
+    /// Combines quinn's and rustls's configurations. `quinn` must have been built from `tls`.
     pub fn new(quinn: QuicServerConfig, tls: Arc<rustls::ServerConfig>) -> Self {
         Self {
             quinn: Arc::new(quinn),
@@ -139,7 +139,7 @@ struct TlsSession {
     phase: Phase,
     /// quinn has been notified that handshake data is available.
     has_data: bool,
-    /// Cached so that reading them derives no key; they are equal for all keys of a cipher suite.
+    /// The properties of the packet keys, cached so that reading them derives no key. They are equal for all keys of a cipher suite.
     limits: Limits,
     next: Next,
 }

@@ -30,7 +30,7 @@ const TWENTY_A_SECOND: Duration = Duration::from_millis(50);
 fn a_client_of_an_edge_acknowledges_three_messages_at_once() {
     let by_quinn = World::new(Acks::OfQuinn).send_messages(100, TWENTY_A_SECOND);
     assert!(by_quinn >= 95, "quinn's clients send {by_quinn}");
-    // The shortest, a medium and the longest delay.
+    // Try the shortest, a medium and the longest delay in `CLIENT_ACK_DELAY`.
     for delay in [100, 125, 149] {
         let acks = Acks::After(Duration::from_millis(delay));
         let by_us = World::new(acks).send_messages(100, TWENTY_A_SECOND);
@@ -42,7 +42,7 @@ fn a_client_of_an_edge_acknowledges_three_messages_at_once() {
 fn a_burst_of_datagrams_is_acknowledged_without_delay() {
     let mut world = World::new(Acks::OfThrong);
     let before = world.client.sent;
-    // Seven or eight datagrams, which fit into the congestion window.
+    // Write a burst of seven or eight datagrams, which fits into the congestion window.
     assert_eq!(world.write(&[1; 8 * 1_200]), 8 * 1_200);
     world.advance(2 * ONE_WAY);
     let acknowledged = world.client.sent - before;
@@ -52,7 +52,7 @@ fn a_burst_of_datagrams_is_acknowledged_without_delay() {
 
 #[test]
 fn a_lost_message_is_retransmitted_as_soon_as_the_next_reveals_the_gap() {
-    // Covers every phase of the ACK cycle at the time of the loss.
+    // Vary the number of earlier messages, so that the loss occurs in every phase of the client's ACK cycle.
     for messages in 10..14 {
         let mut world = World::new(Acks::OfThrong);
         world.send_messages(messages, TWENTY_A_SECOND);
@@ -62,7 +62,7 @@ fn a_lost_message_is_retransmitted_as_soon_as_the_next_reveals_the_gap() {
         world.advance(TWENTY_A_SECOND);
         world.send_message(101);
         world.advance(Duration::from_secs(1));
-        // The next message, its ACK and the retransmission, plus timer granularity.
+        // Allow for the wait until the next message, three one-way trips (that message, its ACK, the retransmission) and timer granularity.
         let bound = TWENTY_A_SECOND + 3 * ONE_WAY + 10 * STEP;
         let took = world.took(100, sent_at);
         assert!(took <= bound, "after {messages} messages: {took:?}");

@@ -1,4 +1,4 @@
-//! Tests of the budget alone, and of handshakes with certificates of various sizes.
+//! Tests of the anti-amplification budget, both in isolation and in handshakes with certificates of various sizes.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ fn a_held_datagram_is_sent_first_once_the_budget_allows() {
     let sizes = [1_200, 1_200, 1_200, 900];
     let sent = sizes.map(|bytes| amplification.next(&mut Vec::new(), datagram(bytes)).is_some());
     assert_eq!(sent, [true, true, true, false]);
-    // 150 bytes of budget remain, so the held datagram needs 750 more: 250 received bytes.
+    // 150 bytes of budget remain, so the held datagram of 900 needs 750 more. Receiving 250 bytes earns that; 249 do not.
     amplification.received(249);
     assert!(
         amplification.next(&mut Vec::new(), datagram(10)).is_none(),
@@ -112,7 +112,7 @@ fn a_silent_client_is_sent_only_the_datagrams_that_fit_its_budget() {
             usize::from(size),
             "the client has sent its first datagram"
         );
-        // As many whole datagrams as fit.
+        // The server sends as many whole datagrams as fit into three times the bytes received.
         assert!(
             (3 * 1_190..=3 * 1_200).contains(&sent),
             "{sent} bytes for {bytes_received}"

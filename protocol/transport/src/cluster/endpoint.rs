@@ -203,7 +203,7 @@ impl ClusterEndpoint {
         }
     }
 
-    /// Restricts new connections of both directions to those of its versions that are in `versions`. Open connections are unaffected.
+    /// Restricts new connections, incoming and outgoing, to the supported wire versions that are in `versions`. Open ones are unaffected.
     pub fn speak(&self, versions: &[u16]) {
         self.hello.restrict(versions);
     }
@@ -214,7 +214,7 @@ impl ClusterEndpoint {
         self.hello.claims.set(claim);
     }
 
-    /// The claim of [`Self::set_claim`].
+    /// The claim last set with [`Self::set_claim`].
     pub fn claim(&self) -> Claim {
         self.hello.claims.own()
     }
@@ -412,7 +412,7 @@ mod tests {
             ClusterEndpoint::bind_with_versions(SocketAddr::from(([127, 0, 0, 1], 0)), &tls, vec![id])
                 .unwrap()
         });
-        // Stops where the task of `finish` can be preempted: the control lane is dropped, and the link is still held.
+        // Run the acceptor only up to a point at which `finish` could be preempted: it has dropped the control lane but holds the link.
         let refuse = async {
             let established = two.accept().await.unwrap().connecting.await.unwrap();
             two.hello.respond(&established.link, one.me()).await.unwrap_err();
@@ -489,7 +489,7 @@ mod tests {
         let (optimistic, accepted) = meet().await;
         assert_eq!(accepted.unwrap_err(), refused);
         optimistic.unwrap().closed().await;
-        // The cached result is dropped in the background.
+        // A background task drops the cached hello result, so reconnect until `connect` itself reports the conflict.
         let theirs = loop {
             let (connected, accepted) = meet().await;
             assert_eq!(accepted.unwrap_err(), refused);

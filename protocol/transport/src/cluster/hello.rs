@@ -87,7 +87,7 @@ impl Hello {
         }
         write(&**link, &mut writer, &[self.frame(peer)]).await?;
         let version = self.read(&**link, &mut reader, peer).await?;
-        // Read first: an acceptor that refuses this side's claim closes the connection, which discards unread frames.
+        // Read before writing: an acceptor that refuses this side's claim closes the connection, which discards unread frames.
         let negotiated = read_details(&**link, &mut reader, version).await?;
         if version >= BUILD_SINCE {
             write(&**link, &mut writer, &details(version, own)).await?;
@@ -95,7 +95,8 @@ impl Hello {
         writer.finish();
         if let Err(error) = self.admit(link, peer, own, &negotiated) {
             self.negotiated.lock().remove(&peer);
-            // The acceptor closes once it has this side's claim, from which an old node learns of a recovery.
+            // Wait for the acceptor to close, which it does once it has read this side's claim. That claim is how a node of an old
+            // incarnation learns of a recovery.
             link.closed().await;
             return Err(error);
         }
@@ -158,7 +159,7 @@ impl Hello {
         if kind != CONTROL_LANE {
             return Err(AcceptError::Hello(format!("the first lane is of kind {kind}")));
         }
-        // Close before `send` is dropped: the end of the lane could overtake the reason.
+        // On an error, close the link before `send` is dropped. Otherwise the end of the lane could arrive before the close reason.
         let version = self.read(link, &mut reader, peer).await;
         let version = version.inspect_err(|error| close_for(link, error))?;
         let mut writer = LaneWriter::answer(send);

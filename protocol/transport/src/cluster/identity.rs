@@ -32,7 +32,7 @@ pub fn check_cluster_name(cluster: &str) -> Result<(), String> {
     ))
 }
 
-/// Finds the peer's identity in a certificate's DNS names, which must name exactly one node, in `cluster`.
+/// Finds the peer's identity in a certificate's DNS names. They must name exactly one node, and that node must be in `cluster`.
 pub(crate) fn peer_among(names: &[String], cluster: &str) -> Result<PeerId, String> {
     let mut nodes = names.iter().filter(|name| name.ends_with(&format!(".{DOMAIN}")));
     let (Some(name), None) = (nodes.next(), nodes.next()) else {

@@ -6,7 +6,7 @@ use crate::ack_frequency::Acks;
 use crate::settings::SERVER_FIRST_WINDOW;
 use crate::simulation::{Bottleneck, World};
 
-/// 2 Mbit/s, with a queue of 100 ms.
+/// A link of 2 Mbit/s whose queue holds 100 ms of traffic.
 const BOTTLENECK: Bottleneck = Bottleneck {
     bytes_per_ms: 250,
     queue: 25_000,

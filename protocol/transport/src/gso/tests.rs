@@ -21,9 +21,9 @@ use crate::socket;
 use crate::worker::{Router, WorkerCarrier};
 use crate::{ClientEndpoint, Limits, ServerEndpoint};
 
-/// Large enough to need many GSO batches.
+/// The size of the test message, which is large enough to need many GSO batches.
 const MESSAGE: usize = 64 * 1024;
-/// Long enough for a busy machine; no test waits for it to pass.
+/// The timeout of the tests, long enough for a busy machine. A passing test never waits for it to expire.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone, Copy)]

@@ -29,7 +29,7 @@ pub(crate) struct QuicCarrier {
 type NamesOf = fn(&CertificateDer<'_>) -> Vec<String>;
 
 impl QuicCarrier {
-    /// Without `client`, the carrier cannot connect.
+    /// Wraps a quinn endpoint. If `client` is `None`, the carrier cannot make outgoing connections.
     pub fn new(endpoint: quinn::Endpoint, client: Option<quinn::ClientConfig>) -> Self {
         Self {
             endpoint,
