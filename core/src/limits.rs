@@ -301,8 +301,8 @@ pub const TYPING_SIGNAL_INTERVAL_MS: u64 = throng_protocol::limits::AUDIENCE_INT
 /// How long a signal can be queued for a lane before it is dropped. A typing signal delayed for longer could arrive after its message.
 pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The number of entries and mention marks in one reply to an edge's poll for list updates after which each further channel's update
-/// has only its newest entry. That many take under 4 MB.
+/// A soft limit on the entries and mention marks in one reply to an edge's poll for list updates: under 4 MB. Once it is reached,
+/// each remaining channel's update has only its newest entry.
 pub const LIST_UPDATE_WEIGHT_MAX: usize = 100_000;
 
 /// The maximum number of entries in a replica's change log, at 40 bytes each: enough for a busy minute. A poll from an older index is

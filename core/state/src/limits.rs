@@ -130,8 +130,8 @@ pub const LAST_LOOKED_MAX: usize = 100;
 /// that interval's end.
 pub const ACCESS_SPANS_MAX: usize = 128;
 
-/// The maximum number of channels that one query for a member's channels examines, during which the shard applies nothing. A group may have
-/// 10,000 that the member cannot access.
+/// The maximum number of channels that one query for a member's channels examines. The shard applies no commands during the query,
+/// and a group may have 10,000 channels that the member cannot access.
 pub const CHANNELS_LOOKED_MAX: usize = 500;
 
 /// The number of index entries after which a page of members ends, even if it is not full: a few milliseconds. Entries of former

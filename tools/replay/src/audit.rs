@@ -66,7 +66,7 @@ pub struct Verdict {
     pub reordered: u64,
 }
 
-/// The acked contents of one channel.
+/// The messages sent to one channel, with the acks that came back.
 #[derive(Debug, Clone, Default)]
 pub struct ChannelHistory<'a> {
     /// `(n, sender, ack)` in the order of the trace; an unacked message has no ack.

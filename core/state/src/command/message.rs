@@ -90,7 +90,7 @@ pub struct AppendMessage {
     pub expansion: Vec<(String, String)>,
 }
 
-/// A change of a message, with its author's grant and the leader's time.
+/// A change to a message, with the grant of the user who makes the change, and the leader's time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMessage {
     pub channel: ChannelNumber,

@@ -225,7 +225,8 @@ pub(super) fn expire(
         if seq < tail.head {
             let next = Used::read(view, channel, seq.next())?;
             tail.due = next.ts;
-            // An entry without an idempotency record of its own, as after a reuse of its key, gets 0, the earliest shard clock.
+            // An entry may have no idempotency record of its own, for example if its key was reused. Treat it as written at shard
+            // clock 0, so that it expires as early as possible.
             tail.due_lived_ms = next.sent.as_ref().map_or(0, |sent| sent.lived_ms);
             ahead = Some(next);
         }
