@@ -1,8 +1,8 @@
 //! `throng-bench history`: the core's cost of serving many history readers at one edge, with and without the history cache.
 //!
-//! One edge has a cache in memory and on disk, and the other has none. A trace determines the channel sizes; each reader starts at a random
-//! message and scrolls back. The edges serve the same reads in alternating order, and the core's idle CPU time is subtracted. Before that,
-//! all readers open a cold channel at once. Afterwards, the caching edge is killed to test its disk cache.
+//! One edge has a cache in memory and on disk, and the other has none. The channel sizes follow a trace or a power law; each reader starts
+//! at a random message and scrolls back. The edges serve the same reads in alternating order, and the core's idle CPU time is subtracted.
+//! Before that, the caching edge's readers open a cold channel at once. Afterwards, that edge is killed to test its disk cache.
 
 mod corpus;
 
@@ -200,7 +200,7 @@ async fn page_bytes(edge: &Node) -> Result<PageBytes> {
     })
 }
 
-/// Creates the channels, and sends the messages of the trace and of the cold channel.
+/// Creates the group and its channels, and sends the messages of the corpus and of the cold channel.
 async fn write(
     factory: &Arc<Factory>,
     group: &GroupId,

@@ -218,12 +218,12 @@ pub enum ConnectError {
     /// The session was refused. Retrying with the same configuration will not help.
     #[error(transparent)]
     Closed(#[from] CloseReason),
-    /// No edge accepted the connection before the timeout, or an edge address is malformed and no attempt was made.
+    /// No edge accepted the connection before the timeout, or an edge address or the server name is malformed and no attempt was made.
     #[error("{}", unreachable(edges, *seconds, last))]
     Unreachable {
         /// The edge addresses.
         edges: String,
-        /// How long the client tried; 0 for a malformed address.
+        /// How long the client tried; 0 for a malformed address or server name.
         seconds: u64,
         /// The last error.
         last: String,

@@ -100,8 +100,8 @@ impl Client {
 /// Returns the key of a member's reaction, to set or remove with [`Client::expand`](crate::Client::expand). `member` is
 /// any string that identifies the member in the app, such as the user name.
 ///
-/// Keys have at most 32 bytes, so a long name is replaced by a hash. Reactions of more than 24 bytes, such as some
-/// family emoji, also need a value: use [`set`].
+/// Keys have at most 32 bytes, so a long name is replaced by a hash. Reactions that contain `/` or have more than 24
+/// bytes, such as some family emoji, also need a value: use [`set`].
 #[must_use]
 pub fn key(reaction: &str, member: &str) -> String {
     let plain = format!("{reaction}{BY}{member}");

@@ -30,7 +30,7 @@ pub enum State {
     Open {
         /// The edge's name.
         edge: Arc<str>,
-        /// Its address, as configured.
+        /// Its address, as configured or as another edge has named it.
         address: Arc<str>,
         /// The ordinal of this connection, starting at 1.
         connection: u32,

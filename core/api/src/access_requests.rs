@@ -113,7 +113,7 @@ pub fn page(answer: AccessAnswer) -> Result<Json<Members>, ApiError> {
     Ok(Json(Members { members, next }))
 }
 
-/// Resolves users to their numbers; all must be members.
+/// Resolves at most [`MEMBERS_PAGE_MAX`] users to their numbers. An unknown name fails with `not_member`; membership is not checked here.
 pub async fn numbered(
     api: &Api,
     app: &AppId,

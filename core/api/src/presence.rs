@@ -145,7 +145,7 @@ pub async fn query_presence(
     Ok(Json(Presence { users }))
 }
 
-/// The states that one session shard knows; none if it does not respond in time.
+/// The states that one session shard knows; empty if the query fails or times out.
 async fn presence_on(api: &Api, shard: ShardId, users: Vec<UserNumber>) -> Vec<(UserNumber, bool)> {
     let query = api.ask(ShardRequest::Presence { users }.to(shard));
     match timeout(PRESENCE_TIMEOUT, query).await {

@@ -163,7 +163,7 @@ impl MessageQualities {
     }
 }
 
-/// Resolves the channel of a quote, which must exist and be accessible to the sender.
+/// Resolves the channel of a quote; `None` if it does not exist or the sender cannot access it.
 async fn quotable(
     api: &Api,
     app: &AppId,

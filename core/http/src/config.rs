@@ -28,7 +28,8 @@ const HTTP2_IDLE_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 pub enum Proxy {
     /// Connects directly, ignoring the proxy variables.
     Never,
-    /// By `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`. A server on loopback is reached directly.
+    /// Follows `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, except in a client with [`Reach::Public`] or one that is
+    /// configured for a single server on loopback. Those connect directly.
     FromEnvironment,
     /// All requests go through this HTTP proxy. The URL may have a user name and password.
     Url(Url),

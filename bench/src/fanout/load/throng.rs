@@ -34,7 +34,7 @@ const SESSION_RATE_MAX: u32 = 5;
 /// The maximum number of publishing sessions, equal to the highest value that `--publishers` accepts.
 const SESSIONS_MAX: u32 = 1_000;
 
-/// Longer than any run.
+/// The lifetime of the tokens that [`Factory::token`] signs.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3_600);
 
 #[derive(Serialize)]

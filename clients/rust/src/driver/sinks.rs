@@ -1,7 +1,7 @@
 //! The sending side of subscriptions, with backpressure.
 //!
-//! Each has a bounded queue, plus an overflow for the rest of the current frame. While any subscription overflows, no
-//! delivery stream is read: QUIC flow control then slows the edge down, and nothing is dropped.
+//! Each has a bounded queue, plus an overflow for the frames that were already read. While any subscription overflows,
+//! no delivery stream is read: QUIC flow control then slows the edge down, and nothing is dropped.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -212,7 +212,7 @@ impl Reader {
         refusal(Code::Internal, "unexpected reply type from the cluster")
     }
 
-    /// Sends a request to a shard; `None` if the shard does not respond in time.
+    /// Sends a request to a shard; `None` if the shard is down, refuses the request or does not respond in time.
     async fn ask_shard(&self, shard: ShardId, request: EventsRequest) -> Option<EventsReply> {
         if self.cluster.is_down(shard) {
             return None;
