@@ -39,7 +39,8 @@ use size::Segments;
 /// The maximum size of a shard's cached log tail. Entries that are not durable yet, and the newest entry, are kept even beyond it.
 pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The maximum number of entries in that tail: several group commits, enough for `apply` and for followers that are up to date.
+/// The maximum number of entries in that tail, with the same exceptions: several group commits, enough for `apply` and for followers
+/// that are up to date.
 const TAIL_ENTRIES_MAX: usize = 1_000;
 
 /// A replication read stops after the entry that reaches this size. The limit keeps an append small for the transport, and
@@ -460,7 +461,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // The position is only written with a later append or vote. That is safe: it only determines how far a restart reapplies the log.
+        // The position is written later: with the next append, vote or member id, or when the log is dropped. That is safe: it only
+        // determines how far a restart reapplies the log.
         let mut inner = self.shared.inner.lock();
         inner.committed = committed;
         inner.wrote_committed = false;

@@ -48,8 +48,8 @@ pub(crate) const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// The buffered bytes that trigger a flush at once.
 const FLUSH_BYTES: usize = 4 * 1024 * 1024;
 
-/// The number of flushes in flight at which the next one is postponed: more would not speed up a stalled disk, and every lookup
-/// searches each of them.
+/// The number of flushes in flight at which the flush timer postpones the next one: more would not speed up a stalled disk, and every
+/// lookup searches each of them.
 const BATCHES_MAX: usize = 8;
 
 /// The maximum number of records deleted per batch when a generation is cleared: a few milliseconds of work for the writer.

@@ -39,7 +39,7 @@ pub const KEY_BYTES_MAX: usize = 511;
 pub enum Table {
     /// Raft log entries.
     Log,
-    /// A few small records per shard: vote, committed, purged, applied.
+    /// A few small records per shard, such as its vote and its committed, purged and applied positions.
     Meta,
     /// The records of the state machines.
     State,

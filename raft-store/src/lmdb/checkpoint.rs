@@ -42,7 +42,7 @@ const BACKLOG_BYTES_MAX: usize = 4 * CHECKPOINT_BYTES;
 /// The largest group commit that goes to the WAL. Larger ones go straight to LMDB instead of being written twice.
 const RECORD_BYTES_MAX: usize = 1024 * 1024;
 
-/// A range delete with this many keys or more bypasses the WAL. Raft log purges, in steps of 256 entries, stay below that.
+/// A group commit bypasses the WAL if one of its range deletes covers this many keys or more.
 const RANGE_KEYS_MAX: usize = 1_024;
 
 /// Runs a durability callback with its result.

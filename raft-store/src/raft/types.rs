@@ -55,7 +55,7 @@ pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// The metadata record that selects a shard's current state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Applied {
-    /// The current generation of state records. All others are garbage.
+    /// The current generation of state records. Any other is garbage, unless a snapshot install is writing it.
     pub generation: u32,
     /// The last applied entry.
     pub log_id: Option<LogId>,

@@ -59,7 +59,7 @@ impl StateReader {
         self.state.digests.get(index)
     }
 
-    /// Why the replica has stopped because of damaged records or a failed store, if it has.
+    /// Why the replica has stopped, if it has: damaged records, an entry that cannot be applied, or a failed store.
     pub fn stopped(&self) -> Option<String> {
         let damaged = self.state.health.reason().map(str::to_owned);
         damaged.or_else(|| {

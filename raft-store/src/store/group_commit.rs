@@ -34,7 +34,7 @@ pub const TXN_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const QUEUE_BYTES_MAX: usize = 16 * TXN_BYTES_MAX;
 
 /// How long [lingering](Batch::lingering) batches wait for an urgent one. In a store without a WAL, the shards' applied state is written
-/// in such batches. At ten or more writes a second, it then always shares the fsync of another write.
+/// in such batches. It then needs no fsync of its own, as long as urgent writes are less than this far apart.
 pub const LINGER: Duration = Duration::from_millis(100);
 
 #[derive(Default)]

@@ -163,7 +163,7 @@ impl std::fmt::Debug for WorkerIncoming {
 }
 
 impl WorkerIncoming {
-    /// Consumes the attempt, if it is still pending, and wakes the driver to send the response.
+    /// Consumes the attempt, if it is still pending, and wakes the driver to send the response, if there is one.
     fn decide(&mut self, action: impl FnOnce(&mut Core, quinn_proto::Incoming)) {
         if let Some(incoming) = self.incoming.take() {
             action(&mut self.shared.core.lock(), incoming);

@@ -56,7 +56,7 @@ struct Port {
     lost: AtomicU64,
 }
 
-/// Counts, since the port was bound, the datagrams that arrived at a worker other than the one that owns their connection.
+/// Counts, since the port was bound, the datagrams that arrived at one worker but belong to another running worker.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HandedCounts {
     /// Forwarded to the owning worker.

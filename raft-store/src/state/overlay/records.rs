@@ -18,7 +18,7 @@ use crate::store::merged::Item;
 const RUN_PREFIX: usize = 9;
 
 /// The size of an arena chunk, unless one record needs more: enough for some tens of messages. The rest of a chunk stays empty if the
-/// next record does not fit, so a batch takes at most twice the memory of its records.
+/// next record does not fit. Apart from the last chunk, that at most doubles the size of the arena.
 const CHUNK_BYTES: usize = 32 * 1024;
 
 /// An ordered map of records, including tombstones.

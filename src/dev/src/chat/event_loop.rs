@@ -196,6 +196,7 @@ impl EventLoop {
     }
 
     /// Runs until the input has ended and all lines are executed, or the process is interrupted. Fails if the subscription ends first.
+    /// If stdin is not a terminal, it also fails at the end of the input if any line has failed.
     pub(super) async fn run_until_end(
         mut self,
         waiting: &mut Waiting,
