@@ -184,7 +184,7 @@ impl ChannelUpdate {
         self.all_ask |= earlier.all_ask;
     }
 
-    /// A measure of the update's size: the number of its entries and marks, each of which takes at most 20 bytes.
+    /// A measure of the update's size: the number of its entries and marks, each of which typically takes up to 20 bytes.
     pub fn weight(&self) -> usize {
         let mentions = self.entries.iter().filter_map(|entry| entry.mentioned.as_deref());
         let marks: usize = mentions.map(|some| some.audiences.len() + some.users.len()).sum();

@@ -408,7 +408,7 @@ fn changes() -> Vec<Malformed> {
     ]
 }
 
-/// `Send` frames with invalid message options, and `ReadMessages` frames with invalid positions.
+/// `Send` frames with invalid options, extensions or push text, and `ReadMessages` frames with invalid positions.
 fn qualities() -> Vec<Malformed> {
     let names = || vec![(0, Value::U64(8)), (1, text("g")), (2, text("c"))];
     let many = |count: usize| Value::Texts((0..count).map(|n| n.to_string()).collect());

@@ -166,7 +166,7 @@ impl Admission {
                 burst: limits.unproven_per_second,
             };
             // Limit the rate as well as `open`: a spoofed handshake that is aborted at once costs as much CPU time as any other,
-            // but never adds to `open`.
+            // but counts in `open` only for an instant.
             if open >= limits.retry_above || !limiters.unvalidated.take(rate, now_ms) {
                 return Verdict::Retry;
             }

@@ -27,7 +27,7 @@ pub trait Carrier: Send + Sync + fmt::Debug + 'static {
     /// The next connection attempt; `None` once the carrier is closed. Cancel-safe.
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>>;
 
-    /// The number of open links, including handshakes in progress.
+    /// The number of open links, including handshakes in progress. A worker's carrier counts those of its whole port.
     fn open_links(&self) -> usize;
 
     fn local_addr(&self) -> io::Result<SocketAddr>;

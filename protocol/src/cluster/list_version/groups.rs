@@ -290,7 +290,7 @@ mod tests {
         groups.iter().map(membership).collect()
     }
 
-    /// A model client that applies responses of `page` groups each. A group whose state is a multiple of 7 counts as too large for a frame.
+    /// A model client that applies responses of up to `page` groups. A group whose state is a multiple of 7 is too large for a frame.
     #[derive(Default)]
     struct Client {
         version: Vec<u8>,

@@ -51,7 +51,7 @@ tables! {
         pub epoch: Epoch,
         /// The position before the due entries.
         pub prev: Seq,
-        /// The position after the due entries.
+        /// The position up to and including which entries are due.
         pub head: Seq,
         /// The oldest retained entry; 0 if unknown.
         pub oldest: Seq,

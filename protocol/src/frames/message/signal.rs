@@ -41,7 +41,7 @@ tables! {
         pub body: Bytes = Body(SIGNAL_BODY_BYTES_MAX),
     }
 
-    /// A signal received from another session; see [`Message::Signalled`](super::Message::Signalled).
+    /// A signal from another session or from the app's back end; see [`Message::Signalled`](super::Message::Signalled).
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Signalled: Notice<SignalledArgs> {
         /// The group that it was sent to.

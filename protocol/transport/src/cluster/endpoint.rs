@@ -156,7 +156,7 @@ impl ClusterEndpoint {
         Self::bind_with_versions(addr, tls, cluster::VERSIONS.to_vec())
     }
 
-    /// A connect-only endpoint on a free port, as tools use. Must be called inside a tokio runtime.
+    /// A connect-only endpoint on a free port, as edges and tools use. Must be called inside a tokio runtime.
     pub fn outgoing(tls: &ClusterTls) -> Result<Self, BindError> {
         Self::new(socket::bind_any()?, tls, cluster::VERSIONS.to_vec(), None)
     }
