@@ -433,7 +433,7 @@ pub const STORE_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two requests of a replica that is not a voter yet.
 pub const JOIN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// The pause between two steps of removing a node from a Raft group.
+/// The pause between two steps of a change of membership or placement, such as removing a node from a Raft group.
 pub const RECONCILE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The smallest replication factor that tolerates a failure.

@@ -67,7 +67,7 @@ impl Levels {
         connected
     }
 
-    /// Records a peer that was refused for its release. Returns whether this is the first refusal.
+    /// Records a peer that was refused for its release. Returns whether it was newly recorded, which it is not if the set is full.
     pub fn note_refused(&self, peer: PeerId) -> bool {
         let mut refused = self.refused.lock();
         refused.len() < EDGES_KNOWN_MAX && refused.insert(peer)

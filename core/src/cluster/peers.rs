@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use crate::limits::ROUND_TRIP_MAX;
 use crate::raft::{SendError, Target, Transport};
 
-/// Why a request to a peer got no response.
+/// Why a request to a peer got no usable response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PeerError {
     #[error("node {0} is not in the map")]

@@ -1,7 +1,6 @@
 //! Forwards a request to the leader of a shard, on this node or another.
 //!
-//! This is the only place where a core node follows redirects, and it does so for a bounded time. A request may be executed more
-//! than once, so only idempotent requests are forwarded.
+//! It follows redirects for a bounded time. A request may be executed more than once, so only idempotent requests are forwarded.
 
 use std::time::Duration;
 

@@ -51,7 +51,8 @@ async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     Ok(count_forwarded(ctx, dropped))
 }
 
-/// Forwards a signal to the feed lanes that follow its channel or, without one, any channel of its group.
+/// Forwards a signal to the feed lanes that follow its channel or, without one, any channel of its group. A typing signal to a channel
+/// is aggregated instead.
 async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let Signal {
         id,

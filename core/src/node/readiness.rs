@@ -33,7 +33,7 @@ pub(crate) struct Readiness {
     pub has_map: bool,
     /// The replicas that have failed or are not running, each with the reason.
     pub stopped: Vec<(ShardId, String)>,
-    /// The replicas that are not voters yet, are stalled, or are catching up after their start, by reason.
+    /// The replicas that are not voters yet, are stalled, are catching up after their start, or wait for the identity checks, by reason.
     pub waiting: BTreeMap<String, Vec<ShardId>>,
     /// The shards on which this node lags far behind, and the largest lag in entries.
     pub behind: (Vec<ShardId>, u64),

@@ -248,7 +248,7 @@ impl ShardHandle {
         self.ticks.silences()
     }
 
-    /// Whether this follower has received nothing from its leader for as long as a lease.
+    /// Whether this follower's leader is silent, as [`Liveness::is_silent`] defines it.
     pub fn is_leader_silent(&self) -> bool {
         self.liveness.is_silent()
     }

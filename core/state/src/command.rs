@@ -37,7 +37,7 @@ use self::spec::Spec;
 use crate::codec::{self, DecodeError};
 use crate::format::Stored as _;
 
-/// A command to one shard; the outer variant is the plane of the shard.
+/// A command to one shard. The first four variants each belong to one plane; the others are valid on several.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     Meta(MetaCommand),

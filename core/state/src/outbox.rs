@@ -68,7 +68,8 @@ pub enum Delivery {
         /// The group version that the change produced.
         version: u64,
     },
-    /// To each message shard of a group: a role has lost permissions or a limit was lowered, so older grants are stale for actions.
+    /// To each message shard of a group: a role was deleted or has lost permissions, or a limit was lowered, so older grants are stale for
+    /// actions.
     Rights {
         app: AppId,
         group: GroupId,

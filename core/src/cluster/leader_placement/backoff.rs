@@ -31,7 +31,8 @@ pub(super) struct Backoff {
 #[derive(Debug, Clone, Copy)]
 struct ShardHistory {
     by: NodeId,
-    /// When leadership last moved to a node that is not preferred to the previous one, which indicates a failure.
+    /// The time of the last failure: a transfer failed, or leadership moved to a node that is not preferred to the previous one.
+    /// Initially the time at which the balancer started.
     failed_at: Instant,
     failures: u32,
 }

@@ -11,7 +11,7 @@ use throng_transport::ClusterConnection;
 
 use crate::limits::EDGES_KNOWN_MAX;
 
-/// The edges that have connected since this node started; at most [`EDGES_KNOWN_MAX`].
+/// The edges that have connected since this node started (at most [`EDGES_KNOWN_MAX`]), and the incoming connections of core nodes.
 #[derive(Debug, Default)]
 pub(super) struct Edges {
     known: Mutex<BTreeMap<EdgeId, Edge>>,

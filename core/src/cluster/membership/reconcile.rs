@@ -16,6 +16,7 @@ use crate::raft::Transport as _;
 use crate::shard::replica::Replica;
 
 /// Whenever this node leads a shard, removes the members that the map no longer has. If this node is one, it transfers leadership first.
+/// During a move, it also transfers leadership to the planned leader.
 pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
     let (mut metadata, mut leadership) = (cluster.metadata.subscribe(), replica.handle().watch_leadership());
     loop {

@@ -1,4 +1,4 @@
-//! Channel settings that the app controls: archiving and retention.
+//! Channel settings that the app, or a member with the permission `manage`, controls: archiving and retention.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef};

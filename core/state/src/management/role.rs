@@ -1,5 +1,5 @@
 //! Role-based access control. A member has the default (`everyone`) permissions plus those of the assigned
-//! roles; the group's creator has all permissions.
+//! roles. The group's creator has all permissions, with the exceptions in [`permissions`] and [`is_creator`].
 //!
 //! An added permission appears in the next grant, which an edge fetches when an older grant is rejected. A
 //! revocation must reach every shard: as a fence for one user or, for a whole role, as the minimum version

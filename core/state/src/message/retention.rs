@@ -5,7 +5,7 @@
 //! harmless. If appends removed entries, a leader with a fast clock would delete live data with its first
 //! append.
 //!
-//! Removing a message also removes its changes, its expansion and the records of channels that quote it. Its
+//! Removing a message also removes its change state, its expansion and the records of channels that quote it. Its
 //! idempotency key must outlive it, because retries are recognised for the whole window however short the
 //! retention. An entry with a valid idempotency record therefore leaves a tombstone (*stub*) below the oldest
 //! entry, with sender, key and time but no content. Expiry removes both together ([`dedupe::expire`]).

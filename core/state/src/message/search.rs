@@ -1,4 +1,4 @@
-//! Binary search of a channel's entries by Raft log index or by timestamp. Both increase strictly with the
+//! Binary search of a channel's entries by Raft log index or by timestamp. Neither decreases with the
 //! seq, and the search reads no bodies.
 
 use throng_protocol::ids::{ChannelNumber, Seq};
