@@ -2,7 +2,7 @@
 //! redirects for a bounded time.
 //!
 //! Every request of an edge is idempotent (appends by their idempotency key), so an unanswered call may be
-//! retried on another node. Retries stop after [`REQUEST_BUDGET`].
+//! retried on another node. Retries stop at the request's [`Deadline`], normally after [`REQUEST_BUDGET`].
 
 mod addresses;
 mod clock_offset;

@@ -1,4 +1,4 @@
-//! Startup errors of an edge. Each states the cause, the location and the remedy.
+//! Startup errors of an edge. Each states the cause, and some also the remedy.
 
 use std::net::SocketAddr;
 

@@ -1,5 +1,5 @@
 //! Computes unread counts: the user's session shard holds the read positions, and the channels' shards count
-//! the entries after them. Each shard is queried once, regardless of the number of channels.
+//! the entries after them. Each shard gets one request, unless the number of channels exceeds the limit of a request.
 
 use std::collections::BTreeMap;
 

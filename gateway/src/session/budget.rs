@@ -45,8 +45,8 @@ impl Budget {
         wait.max(self.control_frames.owe(CONTROL_FRAMES_RATE, now_ms, 1))
     }
 
-    /// Charges a request: subscriptions and reads of members, presence, profiles, notification settings and devices share one rate, and
-    /// writes of the last three have their own.
+    /// Charges a request. One rate covers subscriptions, opening direct chats, and reads of the inbox, members, presence, profiles,
+    /// notification settings, devices and blocks. Writes of the last four share another rate. Other requests are not charged here.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,

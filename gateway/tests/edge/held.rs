@@ -100,7 +100,7 @@ impl Rounds {
         }
     }
 
-    /// From now on, labelled requests are answered only by [`Self::next`].
+    /// From now on, labelled requests are held until [`Self::next`] or [`Self::release`].
     pub fn hold(&self) {
         self.holds.store(true, Ordering::SeqCst);
     }

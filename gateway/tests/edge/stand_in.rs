@@ -893,7 +893,7 @@ impl Edge {
         Self::set_up(|setup| (setup.workers, setup.limits) = (Some(2), limits)).await
     }
 
-    /// Starts an edge with the given number of worker threads, in real time.
+    /// Starts an edge with the given number of workers, in real time. A single worker runs on the test's runtime.
     pub async fn with_workers(workers: usize) -> Self {
         Self::set_up(|setup| setup.workers = Some(workers)).await
     }

@@ -113,7 +113,7 @@ impl Round {
         !self.ask.is_empty()
     }
 
-    /// Whether a public channel may have been created or deleted. In both cases the channel's update begins at seq 0.
+    /// Whether a public channel may have been created or deleted: its update then begins at seq 0, or `all_ask` is set.
     fn changes_channels(&self) -> bool {
         let mut channels = self.channels.iter();
         self.all_ask || channels.any(|channel| !channel.private && channel.from == Seq(0))

@@ -111,7 +111,7 @@ impl AckPace {
     }
 }
 
-/// How long a draining connection stays open for outstanding responses. An edge follows leader redirects for at most 1.5 s per request.
+/// How long a draining connection stays open for outstanding responses. An edge retries an ordinary request for at most 1.5 s.
 pub const LEAVE_WAIT_MS: u64 = 2_000;
 
 /// The configuration of a [`ClientMachine`].
@@ -123,7 +123,8 @@ pub struct ClientMachineConfig {
     pub device: DeviceId,
     /// The seed of the retry jitter.
     pub seed: u64,
-    /// The time after which an unanswered command fails, including all retries.
+    /// The time after which an unanswered command fails, including all retries. Signals wait at most [`SIGNAL_DEADLINE_MS`], and
+    /// [`ClientMachine::let_sends_wait`] overrides it for sends.
     pub request_deadline_ms: u64,
     /// The maximum number of pending commands; further ones fail with [`CommandError::QueueFull`].
     pub operations_max: usize,

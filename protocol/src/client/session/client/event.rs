@@ -285,7 +285,7 @@ pub enum CommandError {
     /// A profile field is invalid.
     #[error(transparent)]
     Profile(FieldError),
-    /// A count in a request for members or profiles is over its limit.
+    /// A request's page size, or the length of one of its lists, cursors or other fields, is over its limit.
     #[error("{field}: {count} is over the limit of {max}")]
     Count {
         /// The request's field.
@@ -295,7 +295,8 @@ pub enum CommandError {
         /// The limit.
         max: usize,
     },
-    /// A push text, or a field of a notification setting or device, is invalid. The error never quotes its value, which may be a secret.
+    /// A push text or a field of a notification setting or device is invalid, or a presence query names no user. The error never quotes
+    /// the value, which may be a secret.
     #[error("{field}: {problem}")]
     Field {
         /// The field's name.

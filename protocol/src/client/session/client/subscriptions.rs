@@ -26,7 +26,7 @@ use crate::util::vec_map::{VecMap, VecSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum EdgeState {
-    /// The edge does not have the subscription.
+    /// The edge does not have the subscription. The exception is a refused resubscription at the head, which leaves the old one there.
     Idle,
     /// A probe, subscribe or resume is in flight.
     Subscribing,
