@@ -211,8 +211,8 @@ impl FromStr for Part {
     }
 }
 
-/// Searches for the given bugs, several at a time, and prints a line as each search ends. Returns whether all were found before the
-/// deadline.
+/// Searches for the given bugs, several at a time, and prints a line as each search ends. Returns whether each bug was found by its
+/// intended invariant or scenario. A bug whose search is cut short by the deadline counts as not found.
 #[must_use]
 pub fn all(mistakes: &[Mistake], effort: &Effort) -> bool {
     let began = Instant::now();

@@ -104,7 +104,7 @@ pub struct Replica {
     /// A hash of all records of its state.
     pub records: u64,
     pub channels: Vec<ChannelLog>,
-    /// One table per group.
+    /// The fence table of each group that has one on this shard.
     pub fences: Vec<GroupFences>,
     /// The data for finding leftovers of deleted channels.
     pub remains: Remains,

@@ -66,7 +66,8 @@ impl Placing {
         }
     }
 
-    /// The operation that must follow this one before the run can settle, if any: it reopens the channel, or sets the final retention.
+    /// The operation that must follow this one before the run can settle, if any. It unarchives or recreates the channel, makes it public,
+    /// or sets the final retention.
     #[must_use]
     pub fn undone_by(self) -> Option<Self> {
         match self {

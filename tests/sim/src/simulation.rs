@@ -180,7 +180,7 @@ impl Simulation {
         self.net.set(|net| *net = Conditions::calm(WINDOW));
     }
 
-    /// Runs until the cluster and the workload have recovered.
+    /// Runs until the cluster and the workload have recovered. The run fails if that exceeds [`LIVENESS_MAX`] or [`RESTARTS_MAX`].
     pub(crate) fn converge(&mut self) {
         self.record(Where::World, What::Phase(Phase::Liveness));
         let (until, mut restarts) = (self.now + LIVENESS_MAX, 0);
@@ -203,7 +203,7 @@ impl Simulation {
         }
     }
 
-    /// Runs until the disks of all replicas hold the same entries.
+    /// Runs for [`QUIET`], and then for up to as long again while the replicas' applied indexes differ in memory or on disk.
     pub(crate) fn flush(&mut self) {
         self.record(Where::World, What::Phase(Phase::Scan));
         let until = self.now + QUIET;
@@ -443,7 +443,8 @@ impl Simulation {
 
     /// The indices of the running core nodes that may discard their store now, by the product's rule for a damaged store.
     ///
-    /// The result is empty until the cluster is upgraded, since it admits no emptied node before, and while an operator replaces a node.
+    /// The result is empty until the cluster is upgraded, since it admits no emptied node before. It is also empty while an operator
+    /// replaces a node, and while a node has a restored disk.
     pub fn may_discard_store(&self) -> Vec<usize> {
         if !self.has_risen || self.exchange.is_some() || self.cores.iter().any(|core| core.is_restored) {
             return Vec::new();

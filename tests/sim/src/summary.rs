@@ -9,7 +9,7 @@ use throng_protocol::code::Code;
 use crate::history::{Answer, Ask, Host, What};
 use crate::run::Run;
 
-/// The minimum mean of acked sends per seed. A seed has about 215, or 155 under rate limits.
+/// The minimum mean of acked sends and changes per seed. A seed has about 215, or 155 under rate limits.
 const ACKED_MEAN_MIN: u64 = 180;
 /// The minimum mean of crashes per seed.
 const CRASHES_MEAN_MIN: u64 = 2;

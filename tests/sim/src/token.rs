@@ -17,7 +17,7 @@ const KEY_ID: &str = "1";
 const SECRET: &[u8] = b"the secret of the simulated app, known to all";
 /// The number of seconds by which tokens are backdated, so that an edge whose clock is behind accepts them.
 const ISSUED_BEFORE_S: u64 = 60;
-/// The lifetime of a token in seconds, which is longer than any run.
+/// The lifetime of a token in seconds, which is longer than a run of the standard workload.
 const LIFETIME_S: u64 = 3_600;
 
 pub fn app() -> AppId {

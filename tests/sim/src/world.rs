@@ -90,7 +90,7 @@ pub fn all_channels() -> impl Iterator<Item = Channel> {
     first_channels().filter(|channel| *channel != FLEETING)
 }
 
-/// The channels that keep all their entries.
+/// The channels that exist throughout a run and keep all their entries.
 pub fn channels() -> impl Iterator<Item = Channel> {
     first_channels().filter(|channel| channel.keeps_all())
 }
@@ -152,7 +152,7 @@ impl Group {
             .filter(|group| group.0 < GROUPS)
     }
 
-    /// Its channels that keep all their entries.
+    /// Its channels that exist throughout a run and keep all their entries.
     pub fn channels(self) -> impl Iterator<Item = Channel> {
         channels().filter(move |channel| channel.group() == self)
     }

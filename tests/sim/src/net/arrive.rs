@@ -101,7 +101,7 @@ impl State {
             }
             Kind::ClientHello(..) | Kind::ServerHello(..) | Kind::Refused | Kind::Ping | Kind::Ack => {}
             other => {
-                // Any later packet proves that the peer has completed the handshake.
+                // A packet of any remaining kind proves that the peer has completed the handshake.
                 if side.phase == Phase::Accepting {
                     side.phase = Phase::Open;
                     side.waiting.wake(due);

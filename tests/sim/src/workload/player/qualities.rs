@@ -111,8 +111,8 @@ impl Player {
         self.ask(numbers, Ask::Enlist { group, user })
     }
 
-    /// The next of the final queries. They read the hidden messages, the unread counts, the channel list, and last the user's mentions.
-    /// One device of the user reads all mentions, and every device reads the new ones.
+    /// The next of the final queries. They read the hidden messages, report read positions, and read the unread counts, the channel lists
+    /// and last the user's mentions. One device of the user reads all mentions, and every device reads the new ones.
     fn next_final_query(&self, known: &Known) -> Option<Ask> {
         let of_group = |group: Group| {
             let speaks = self.client.twin().is_none_or(|twin| self.client < twin);
