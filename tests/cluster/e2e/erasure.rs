@@ -62,7 +62,8 @@ async fn history(client: &Client, group: &GroupId, channel: &ChannelId) -> Vec<E
     }
 }
 
-/// Sends one message from `ann` and one from `kept` to each channel, and spreads the messages of `gone` over all channels.
+/// Sends one message from `ann` and one from `kept` to each channel. `gone` leaves a reaction and a draft in each channel, and
+/// spreads their messages over all channels.
 async fn converse([ann, kept, gone]: [&Client; 3], group: &GroupId, channels: &[ChannelId]) {
     for channel in channels {
         let greeting = OutgoingMessage::new("hello").mention_users([user(NAME), user(KEPT_NAME)]);

@@ -17,7 +17,8 @@ use tokio::time::timeout;
 use crate::START;
 use crate::support::{App, Room, TempCluster};
 
-/// The limit on the median time from an address change to the next message, over ten changes. Checked only with `THRONG_TIMED=1`.
+/// The limit on the time until the next message: for the median of ten address changes, and for the return to the foreground.
+/// Checked only with `THRONG_TIMED=1`.
 const MOVED: Duration = Duration::from_secs(1);
 /// How long a phone in the background is watched.
 const WATCHED: Duration = Duration::from_secs(3);

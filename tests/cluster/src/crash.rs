@@ -60,7 +60,7 @@ pub struct Report {
     pub seed: u64,
     /// Rounds that were run.
     pub rounds: usize,
-    /// Rounds with a violation.
+    /// Rounds with a violation. A failed audit after a cluster's last round also counts as one.
     pub failed_rounds: usize,
     /// Rounds by kind of fault.
     pub faults: BTreeMap<&'static str, u64>,

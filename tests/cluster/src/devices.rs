@@ -28,7 +28,7 @@ const DEVICES_PER_USER: usize = 10;
 /// Users who claim each token at the same time.
 const CLAIMANTS: usize = 3;
 
-/// The maximum number of clients that connect at the same time. It is below an edge's limit on handshakes per network.
+/// No further client is started while more than this many are running. It is below an edge's limit on handshakes per network.
 const CONNECTING_MAX: usize = 50;
 
 /// The id of the first session shard.

@@ -76,7 +76,7 @@ impl Outage {
         Self::OneMessageShard,
     ];
 
-    /// The heading of this outage's column in the table.
+    /// The name in reports. Except for [`Self::None`], it is also the heading of this outage's column in the table.
     fn name(self) -> &'static str {
         match self {
             Self::None => "no outage",

@@ -276,7 +276,8 @@ fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
     json::parse(text.as_bytes()).map(Some).map_err(broken)
 }
 
-/// Adapts an existing layout to the requested number of edges. The core nodes must be unchanged.
+/// Adapts an existing layout to the requested number of edges, adds the ports and keys that it lacks, and stores it. The number and
+/// roles of the core nodes must be unchanged.
 fn grown(mut layout: Layout, dir: &Path, size: &Size) -> Result<Layout, Failure> {
     let Size { cores, edges, .. } = *size;
     let flags = layout.topology.flags(layout.cores.len());

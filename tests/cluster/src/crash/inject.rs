@@ -30,7 +30,7 @@ const STARTING_MS: std::ops::Range<u64> = 0..400;
 /// The delay between a lagging node starting to listen and its kill.
 const CATCHING_UP_MS: std::ops::Range<u64> = 0..300;
 
-/// The time between the kills of two nodes.
+/// The delay after each of the two kills of [`Fault::KillTwo`].
 const APART_MS: std::ops::Range<u64> = 0..100;
 
 /// How long a leader's fsync blocks before the kill: too short for followers to elect another leader, but long enough for

@@ -44,7 +44,7 @@ pub struct Report {
 /// The result of one outage. The load statistics cover only the channels whose shard is up.
 #[derive(Debug, Default, Serialize)]
 pub struct OutageReport {
-    /// The heading of the outage's column in the table.
+    /// The heading of the outage's column in the table, or "no outage" for the control run.
     pub outage: &'static str,
     /// Its length, including the probes.
     pub seconds: u64,

@@ -165,7 +165,7 @@ impl PhaseRunner<'_> {
         self.clients.logs.read(at)
     }
 
-    /// Waits until `happened` gives a time for each client. Returns the durations from `since`, or `None` after a timeout.
+    /// Waits until `happened` gives a time for each client. Returns each client's duration from `since`, or `None` if it timed out.
     async fn times(
         &self,
         clients: &[usize],
