@@ -36,7 +36,7 @@ pub(crate) const LANE_QUEUE: Bounds = Bounds {
 /// flow control window.
 pub(crate) const LANE_UNIT_BYTES: usize = 2 * 1024;
 
-/// The maximum wait in [`LANE_QUEUE`]. It leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
+/// The maximum wait in [`LANE_QUEUE`]. It leaves time for the shortest [`ATTEMPT`] within [`REQUEST_BUDGET`].
 pub(crate) const LANE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The deadline of a request for which the core waits for other shards. For a kick or mute, for example, it waits for all shards of
@@ -50,7 +50,7 @@ pub(crate) const FENCE_WORK: Duration = Duration::from_secs(2);
 /// tried. It exceeds an intercontinental round trip, and allows three shards within [`REQUEST_BUDGET`].
 pub(crate) const SIGNAL_HEDGE_DELAY: Duration = Duration::from_millis(400);
 
-/// The pause before a retry during an election.
+/// The pause before a retry during an election, or while a shard has yet to catch up, for example with a fence or a new channel.
 pub(crate) const ELECTION_WAIT: Duration = Duration::from_millis(50);
 
 /// The latency above which a reply is late and its node is probed: a commit on a busy disk, or two round trips if that is longer,
@@ -98,7 +98,8 @@ pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Also the interval at which the edge checks for received packets.
 pub(crate) const LEADER_POLL_INTERVAL_FAST: Duration = Duration::from_millis(100);
 
-/// The timeout of a poll for leaders: enough for a new intercontinental connection and a lost packet.
+/// The timeout of a poll for leaders, a clock query or a probe's reconnection: enough for a new intercontinental connection and a
+/// lost packet.
 pub(crate) const LEADER_POLL_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// How long a poll's result is valid: an election with a split vote, plus two polls and an intercontinental reply.
@@ -184,7 +185,7 @@ pub(crate) const EARLY_LOOK_UPS_MAX: usize = 64;
 /// How long the edge avoids prefetch or revalidation requests after finding the core too old for them. Upgrades take minutes.
 pub(crate) const OLDER_CORE_TTL: Duration = Duration::from_secs(60);
 
-/// The maximum number of apps whose keys are cached. Only apps with open sessions can exceed it.
+/// The maximum number of apps in each cache of keys, unknown apps and default notification levels. Only apps in use can exceed it.
 pub(crate) const APPS_MAX: usize = 1_024;
 
 /// The number of user numbers (about 100 bytes each) and of grants (400 bytes each) cached per allowed connection. A full cache drops
@@ -287,7 +288,7 @@ pub(crate) const CHAINED_CHANGES_MAX: usize = 64;
 /// The timeout of a disk cache read, which leaves time to read from a core node before the reader's deadline. Also used for closing.
 pub(crate) const PAGE_DISK_READ_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The timeout for opening the disk cache. The edge serves no clients while it waits.
+/// The timeout for opening the disk cache, during which the edge serves no clients. Also used for clearing another cluster's entries.
 pub(crate) const PAGE_DISK_OPENING: Duration = Duration::from_secs(20);
 
 /// How long reads bypass the disk after a timeout.

@@ -115,7 +115,7 @@ pub struct Remains {
     on_message_shards: BTreeSet<(AppId, GroupId)>,
     /// The version at which each existing group was created.
     created: BTreeMap<(AppId, GroupId), u64>,
-    /// When the newest message was sent, Unix milliseconds.
+    /// The time of the newest message or change, Unix milliseconds.
     newest_ms: u64,
     erasures: Erasures,
     tokens: Tokens,
@@ -234,7 +234,7 @@ impl Remains {
         self.map.as_ref()
     }
 
-    /// When the newest message was sent, Unix milliseconds; 0 if there is none.
+    /// The time of the newest message or change, Unix milliseconds; 0 if there is none.
     pub fn newest_ms(&self) -> u64 {
         self.newest_ms
     }

@@ -99,7 +99,7 @@ fn places(expected: &[(&str, u64)]) -> BTreeSet<(String, Seq)> {
     expected.iter().map(place).collect()
 }
 
-/// Creates two channels on different shards.
+/// Creates channels until two are on different shards, and returns those two.
 async fn channels(edge: &TestPeer, by: UserNumber) -> [ChannelInfo; 2] {
     let hall = edge.create_channel("town", "hall", by).await;
     for n in 0.. {

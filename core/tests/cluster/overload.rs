@@ -10,7 +10,7 @@ use throng_protocol::model::KeptQualities;
 use crate::slow_motion::{self, slowed};
 use crate::support::{TestCluster, append, edit_append, metric, until_async};
 
-/// The number of maximum-size messages in the flood. They total twice the 4 MiB that a shard commits at once, so half of them wait.
+/// The number of maximum-size messages in the flood. They total about twice the 4 MiB that a shard commits at once, so about half wait.
 const FLOOD: u64 = 70;
 
 fn large(hall: &ChannelInfo, grant: &Grant, id: u64) -> Request {

@@ -1,7 +1,7 @@
 //! Per-worker copies of delivery frames, which avoid cache-line contention.
 //!
 //! A frame is encoded once per edge and is reference-counted. If several workers shared it, every delivery
-//! would move the count's cache line between cores, so each worker copies the frame before its round.
+//! would move the count's cache line between cores, so each worker copies a frame when it first delivers it.
 
 use std::collections::VecDeque;
 

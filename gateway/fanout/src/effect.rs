@@ -10,7 +10,7 @@ pub enum Effect {
     /// Sessions of a worker have something to take, so it must start a round with [`crate::ChannelFanout::step`].
     /// Not emitted again for that worker until the round is over.
     News { worker: WorkerNumber },
-    /// One session has something to take.
+    /// One session may have something to take: it was just attached, or its subscription was capped.
     Wake { seat: Seat },
     /// Open a feed that continues after a position. The default position means the log's head.
     Follow {

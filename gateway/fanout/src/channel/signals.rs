@@ -20,7 +20,7 @@ impl ChannelFanout {
         fed && self.fences.known_version() >= version
     }
 
-    /// Whether a session is attached, and no fence has ended its subscription.
+    /// Whether a session is attached, and its subscription is not capped (by a fence or an expired grant, for example).
     pub fn is_live(&self, seat: Seat) -> bool {
         self.partitions.get(seat).is_some_and(Subscriber::is_live)
     }
