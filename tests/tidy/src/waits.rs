@@ -213,7 +213,7 @@ const ALLOWED: &[(&str, &str)] = &[
 /// Directories that contain only test code.
 const TEST_FOLDERS: &[&str] = &["tests/"];
 
-/// Calls of `sleep` in test files that are not allowlisted, and stale entries of the allowlist.
+/// Calls of `sleep` that are not allowlisted, in test files, inline test modules and Python files; and stale entries of the allowlist.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
     found_with(tree, ALLOWED)

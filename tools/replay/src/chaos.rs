@@ -45,7 +45,7 @@ pub enum Kind {
     LeaderKill,
     /// SIGKILL of an edge.
     EdgeKill,
-    /// SIGKILL of all replicas of a shard at once.
+    /// SIGKILL of all core nodes at once.
     CoreRestart,
     /// A client's connection is dropped abruptly.
     ClientDrop,

@@ -85,7 +85,7 @@ pub fn private() -> ChannelId {
     channel(PRIVATE)
 }
 
-/// Whether this is the channel with a retention limit. Readers never read it, so retention removes unread messages.
+/// Whether this is the channel with a retention limit. Readers never mark it as read, so retention removes unread messages.
 pub fn is_short(channel: &ChannelId) -> bool {
     channel.as_str() == SHORT
 }
