@@ -75,23 +75,18 @@ fn sent_by(links: &Links) -> Vec<u64> {
     links.iter().map(|link| link.stats().packets_sent).collect()
 }
 
-/// Waits until each client has sent a packet since `since`. Clients ack immediately after `CLIENT_ACK_DATAGRAMS` datagrams, so the
-/// next message finds nothing in flight, as in a quiet channel, regardless of scheduling.
-async fn acknowledged(links: &Links, since: &mut [u64]) {
-    // This check must not allocate, because it runs a varying number of times.
-    let all_have = |since: &[u64]| {
-        let links = links.lock();
-        links
-            .iter()
-            .zip(since)
-            .all(|(link, since)| link.stats().packets_sent > *since)
-    };
-    while !all_have(since) {
-        tokio::task::yield_now().await;
-    }
-    let links = links.lock();
-    for (link, since) in links.iter().zip(since) {
-        *since = link.stats().packets_sent;
+/// A counter that grows when the client of the link with this index acks.
+type Acks<'a> = &'a dyn Fn(usize) -> u64;
+
+/// Waits until each client has acked since `since`. Clients ack immediately after `CLIENT_ACK_DATAGRAMS` datagrams, so the next message
+/// finds nothing in flight, as in a quiet channel, regardless of scheduling.
+async fn acknowledged(acks: Acks<'_>, since: &mut [u64]) {
+    for (link, since) in since.iter_mut().enumerate() {
+        // This check must not allocate, because it runs a varying number of times.
+        while acks(link) == *since {
+            tokio::task::yield_now().await;
+        }
+        *since = acks(link);
     }
 }
 
@@ -101,18 +96,19 @@ fn counted(
     audience: usize,
     taken: &mut mpsc::Receiver<()>,
     links: &Links,
+    acks: Acks<'_>,
     mut send: impl FnMut(u64),
 ) -> Counted {
     let mut all = |messages: std::ops::Range<u64>| {
         runtime.block_on(async {
-            let mut since = sent_by(links);
+            let mut since: Vec<u64> = (0..audience).map(acks).collect();
             for message in messages {
                 send(message);
                 for _ in 0..audience {
                     taken.recv().await.unwrap();
                 }
                 if message.is_multiple_of(u64::from(CLIENT_ACK_DATAGRAMS)) {
-                    acknowledged(links, &mut since).await;
+                    acknowledged(acks, &mut since).await;
                 }
             }
         });
@@ -162,7 +158,8 @@ fn of_the_edge(audience: usize) -> Counted {
         futures_util::future::join_all(each).await;
     });
     runtime.block_on(is_ready.recv()).unwrap();
-    counted(&runtime, audience, &mut taken, &links, |message| {
+    let acks = |link: usize| links.lock()[link].stats().packets_sent;
+    counted(&runtime, audience, &mut taken, &links, &acks, |message| {
         edge.core.append(CHANNEL, message, Bytes::from_static(&BODY));
     })
 }
@@ -203,7 +200,10 @@ fn of_writes(bind: Bind, audience: usize) -> Counted {
         }
         writers
     });
-    counted(&runtime, audience, &mut taken, &links, |_| {
+    // Unlike an edge, this server writes without yielding first. So it must have received the acks, or its next write overtakes them.
+    let accepted: Vec<_> = writers.iter().map(|(link, _)| Arc::clone(link)).collect();
+    let acks = |link: usize| accepted[link].stats().bytes_received;
+    counted(&runtime, audience, &mut taken, &links, &acks, |_| {
         let frame = Bytes::from_static(&BODY);
         for (_, writer) in &mut writers {
             assert!(writer.try_write(&mut [frame.clone()]).unwrap());
