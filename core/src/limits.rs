@@ -185,7 +185,7 @@ pub const PREFETCH_TIMEOUT: Duration = Duration::from_millis(200);
 /// The pause between two attempts to find a leader: a tenth of the shortest default election timeout.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
 
-/// The maximum number of pairs of a listed member and a channel in a page of a push round: a reply of under 4 MB.
+/// The maximum of users × channels in a push request with `MemberSelection::Listed`. It keeps the reply under 4 MB.
 pub const PUSH_LISTED_ACCESSES_MAX: usize = 500_000;
 
 /// The maximum number of audiences in a walk of a push round. Each costs a read, and messages may mention roles and user groups that were

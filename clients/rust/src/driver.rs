@@ -434,7 +434,7 @@ impl Driver {
         self.send_reports();
     }
 
-    /// Handles the state machine's events and the handles' reports, flushes subscriptions and publishes the client's status.
+    /// Processes the state machine's events and the application's read positions, flushes subscriptions and publishes the client's status.
     fn turn(&mut self) {
         let activity = self.shared.activity.lock().take();
         if let Some(active) = activity {

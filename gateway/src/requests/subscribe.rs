@@ -111,7 +111,7 @@ impl Requests {
             if !self.opened(&channel, by).await? {
                 continue;
             }
-            // Check access before any other channel-specific error, which would reveal that the channel exists.
+            // The open feed may show that the channel is private. Check access before the errors below, which would reveal that it exists.
             if channel.is_private() && judged.is_none() {
                 judged = Some(self.check_access(&info, &mut granted, by).await?);
             }

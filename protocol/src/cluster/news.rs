@@ -59,7 +59,7 @@ impl Whom<'_> {
         format!("\u{2}{user_group}")
     }
 
-    /// Returns one [mark](Self::mark) for each of these messages of a channel, which stands for the users who have hidden that message.
+    /// Returns one [mark](Self::mark) per message. Each stands for the users who have hidden that message in `channel`.
     pub fn hiding(channel: ChannelNumber, messages: &[Seq]) -> Vec<u64> {
         if messages.is_empty() {
             return Vec::new();

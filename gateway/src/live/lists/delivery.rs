@@ -23,7 +23,7 @@ const ENTRIES_AT_ONCE: usize = 100_000;
 /// The followers that have to request a channel's row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Concerned {
-    /// All followers that have the mark under which the row is listed in `Round::rows`.
+    /// All followers with the mark (`Whom::mark`) that is this entry's key in `Round::rows`.
     All,
     /// Only those of them that get no personal update for the channel.
     Base,

@@ -113,7 +113,7 @@ pub struct Programs {
 /// The result of [`Phase::Finish`].
 #[derive(Debug, Default, Serialize)]
 pub struct Finish {
-    /// The number of steps after the first restarts at which `upgrade finish` was refused and named the blocking nodes.
+    /// How many checks after a restart found that `upgrade finish` was refused and named the blocking nodes.
     pub held_back: u64,
     /// The final cluster version.
     pub level: u64,
