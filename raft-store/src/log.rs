@@ -250,12 +250,13 @@ impl Shared {
     }
 }
 
-impl Drop for Shared {
+// Not on `Shared`: a replication task keeps its reader until its last request ends, and by then the replica may have been deleted.
+impl Drop for LogStore {
     fn drop(&mut self) {
-        let mut batch = Batch::new();
-        self.add_committed(&mut self.inner.lock(), &mut batch);
+        let (shared, mut batch) = (&self.shared, Batch::new());
+        shared.add_committed(&mut shared.inner.lock(), &mut batch);
         if !batch.is_empty() {
-            self.store.submit(batch.lingering(), Box::new(|_| {}));
+            shared.store.submit(batch.lingering(), Box::new(|_| {}));
         }
     }
 }

@@ -264,6 +264,22 @@ async fn a_flipped_bit_in_the_state_stops_the_replica() {
 }
 
 #[tokio::test]
+async fn a_log_reader_that_outlives_a_discard_writes_nothing() {
+    let dir = TempDir::new().unwrap();
+    let store = heed(dir.path());
+    let mut shard = shard(&store, dir.path()).await;
+    append(&mut shard.log, vec![blank(1, 1)]).await.unwrap();
+    shard.log.save_committed(Some(log_id(1, 1))).await.unwrap();
+    let reader = shard.log.get_log_reader().await;
+    drop(shard);
+    let node = NodeStore::in_memory(store.clone());
+    node.discard(SHARD, Plane::Meta).await.unwrap();
+    drop(reader);
+    settled(&store).await;
+    assert!(!node.holds(SHARD).unwrap());
+}
+
+#[tokio::test]
 async fn an_interrupted_discard_leaves_a_complete_or_an_empty_replica() {
     let commands = commands(20);
     let log = entries(3, 1, &commands);
