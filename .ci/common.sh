@@ -113,11 +113,9 @@ bugs_processes() (
     with_bugs
     local scratch="$CARGO_TARGET_DIR/scratch"
     rm -rf "$scratch" && mkdir -p "$scratch"
-    build throng throng-cluster throng-power
+    build throng-power
     unnoticed no_sync '"acked_lost":[1-9]|"unopenable":[1-9]' \
         "$programs/throng-power" power-cut --points 2000 --json --dir "$scratch"
-    unnoticed leader_restore '"lost":[1-9]|"divergent":[1-9]' \
-        "$programs/throng-cluster" crash --rounds 20 --fault held-disk --json --dir "$scratch"
     rm -rf "$scratch"
 )
 

@@ -97,7 +97,6 @@ impl CoreNode {
     /// [`Self::start`] with all settings. They override the fields of `config` that mean the same.
     pub async fn start_with_settings(config: CoreConfig, settings: CoreSettings) -> Result<Self, CoreError> {
         let config = config.with_settings(&settings);
-        throng_raft_store::align_ticks(config.shard_timing());
         Self::open(config, settings, Arc::new(SystemClock)).await
     }
 

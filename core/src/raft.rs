@@ -24,7 +24,6 @@ mod server;
 mod snapshot_receiver;
 mod snapshot_sender;
 mod snapshot_slot;
-mod ticks;
 mod transport;
 mod watchdog;
 

@@ -1,10 +1,9 @@
 //! Coalesced heartbeats: one exchange between two nodes covers all their shards.
 //!
 //! Followers must detect within a fraction of a second that their leader is gone, and a node fails with all the shards it leads.
-//! So in one request and its response, two nodes report to each other which shards they lead. A follower whose leader is
-//! confirmed this way does not tick. Raft's own heartbeats still prove that the group is alive and has no other leader, and renew
-//! the lease that writes need. They are sent about every second node heartbeat, for all shards at once, so that two fit into a
-//! lease.
+//! So in one request and its response, two nodes report to each other which shards they lead with a quorum. Raft's own
+//! heartbeats prove that the group is alive and has no other leader, and renew the lease that writes need. They are sent about
+//! every second node heartbeat, for all shards at once, so that two fit into a lease.
 //!
 //! A node heartbeat decides nothing: openraft alone determines the leader and when an election starts.
 
@@ -108,9 +107,9 @@ impl Heartbeats {
     }
 }
 
-/// Once per heartbeat interval, until dropped: exchanges node heartbeats, enables the election timers of groups whose leader is silent,
-/// and sends the Raft heartbeats that are due. `on_round` is called before each round of Raft heartbeats, with the shards that this node
-/// leads. A distant peer's response may take longer than one interval.
+/// Once per heartbeat interval, until dropped: exchanges node heartbeats, and sends the Raft heartbeats that are due. `on_round` is
+/// called before each round of Raft heartbeats, with the shards that this node leads. A distant peer's response may take longer than one
+/// interval.
 pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster, BTreeSet<ShardId>)) {
     let timing = cluster.shards.context().timing;
     let period = timing.heartbeat;
@@ -128,9 +127,6 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
         }
         stale::on_tick(&cluster);
         distribute_debits(&cluster);
-        cluster
-            .replicas()
-            .for_each(|replica| replica.handle().update_ticking());
         let due = turn.is_multiple_of(timing.beats_per_heartbeat());
         let led: Vec<_> = cluster
             .replicas()

@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, RaftError};
-use openraft::raft::WriteResult;
+use openraft::raft::{WriteOption, WriteResult};
 use parking_lot::Mutex;
 use throng_raft_store::{CommandBytes, ReplyBytes, TypeConfig};
 use tokio::runtime::Handle;
@@ -242,7 +242,11 @@ async fn append(turn: BatchGuard, batch: Vec<Pending>) {
         .into_iter()
         .map(|waiting| (waiting.command, waiting.answer))
         .unzip();
-    let written = match turn.raft.client_write_many(commands).await {
+    let written = match turn
+        .raft
+        .client_write_many(commands, WriteOption::default())
+        .await
+    {
         Ok(written) => written,
         Err(fatal) => {
             for answer in answers {

@@ -27,7 +27,6 @@ use super::liveness::Liveness;
 use super::log_hold::LogHolds;
 use super::network::NetworkFactory;
 use super::pre_vote::TieBreaker;
-use super::ticks::Ticks;
 use super::watchdog::{Position, Watchdog};
 use super::{Raft, Target, Transport};
 use crate::limits::{
@@ -93,7 +92,6 @@ pub(crate) struct ShardHandle {
     pub(super) holds: Arc<LogHolds>,
     leadership: watch::Receiver<Leadership>,
     proposals: Arc<GroupCommit>,
-    ticks: Arc<Ticks>,
     liveness: Arc<Liveness>,
     /// When a proposal without a lease last triggered a heartbeat.
     expedited: Arc<Mutex<Option<Instant>>>,
@@ -155,7 +153,6 @@ impl ShardHandle {
             holds,
             leadership,
             proposals: Arc::default(),
-            ticks: Arc::new(Ticks::new()),
             liveness: Arc::new(Liveness::new(timing)),
             expedited: Arc::default(),
         };
@@ -186,16 +183,18 @@ impl ShardHandle {
         let log_size = log.size();
         let tie_breaker = Arc::clone(&network.tie_breaker);
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
-        // openraft's own purges would ignore log holds; `compaction::purge_after_snapshots` replaces them.
         let config = Arc::new(openraft::Config {
+            // openraft's own purges would ignore log holds; `compaction::purge_after_snapshots` replaces them.
             max_in_snapshot_log_to_keep: u64::MAX,
+            // The node triggers the heartbeats of all its shards together.
+            enable_heartbeat: false,
+            enable_elect: self.may_stand.load(Ordering::Relaxed),
             ..Arc::unwrap_or_clone(config)
         });
         let raft = Raft::new(member.id(), config, network, log, state)
             .await
             .map_err(|error| error.to_string())?;
-        // Disable openraft's timer: the node triggers the heartbeats of all its shards together.
-        raft.runtime_config().heartbeat(false);
+        // It may have changed while the log was being reapplied.
         raft.runtime_config()
             .elect(self.may_stand.load(Ordering::Relaxed));
         let follows =
@@ -243,23 +242,9 @@ impl ShardHandle {
         }
     }
 
-    /// How often the group's election timer was re-enabled, because the leader fell silent or this replica lost the leadership.
-    pub fn silences(&self) -> u64 {
-        self.ticks.silences()
-    }
-
     /// Whether this follower's leader is silent, as [`Liveness::is_silent`] defines it.
     pub fn is_leader_silent(&self) -> bool {
         self.liveness.is_silent()
-    }
-
-    /// Enables the group's ticks while its leader is silent, and disables them otherwise.
-    pub fn update_ticking(&self) {
-        if let Some(group) = self.group.get()
-            && let Some(on) = self.ticks.change(self.leadership().leads, &self.liveness)
-        {
-            group.raft.runtime_config().tick(on);
-        }
     }
 
     /// Records that a heartbeat of `node` claims this shard in `term`. Ignored unless this replica follows that node in that term.
@@ -598,7 +583,8 @@ impl ShardHandle {
         voter.unwrap_or(Member::first(node).id())
     }
 
-    /// Starts a leadership transfer to another voter, without waiting for it. Watch the leadership for the result.
+    /// Starts a leadership transfer to another voter, without waiting for it. Watch the leadership for the result. If the target has
+    /// not taken over after an election timeout, this replica campaigns again, provided that it may stand for election.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), String> {
         let transferred = self.group()?.raft.trigger().transfer_leader(self.id_of(to)).await;
         transferred.map_err(|error| error.to_string())
@@ -607,7 +593,10 @@ impl ShardHandle {
     /// Enables or disables this replica's candidacy in elections.
     pub fn stand_for_election(&self, may: bool) {
         self.may_stand.store(may, Ordering::Relaxed);
-        if let Some(group) = self.group.get() {
+        // Setting the switch wakes the group, even if the value is the same.
+        if let Some(group) = self.group.get()
+            && group.raft.runtime_config().is_elect_enabled() != may
+        {
             group.raft.runtime_config().elect(may);
         }
     }

@@ -118,6 +118,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_leader_is_silent_without_any_message_or_without_raft_messages_for_a_lease() {
+        let ((liveness, _), timing) = (liveness(), ShardTiming::default());
+        liveness.on_group_message(1);
+        tokio::time::advance(timing.patience() + Duration::from_millis(1)).await;
+        assert!(liveness.is_silent());
+        liveness.on_node_heartbeat();
+        assert!(!liveness.is_silent());
+        tokio::time::advance(timing.election_max).await;
+        liveness.on_node_heartbeat();
+        assert!(liveness.is_silent(), "the node is alive, its group is not");
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn an_old_quorum_ack_does_not_override_newer_evidence() {
         let (liveness, time_limit) = liveness();
         let before = Instant::now();

@@ -9,8 +9,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
 use throng_protocol::ids::{NodeId, ShardId};
@@ -28,7 +28,7 @@ use crate::limits::APPEND_TIMEOUT;
 
 /// The stream of a follower's responses to append requests.
 type Answers<'s> =
-    Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>;
+    Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>;
 
 /// Creates the RPC clients of one shard's Raft group.
 #[derive(Debug, Clone)]
@@ -137,22 +137,24 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let timeout = if self.append_lane == HEARTBEAT_LANE {
-            // Use openraft's hard deadline, which is longer than the soft one: the response waits for the follower's disk, and a timeout
-            // would delay the linearizable reads that depend on it.
+            // Use openraft's hard deadline, which is longer than the soft one: a timeout would delay the linearizable reads that
+            // depend on the response.
             option.hard_ttl()
         } else {
             APPEND_TIMEOUT
         };
+        let (prev, last) = (rpc.prev_log_id, rpc.last_log_id());
         let body = RaftBody::Append(rpc);
-        match self
+        let answer = self
             .call(self.append_lane, body, RPCTypes::AppendEntries, timeout)
-            .await?
-        {
-            RaftAnswer::Append(response) => Ok(response),
-            other => Err(unexpected(&other)),
-        }
+            .await?;
+        let result = match answer {
+            RaftAnswer::Append(response) => response.into_result(prev, last),
+            _ => None,
+        };
+        result.ok_or_else(|| unexpected(&answer))
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Answers<'s>>
@@ -191,7 +193,7 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         }
         let body = RaftBody::PreVote(rpc);
         match self
-            .call(VOTE_LANE, body, RPCTypes::Vote, option.soft_ttl())
+            .call(VOTE_LANE, body, RPCTypes::PreVote, option.soft_ttl())
             .await?
         {
             RaftAnswer::Vote(response) => Ok(response),

@@ -2,7 +2,7 @@
 //!
 //! Each incarnation (`life`) of a node's disk has its own member id, and the leader derives the next one from the ids in its
 //! group. The new replica starts as a learner. Once it has caught up, it replaces its predecessor in a single membership change,
-//! so the quorum never shrinks. openraft makes that change in two steps, and a leader that fails between them leaves the joint
+//! so the quorum never shrinks. openraft makes such an exchange in two steps, and a leader that fails between them leaves the joint
 //! configuration, so the new replica keeps requesting until only the new configuration remains.
 //!
 //! The cluster map determines the [`Target`]. A voter that it lacks is removed together with the promotion of the next new one,

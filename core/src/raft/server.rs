@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::AppendEntriesRequest;
 use parking_lot::RwLock;
 use throng_protocol::cluster::SnapshotProgress;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
+use throng_raft_store::wire::{AppendEntriesResponse, RaftAnswer, RaftBody, RaftRequest, resolve_transfer};
 use throng_raft_store::{ShardTiming, StateReader, TypeConfig};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -141,8 +142,7 @@ impl Group {
         if let Some(committed) = request.leader_commit {
             self.handle.watchdog().on_commit(committed.index);
         }
-        let last = request.entries.last().map(|entry| entry.log_id);
-        let last = last.or(request.prev_log_id).map_or(0, |id| id.index);
+        let last = request.last_log_id().map_or(0, |id| id.index);
         // The timeout abandons only the response, not the append. The leader has given up by then, and calls that wait for a stalled
         // disk must not fill the lane.
         let limit = if request.entries.is_empty() {
@@ -153,7 +153,7 @@ impl Group {
         // Boxed to keep the future small: it is moved several times before it runs.
         let answer = tokio::time::timeout(limit, raft.append_entries(request).boxed()).await;
         let answer = answer.map_err(|_| "the disk did not sync in time".to_owned())?;
-        let answer = answer.map_err(text)?;
+        let answer = AppendEntriesResponse::from(answer.map_err(text)?);
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             self.handle.on_leader_message();
         }
@@ -179,7 +179,10 @@ impl Group {
             raft, tie_breaker, ..
         } = self.member(life)?;
         match body {
-            RaftBody::Vote(request) => raft.vote(request).await.map(RaftAnswer::Vote).map_err(text),
+            RaftBody::Vote(mut request) => {
+                resolve_transfer(&mut request, raft.metrics().borrow_watched().vote);
+                raft.vote(request).await.map(RaftAnswer::Vote).map_err(text)
+            }
             RaftBody::PreVote(request) => {
                 let mut answer = raft.pre_vote(request.clone()).await.map_err(text)?;
                 answer.vote_granted = answer.vote_granted && tie_breaker.may_grant(&request);

@@ -40,7 +40,7 @@ pub struct Progress {
     pub purged: u64,
     /// The last index of the most recently installed snapshot; 0 if there was none.
     pub installed: u64,
-    /// How often its election timer was re-enabled, because the leader fell silent or this replica lost the leadership.
+    /// Always 0. It remains because this type is released.
     pub silences: u64,
 }
 
@@ -384,7 +384,7 @@ impl Replica {
             leads: leadership.leads.then_some(leadership.term),
             purged: self.handle.status().purged,
             installed: self.observed.installed.load(Ordering::Relaxed),
-            silences: self.handle.silences(),
+            silences: 0,
         }
     }
 

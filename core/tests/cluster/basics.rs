@@ -8,10 +8,9 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, EdgeId, NodeId, Seq, UserNumber};
 
-use crate::slow_motion;
 use crate::support::{
     TestCluster, app, append, code_of, find_channel, group, join, management_of, metric, new_channel, page,
-    put_app, until,
+    put_app,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -63,34 +62,6 @@ async fn each_user_has_one_number_and_only_members_get_grants() {
     assert_eq!(edge.grant("town", "bob", bob).await, Err(Code::NotMember));
     let create = new_channel("back door", Some(bob));
     assert_eq!(edge.ask(&create).await, Err(Code::NotMember));
-}
-
-#[tokio::test]
-async fn followers_in_a_stable_cluster_rarely_enable_their_election_timers() {
-    slow_motion::start();
-    let cluster = TestCluster::start_for_failover().await;
-    let edge = cluster.edge();
-    edge.create_group("town", "ann").await;
-    let beats = |cluster: &TestCluster| -> Vec<u64> {
-        (0..3).map(|index| cluster.node(index).beats_heard()).collect()
-    };
-    let silences = |cluster: &TestCluster| -> u64 {
-        let all = (0..3).flat_map(|index| cluster.node(index).progress());
-        all.map(|progress| progress.silences).sum()
-    };
-    let followers = 2 * cluster.node(0).progress().len() as u64;
-    let (first, before) = (beats(&cluster), silences(&cluster));
-    // Wait for about 4 s of heartbeats from two peers. A follower that got none would restart its election timer about ten times.
-    until("the nodes exchange heartbeats", || {
-        let now = beats(&cluster);
-        now.iter().zip(&first).all(|(now, first)| now - first >= 60)
-    })
-    .await;
-    let begun = silences(&cluster) - before;
-    assert!(
-        begun < 4 * followers,
-        "{begun} times, of {followers} replicas that follow"
-    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

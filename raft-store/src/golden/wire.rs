@@ -3,13 +3,12 @@
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
 use super::{SHARD, compare, unhex};
 use crate::raft::types::{CommandBytes, Entry, Vote, log_id};
-use crate::raft::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
+use crate::raft::wire::{AppendEntriesResponse, RaftAnswer, RaftBody, RaftRequest, Stand, resolve_transfer};
 
 /// The messages that every wire version has, one name and its hex bytes per line.
 const WIRE_1: &str = include_str!("../../tests/golden/wire-1.txt");
@@ -46,7 +45,7 @@ fn requests() -> Vec<(&'static str, RaftBody)> {
     let mut election = VoteRequest::new(Vote::new(301, 3), Some(log_id(300, 70_000)));
     let first_election = VoteRequest::new(Vote::new(1, 3), None);
     let pre_vote = election.clone();
-    election.leadership_transfer = true;
+    election.leadership_transfer_from = Some(vote());
     let transfer = |last| TransferLeaderRequest::new(vote(), 3, last);
     vec![
         ("append", RaftBody::Append(append)),
@@ -178,6 +177,23 @@ fn golden_messages_decode_and_truncated_or_extended_ones_do_not() {
             assert!(round_trip(&bytes[..len]).is_err(), "{name} cut to {len}");
         }
     }
+}
+
+#[test]
+fn a_released_vote_request_overrides_only_the_lease_of_the_leader_that_started_the_transfer() {
+    let overridden = |name: &str, own| {
+        let hex = WIRE_1.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+        let RaftBody::Vote(mut request) = RaftRequest::decode(&unhex(hex)).unwrap().body else {
+            panic!("{name} is not a vote request");
+        };
+        resolve_transfer(&mut request, own);
+        request.leadership_transfer_from
+    };
+    assert_eq!(overridden("request/vote ", vote()), Some(vote()));
+    for other in [Vote::new_committed(299, 2), Vote::new_committed(301, 1)] {
+        assert_eq!(overridden("request/vote ", other), None);
+    }
+    assert_eq!(overridden("request/vote-first ", Vote::new_committed(0, 2)), None);
 }
 
 #[test]

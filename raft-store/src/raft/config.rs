@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
-use throng_planted::planted;
 
 /// The timing of a shard's Raft group: failure detection and log compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +45,7 @@ impl Default for ShardTiming {
 const RESERVE: u32 = 5;
 
 impl ShardTiming {
-    /// openraft's `heartbeat_interval`, from which it derives ticks and RPC timeouts. The node sends the heartbeats itself, for all its
+    /// openraft's `heartbeat_interval`, from which it derives RPC timeouts. The node sends the heartbeats itself, for all its
     /// shards at once; only a group that runs without a node sends them at this interval.
     fn interval_ms(self) -> u64 {
         let interval = (2 * self.heartbeat)
@@ -79,13 +78,12 @@ impl ShardTiming {
             .clamp(1, BEATS_PER_HEARTBEAT_MAX)
     }
 
-    /// How long a leader can be silent before its followers resume ticking, that is, checking their election timers. It should exceed the
-    /// beat interval. It is short enough that a node that checks once per beat resumes in time for the shortest election timeout.
+    /// How long a follower waits for a message before its leader counts as silent. It should exceed the beat interval.
     pub fn patience(self) -> Duration {
         self.election_min.saturating_sub(self.heartbeat + self.tick())
     }
 
-    /// The interval at which openraft checks a shard's timers: 13/64 of its heartbeat interval.
+    /// The time within which two pre-votes count as simultaneous: 13/64 of the heartbeat timeout.
     pub fn tick(self) -> Duration {
         Duration::from_millis((self.interval_ms() * 13 / 64).max(1))
     }
@@ -104,9 +102,8 @@ pub fn raft_config(timing: ShardTiming) -> Result<Arc<Config>, ConfigError> {
         election_timeout_max: millis(timing.election_max),
         // A partitioned node polls its peers before it raises the term, and so disrupts no leader.
         enable_pre_vote: Some(true),
-        // With the default, a leader restarted after a kill resumes its term without its unflushed
-        // tail, reuses log ids for other entries, and acknowledged writes are lost.
-        enable_leader_restore: Some(planted!("leader_restore")),
+        // With the default, a restarted leader campaigns at once and without a pre-vote, even if it may not stand for election.
+        enable_leader_restore: Some(false),
         // A follower's log that went backwards means a broken disk, and must not be accepted.
         allow_log_reversion: Some(false),
         // 512 entries of 300 bytes keep an append well below a megabyte; the log reader bounds the bytes.

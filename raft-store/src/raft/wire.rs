@@ -7,13 +7,13 @@ mod encoding;
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use throng_protocol::ids::ShardId;
 
 use crate::raft::encoding::{DecodeError, decode, encode};
-use crate::raft::types::{TypeConfig, Vote};
+use crate::raft::types::{LogId, TypeConfig, Vote};
 
 /// The cluster wire version that lacks [`RaftAnswer::Draining`].
 const WITHOUT_DRAINING: u16 = 1;
@@ -32,7 +32,7 @@ pub struct RaftRequest {
 pub enum RaftBody {
     /// `AppendEntries`; without entries, a heartbeat.
     Append(AppendEntriesRequest<TypeConfig>),
-    /// `RequestVote`.
+    /// `RequestVote`. The receiver must pass a decoded one through [`resolve_transfer`].
     Vote(VoteRequest<TypeConfig>),
     /// Checks whether a vote would be granted, without raising the term.
     PreVote(VoteRequest<TypeConfig>),
@@ -75,7 +75,7 @@ pub enum Stand {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RaftAnswer {
     /// To [`RaftBody::Append`].
-    Append(AppendEntriesResponse<TypeConfig>),
+    Append(AppendEntriesResponse),
     /// To [`RaftBody::Vote`] and [`RaftBody::PreVote`].
     Vote(VoteResponse<TypeConfig>),
     /// To [`RaftBody::Transfer`].
@@ -100,6 +100,58 @@ pub enum RaftAnswer {
         /// Whether the join is complete: the committed membership gives the replica its final role, and has no earlier incarnation of it.
         votes: bool,
     },
+}
+
+/// A follower's response to an append. Unlike openraft's result, it does not repeat the log ids of the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AppendEntriesResponse {
+    /// All entries are durable.
+    Success,
+    /// The entries up to this one are durable.
+    PartialSuccess(Option<LogId>),
+    /// The log lacks the entry that precedes those of the request.
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl From<AppendResult<TypeConfig>> for AppendEntriesResponse {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            // openraft accepts a request as a whole.
+            Ok(_) => Self::Success,
+            // Without the hint, the leader finds the common prefix by binary search.
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
+impl AppendEntriesResponse {
+    /// openraft's result for a request with the entries after `prev` up to `last`. `None` for a conflict with the start of the log,
+    /// which no correct peer reports.
+    #[doc(hidden)]
+    pub fn into_result(self, prev: Option<LogId>, last: Option<LogId>) -> Option<AppendResult<TypeConfig>> {
+        Some(match self {
+            Self::Success => Ok(last),
+            Self::PartialSuccess(upto) => Ok(upto),
+            Self::Conflict => Err(AppendError::Conflict {
+                log_id: prev?,
+                hint: None,
+            }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
+}
+
+/// Completes a decoded vote request of a leadership transfer, given the voter's own vote.
+///
+/// Such a request overrides only the lease of the leader that started the transfer, and the wire does not name that leader. But the
+/// target campaigns in the term after the leader's, and a term has at most one leader.
+#[doc(hidden)]
+pub fn resolve_transfer(request: &mut VoteRequest<TypeConfig>, own: Vote) {
+    let from = request.leadership_transfer_from;
+    let is_own_leader = |from: Vote| own.committed && from.leader_id.term == own.leader_id.term;
+    request.leadership_transfer_from = from.is_some_and(is_own_leader).then_some(own);
 }
 
 /// The bytes are not a valid Raft message.

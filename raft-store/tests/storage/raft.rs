@@ -9,9 +9,7 @@ use crate::support::{SHARD, Seen, dump, heed, model, put_app, simulated};
 use bytes::Bytes;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{EmptyNode, Raft};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -83,7 +81,10 @@ impl Link {
         let answer = match round_trip(body) {
             RaftBody::Vote(request) => raft.vote(request).await.map(RaftAnswer::Vote),
             RaftBody::PreVote(request) => raft.pre_vote(request).await.map(RaftAnswer::Vote),
-            RaftBody::Append(request) => raft.append_entries(request).await.map(RaftAnswer::Append),
+            RaftBody::Append(request) => {
+                let result = raft.append_entries(request).await;
+                result.map(|result| RaftAnswer::Append(result.into()))
+            }
             other => panic!("{other:?} is not sent here"),
         };
         let answer = answer.map_err(|error| unreachable(&error))?;
@@ -109,11 +110,12 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let (prev, last) = (rpc.prev_log_id, rpc.last_log_id());
         let RaftAnswer::Append(answer) = self.call(RaftBody::Append(rpc)).await? else {
             panic!("an append is answered as one");
         };
-        Ok(answer)
+        Ok(answer.into_result(prev, last).unwrap())
     }
 
     async fn vote(

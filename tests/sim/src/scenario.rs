@@ -85,6 +85,12 @@ impl Findings {
     }
 }
 
+/// The names of all drills.
+#[doc(hidden)]
+pub fn drill_names() -> impl Iterator<Item = &'static str> {
+    drills::all().map(|drill| drill.name)
+}
+
 /// Looks a scenario or drill up by name. The error lists all valid names.
 pub fn named(name: &str) -> Result<Scenario, String> {
     let all = ALL.iter().copied().chain(drills::all());

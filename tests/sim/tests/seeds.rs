@@ -1,9 +1,8 @@
 //! Runs seeds and scenarios through the `throng-sim` binary.
 
-use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
-use throng_sim::planted::MISTAKES;
+use throng_sim::scenario::drill_names;
 
 fn sim(args: &[&str]) -> Output {
     let program = env!("CARGO_BIN_EXE_throng-sim");
@@ -121,8 +120,7 @@ fn an_undelivered_kick_takes_effect_when_the_grant_expires() {
 
 #[test]
 fn the_invariants_hold_in_every_drill() {
-    let drills: BTreeSet<&str> = MISTAKES.iter().filter_map(|mistake| mistake.drill).collect();
-    drills.into_iter().for_each(passes);
+    drill_names().for_each(passes);
 }
 
 #[test]

@@ -39,8 +39,6 @@ const CONFINED: &[(&str, &[&str])] = &[
         "openraft",
         &["throng-raft-store", "throng-core", "throng-power", "throng-bench"],
     ),
-    ("openraft-macros", &["throng-raft-store", "throng-core"]),
-    ("openraft-rt", &["throng-raft-store", "throng-core"]),
     ("openraft-rt-tokio", &["throng-raft-store", "throng-core"]),
     ("heed", &["throng-raft-store"]),
     ("rusqlite", &["throng-client-sqlite"]),

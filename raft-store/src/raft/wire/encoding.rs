@@ -3,16 +3,15 @@
 
 use bytes::{Bytes, BytesMut};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use throng_protocol::ids::ShardId;
 
-use super::{RaftAnswer, RaftBody, RaftRequest, Stand};
+use super::{AppendEntriesResponse, RaftAnswer, RaftBody, RaftRequest, Stand};
 use crate::raft::encoding::{At, Ballot, DecodeError, Encodable, read, write};
 use crate::raft::entry;
-use crate::raft::types::{Entry, LogId, TypeConfig};
+use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Request {
@@ -277,7 +276,7 @@ impl From<&VoteRequest<TypeConfig>> for Candidacy {
         Self {
             vote: request.vote.into(),
             last: request.last_log_id.map(At::from),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
@@ -286,10 +285,13 @@ impl TryFrom<Candidacy> for VoteRequest<TypeConfig> {
     type Error = DecodeError;
 
     fn try_from(candidacy: Candidacy) -> Result<Self, DecodeError> {
+        let vote = Vote::try_from(candidacy.vote)?;
+        // Only the term of the transferring leader is known here. The vote is uncommitted, so it overrides no lease until it is resolved.
+        let from = Vote::new(vote.leader_id.term.saturating_sub(1), vote.leader_id.voted_for);
         Ok(Self {
-            vote: candidacy.vote.try_into()?,
+            vote,
             last_log_id: candidacy.last.map(LogId::from),
-            leadership_transfer: candidacy.transfer,
+            leadership_transfer_from: candidacy.transfer.then_some(from),
         })
     }
 }
@@ -313,8 +315,8 @@ impl TryFrom<Transfer> for TransferLeaderRequest<TypeConfig> {
     }
 }
 
-impl From<&AppendEntriesResponse<TypeConfig>> for Appended {
-    fn from(response: &AppendEntriesResponse<TypeConfig>) -> Self {
+impl From<&AppendEntriesResponse> for Appended {
+    fn from(response: &AppendEntriesResponse) -> Self {
         match response {
             AppendEntriesResponse::Success => Self::All,
             AppendEntriesResponse::PartialSuccess(upto) => Self::Upto(upto.map(At::from)),
@@ -324,7 +326,7 @@ impl From<&AppendEntriesResponse<TypeConfig>> for Appended {
     }
 }
 
-impl TryFrom<Appended> for AppendEntriesResponse<TypeConfig> {
+impl TryFrom<Appended> for AppendEntriesResponse {
     type Error = DecodeError;
 
     fn try_from(appended: Appended) -> Result<Self, DecodeError> {
