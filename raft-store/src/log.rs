@@ -430,7 +430,11 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.shared.inner.lock().vote)
+        // After a restart, openraft keeps the leader's lease if the vote is committed.
+        Ok(self.shared.inner.lock().vote.map(|vote| Vote {
+            committed: vote.committed && !planted!("lease_forgotten"),
+            ..vote
+        }))
     }
 }
 

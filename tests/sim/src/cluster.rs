@@ -253,6 +253,16 @@ impl Core {
         });
     }
 
+    /// Starts a leadership transfer without checking the target, as if that failed right after the check.
+    pub(crate) fn start_transfer(&self, shard: ShardId, to: u8) {
+        if let Slot::Running(node) = &*self.node.lock() {
+            let node = Arc::clone(node);
+            let to = NodeId(to.into());
+            self.host
+                .spawn(async move { drop(node.transfer_leader(shard, to).await) });
+        }
+    }
+
     /// Kills the host. Writes that were not fsynced may be lost.
     pub fn crash(&mut self) {
         self.host.crash();

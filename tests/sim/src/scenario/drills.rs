@@ -18,6 +18,7 @@ use crate::requests::GroupRequests;
 use crate::simulation::{Simulation, WINDOW};
 use crate::{quotes, runner, setup, workload, world};
 
+mod leadership;
 mod replication;
 mod rules;
 
@@ -27,17 +28,22 @@ const ALL: &[(&str, Script)] = &[
     ("clock_leap", replication::clock_leap),
     ("deposed_leader", replication::deposed_leader),
     ("emptied_disk", replication::emptied_disk),
+    ("failed_transfer", leadership::failed_transfer),
     ("kick_in_flight", rules::kick_in_flight),
     ("late_fence", rules::late_fence),
     ("lost_access", rules::lost_access),
     ("power_loss", replication::power_loss),
     ("refreshed_list", rules::refreshed_list),
+    ("restarted_follower", leadership::restarted_follower),
     ("restarted_leader", replication::restarted_leader),
     ("restarted_replica", replication::restarted_replica),
     ("retry_after_removal", rules::retry_after_removal),
     ("rights", rules::rights),
     ("unread_counts", rules::unread_counts),
 ];
+
+/// The places of the core nodes.
+const NODES: [usize; 3] = [0, 1, 2];
 
 /// The creator's client, at the first edge.
 const OWNER: Client = Client(0);

@@ -2,11 +2,9 @@
 
 use anyhow::Result;
 
-use super::{CHANNEL, Drill, GROUP, MEMBER, OWNER, USER, page};
+use super::{CHANNEL, Drill, GROUP, MEMBER, NODES, OWNER, USER, page};
 use crate::history::Ask;
 use crate::scenario::kit::{MS, SECOND};
-
-const NODES: [usize; 3] = [0, 1, 2];
 
 /// A member keeps reading from a leader that has been replaced without its knowledge.
 pub(super) fn deposed_leader(drill: &mut Drill) -> Result<()> {
