@@ -7,6 +7,7 @@ use axum::extract;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use throng_transport::Lifetime;
 use tokio::net::TcpListener;
@@ -23,7 +24,8 @@ pub(super) const LOADING: &str = "the edge is still reading the list of erased u
 struct Observed {
     current: Current,
     workers: Arc<Workers>,
-    registry: Registry,
+    /// Locked during a scrape, so that it does not render series that another scrape is replacing.
+    registry: Mutex<Registry>,
 }
 
 /// Serves until `stop`.
@@ -33,7 +35,7 @@ pub(super) async fn serve(
     workers: Arc<Workers>,
     stop: CancellationToken,
 ) {
-    let registry = current.get().process.metrics.registry();
+    let registry = Mutex::new(current.get().process.metrics.registry());
     let observed = Arc::new(Observed {
         current,
         workers,
@@ -90,6 +92,7 @@ fn expired(certificates: &[Lifetime], now_s: u64) -> Option<String> {
 }
 
 async fn metrics(observed: extract::State<Arc<Observed>>) -> Response {
+    let registry = observed.registry.lock();
     let state = observed.current.get();
     state.live.channels.observe();
     let counted = &state.process.metrics;
@@ -105,7 +108,7 @@ async fn metrics(observed: extract::State<Arc<Observed>>) -> Response {
     }
     let (frames, bytes) = observed.workers.delivered();
     counted.observe_delivered(frames, bytes);
-    match metrics::render(&observed.registry) {
+    match metrics::render(&registry) {
         Ok(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
             ([(header::CONTENT_TYPE, kind)], text).into_response()
