@@ -223,8 +223,8 @@ pub(crate) const ROUND_LATE: Duration = Duration::from_secs(1);
 /// Milliseconds without a late delivery round after which an overload ends: long enough to see whether the next pass is late too.
 pub(crate) const OVERLOAD_HOLD_MS: u64 = 1_000;
 
-/// The maximum number of channels named in the metrics, which bounds the number of series. Channels are ranked by entries per second
-/// times subscribers.
+/// The maximum number of channels named in the metrics, which bounds the number of series. Channels are ranked by their recent
+/// entries times subscribers.
 pub(crate) const BUSIEST_CHANNELS_MAX: usize = 10;
 
 /// The queue of page reads from core nodes for subscribers that are behind. All sessions share it, so that catch-up cannot crowd out

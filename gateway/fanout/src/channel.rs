@@ -11,6 +11,7 @@
 //! feeds preserve that order, and a page from a shard that knew more fences than this edge must wait. Second,
 //! a fence caps its user's older subscriptions at its position before any later entry is delivered.
 
+mod delay;
 mod pacing;
 mod retention;
 mod signals;
@@ -35,6 +36,8 @@ use crate::policy::Mode;
 use crate::ring::{Revision, Ring, RingLimits};
 use crate::subscriber::{Backlog, Lag, Subscriber};
 use crate::subscription::{Advance, Ask, Chunk, SubscribeError, Subscription, Take};
+
+pub use delay::Delay;
 
 #[derive(Debug)]
 struct Open {
@@ -64,6 +67,7 @@ pub struct ChannelFanout {
     encoded: u64,
     policy: DeliveryPolicy,
     pacer: Pacer,
+    delay: delay::Tracker,
 }
 
 impl ChannelFanout {
@@ -84,6 +88,7 @@ impl ChannelFanout {
             encoded: 0,
             policy: DeliveryPolicy::default(),
             pacer: Pacer::default(),
+            delay: delay::Tracker::default(),
         }
     }
 
@@ -174,6 +179,7 @@ impl ChannelFanout {
             for (seat, subscriber) in self.partitions.iter_mut() {
                 // The client learns the new epoch from its next delivery.
                 (subscriber.cursor, subscriber.acked, subscriber.backlog) = (head, head, Backlog::None);
+                subscriber.initial_head = head;
                 if subscriber.is_capped() {
                     subscriber.cap = head;
                     wake(seat, subscriber, effects);
@@ -398,6 +404,7 @@ impl ChannelFanout {
             options,
         );
         subscriber.backlog = Backlog::between(seq, head);
+        subscriber.initial_head = head;
         let begun = Subscription {
             position: Position {
                 epoch: open.epoch,

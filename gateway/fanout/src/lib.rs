@@ -28,7 +28,7 @@ mod subscriber;
 mod subscription;
 
 pub use audience::{AudienceFanout, ViewerReports};
-pub use channel::ChannelFanout;
+pub use channel::{ChannelFanout, Delay};
 pub use copies::Copies;
 pub use effect::Effect;
 pub use fences::{FENCES_MAX, Rights};

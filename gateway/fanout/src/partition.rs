@@ -50,6 +50,15 @@ enum Round {
     Running { from: SessionId, again: bool },
 }
 
+/// The commit time of the oldest new entry in each pass of a round over its subscribers.
+#[derive(Debug, Default)]
+pub(crate) struct Passes {
+    /// The last finished pass, until it is timed.
+    pub finished: Option<u64>,
+    current: Option<u64>,
+    next: Option<u64>,
+}
+
 /// The subscribers of one worker.
 #[derive(Debug, Default)]
 pub(crate) struct Partition {
@@ -57,6 +66,7 @@ pub(crate) struct Partition {
     /// The number of attached subscribers.
     attached: usize,
     round: Round,
+    pub passes: Passes,
 }
 
 impl Partition {
@@ -73,6 +83,16 @@ impl Partition {
             }
             Round::Idle | Round::Notified => false,
         }
+    }
+
+    /// Assigns an entry that was just released to the first pass that offers it to all subscribers.
+    pub fn time_entry(&mut self, committed_ms: u64) {
+        let pass = match self.round {
+            Round::Idle => return,
+            Round::Running { from, again: true } if from > SessionId(0) => &mut self.passes.next,
+            Round::Notified | Round::Running { .. } => &mut self.passes.current,
+        };
+        pass.get_or_insert(committed_ms);
     }
 
     /// Runs one step of the round: calls `each` for the attached sessions that are `due`, until it breaks or the scan
@@ -97,6 +117,7 @@ impl Partition {
                 return true;
             }
         }
+        self.passes.finished = std::mem::replace(&mut self.passes.current, self.passes.next.take());
         self.round = match again {
             true => Round::Running {
                 from: SessionId(0),
@@ -188,6 +209,12 @@ impl Partitions {
             }
         }
         None
+    }
+
+    /// The commit time of the oldest entry that each worker has yet to offer to all its subscribers.
+    pub fn unfinished_passes(&self) -> impl Iterator<Item = u64> {
+        let passes = self.partitions.iter().map(|partition| &partition.passes);
+        passes.filter_map(|passes| passes.current.or(passes.next))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Subscriber> {

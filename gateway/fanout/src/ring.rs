@@ -289,6 +289,11 @@ impl Ring {
         self.slots.iter().rev().take(count).map(|slot| slot.ts)
     }
 
+    /// The timestamp of the first held entry after `seq`.
+    pub(crate) fn ts_after(&self, seq: Seq) -> Option<Ts> {
+        self.slots.get(self.index_after(seq)).map(|slot| slot.ts)
+    }
+
     /// The timestamp of an entry, if it is in the ring.
     pub fn ts_of(&self, seq: Seq) -> Option<Ts> {
         let index = self.slots.partition_point(|slot| slot.seq < seq);

@@ -13,6 +13,8 @@ pub(crate) struct Subscriber {
     pub cursor: Seq,
     /// The last entry that the client has acknowledged.
     pub acked: Seq,
+    /// The log's head when the subscription began. Entries up to it are history, and never count as late.
+    pub initial_head: Seq,
     /// The last entry that the subscription may receive; [`NO_CAP`] while it has no end.
     pub cap: Seq,
     pub number: UserNumber,
@@ -35,6 +37,7 @@ impl Subscriber {
         Self {
             cursor,
             acked: cursor,
+            initial_head: cursor,
             cap: NO_CAP,
             number: rights.number,
             version: rights.version,

@@ -87,15 +87,7 @@ impl Channels {
         if let Some(channel) = followed.get(&info.number) {
             return Arc::clone(channel);
         }
-        let channel = Arc::new(Channel::new(
-            self.clock,
-            info.clone(),
-            self.limits,
-            Arc::clone(&self.directory),
-            Arc::clone(&self.history),
-            self.metrics.clone(),
-            Arc::clone(&self.overload),
-        ));
+        let channel = Arc::new(Channel::new(info.clone(), self));
         followed.insert(info.number, Arc::clone(&channel));
         self.metrics.channels.set(gauge(followed.len()));
         let task = Arc::clone(self).serve(Arc::clone(&channel));
@@ -129,19 +121,23 @@ impl Channels {
         let mut busy = Vec::new();
         for channel in &channels {
             let stats = channel.stats();
-            if stats.rate > 0 && stats.subscribers > 0 {
+            // A channel that has gone quiet stays listed while subscribers wait for its entries.
+            if (stats.delay.entries > 0 || stats.lag.unsent_max > 0) && stats.subscribers > 0 {
                 busy.push(BusyChannel {
                     info: channel.info(),
                     rate: stats.rate,
                     subscribers: stats.subscribers,
                     mode: stats.mode,
+                    delay: stats.delay,
                 });
             }
             bytes += stats.ring_bytes;
             subscribers += stats.subscribers;
             unacked = unacked.max(stats.lag.unacked_max);
         }
-        busy.sort_unstable_by_key(|channel| Reverse(u64::from(channel.rate) * channel.subscribers as u64));
+        busy.sort_unstable_by_key(|channel| {
+            Reverse(channel.delay.entries.saturating_mul(channel.subscribers as u64))
+        });
         busy.truncate(BUSIEST_CHANNELS_MAX);
         self.metrics.modes.set_busiest(&busy);
         let overloaded = self.overload.is_set(self.clock.now_ms());

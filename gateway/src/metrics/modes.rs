@@ -1,9 +1,11 @@
 //! Metrics of delivery modes, skipping and the busiest channels.
 
+use std::sync::atomic::AtomicU64;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use throng_fanout::{Deliveries, Mode};
+use throng_fanout::{Delay, Deliveries, Mode};
 use throng_protocol::cluster::ChannelInfo;
 use throng_protocol::message::SkipReason;
 
@@ -19,6 +21,7 @@ pub(crate) struct BusyChannel<'a> {
     pub rate: u32,
     pub subscribers: usize,
     pub mode: Mode,
+    pub delay: Delay,
 }
 
 metrics! {
@@ -36,6 +39,10 @@ metrics! {
         busy_rate: ChannelGauges = "busy_channel_rate",
         /// Subscribers at this edge, for the busiest channels.
         busy_subscribers: ChannelGauges = "busy_channel_subscribers",
+        /// Longest recent delay from commit, for the busiest channels, by stage: arrival, fanout or last_subscriber.
+        busy_delay: Family<[(&'static str, String); 4], Gauge<f64, AtomicU64>> = "busy_channel_delay_seconds",
+        /// Subscribers with an overdue write or ack, for the busiest channels.
+        busy_late: Family<[(&'static str, String); 3], Gauge> = "busy_channel_late_subscribers",
         /// The series of both families, resolved once because workers update them in every step.
         modes: [Counter; 4],
         reasons: [Counter; 3],
@@ -56,6 +63,8 @@ impl Default for ModeCounts {
             overloaded: Gauge::default(),
             busy_rate: Family::default(),
             busy_subscribers: Family::default(),
+            busy_delay: Family::default(),
+            busy_late: Family::default(),
         }
     }
 }
@@ -84,17 +93,36 @@ impl ModeCounts {
     pub fn set_busiest(&self, channels: &[BusyChannel<'_>]) {
         self.busy_rate.clear();
         self.busy_subscribers.clear();
+        self.busy_delay.clear();
+        self.busy_late.clear();
         for channel in channels {
-            let labels = [
+            let names = [
                 ("app", channel.info.app.to_string()),
                 ("group", channel.info.group.to_string()),
                 ("channel", channel.info.channel.to_string()),
-                ("mode", channel.mode.name().to_owned()),
             ];
+            let with = |label, value: &str| {
+                let [app, group, channel] = names.clone();
+                [app, group, channel, (label, value.to_owned())]
+            };
+            let labels = with("mode", channel.mode.name());
             self.busy_rate.get_or_create(&labels).set(channel.rate.into());
             self.busy_subscribers
                 .get_or_create(&labels)
                 .set(gauge(channel.subscribers));
+            let delay = channel.delay;
+            self.busy_late
+                .get_or_create(&names)
+                .set(gauge(delay.late_subscribers));
+            for (stage, ms) in [
+                ("arrival", delay.arrival_ms),
+                ("fanout", delay.fanout_ms),
+                ("last_subscriber", delay.last_subscriber_ms),
+            ] {
+                self.busy_delay
+                    .get_or_create(&with("stage", stage))
+                    .set(ms as f64 / 1_000.0);
+            }
         }
     }
 }

@@ -1,11 +1,14 @@
 //! An edge's metrics: its identity, its links to the core nodes, and message latencies.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
-use throng_protocol::message::Message;
-use tokio::time::{Instant, timeout};
+use throng_protocol::ids::ChannelNumber;
+use throng_protocol::message::{ClientAck, Message};
+use tokio::time::{Duration, Instant, sleep, timeout};
 
 use crate::client::{Client, wait_max};
-use crate::stand_in::Edge;
+use crate::stand_in::{Edge, at, group};
 
 const CHANNEL: u64 = 7;
 const MESSAGES: u64 = 20;
@@ -85,12 +88,44 @@ async fn messages_replayed_to_a_later_subscriber_are_not_timed() {
 }
 
 #[tokio::test]
+async fn a_frozen_subscriber_shows_in_the_delay_of_its_channel_despite_clock_skew() {
+    let edge = Edge::start().await;
+    edge.core.ahead_ms.store(20_000, Ordering::SeqCst);
+    // A new edge measures the skew within a second.
+    sleep(Duration::from_secs(2)).await;
+    let (mut ann, mut frozen) = (
+        Client::open(&edge, "ann").await,
+        Client::silent(&edge, "bob").await,
+    );
+    ann.subscribe(CHANNEL, None).await;
+    frozen.subscribe(CHANNEL, None).await;
+    edge.core.append_aged(CHANNEL, 300);
+    ann.take(CHANNEL, 0, 1).await;
+    let (channel, position) = (ChannelNumber(CHANNEL), at(1));
+    ann.write_frame(ClientAck { channel, position }).await;
+    sleep(Duration::from_secs(11)).await;
+
+    let metrics = edge.metrics().await;
+    let labels = format!(r#"app="app",group="{}",channel="{CHANNEL}""#, group());
+    let busy = |series: String| metric(&metrics, &format!("throng_gateway_busy_channel_{series}"));
+    for (stage, seconds) in [("arrival", 0.3), ("fanout", 0.3), ("last_subscriber", 11.3)] {
+        let delay = busy(format!(r#"delay_seconds{{{labels},stage="{stage}"}}"#));
+        assert!((delay - seconds).abs() < 0.1, "{stage}: {delay}");
+    }
+    assert_eq!(busy(format!("late_subscribers{{{labels}}}")), 1.0);
+
+    tokio::time::advance(Duration::from_secs(50)).await;
+    assert!(
+        !edge.metrics().await.contains(&labels),
+        "the series of a quiet channel disappear"
+    );
+}
+
+#[tokio::test]
 async fn an_edge_reports_its_region_and_its_link_to_each_core_node() {
     let edge = Edge::with_dead_follower().await;
     // Once the edge knows the leader, a login spends none of its budget on the dead node.
-    edge.core
-        .reports_leads
-        .store(true, std::sync::atomic::Ordering::SeqCst);
+    edge.core.reports_leads.store(true, Ordering::SeqCst);
     edge.ready().await;
     let _ann = Client::open(&edge, "ann").await;
     let mut place = edge.core.presence.place.subscribe();

@@ -57,6 +57,8 @@ const GAUGES: &[&str] = &[
 
 /// Gauges that exist only while a channel has traffic.
 const BUSY_GAUGES: &[&str] = &[
+    "throng_gateway_busy_channel_delay_seconds",
+    "throng_gateway_busy_channel_late_subscribers",
     "throng_gateway_busy_channel_rate",
     "throng_gateway_busy_channel_subscribers",
 ];
@@ -271,6 +273,8 @@ pub fn check_all(system: &[Process]) {
             samples.extend(family.samples);
         }
     }
+    // These gauges exist only with traffic; gateway/tests/edge/metrics.rs and hot.rs check them.
+    samples.extend(BUSY_GAUGES.iter().map(|name| (*name).to_owned()));
     samples.extend(RATE_LIMIT_SERIES.map(String::from));
     // These gauges exist only with a webhook; `check_webhooks` checks them.
     samples.extend(WEBHOOK_GAUGES.iter().map(|name| (*name).to_owned()));

@@ -45,6 +45,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "the clock is paused, and the duration of an outage is the subject",
     ),
     (
+        "gateway/tests/edge/metrics.rs",
+        "the clock is paused, and the age of a missing ack is the subject",
+    ),
+    (
         "gateway/tests/edge/hot.rs",
         "lets the window of an overload pass, which any traffic would prolong",
     ),

@@ -1,4 +1,5 @@
 mod access;
+mod delay;
 mod fence_model;
 mod fences;
 mod mode_model;

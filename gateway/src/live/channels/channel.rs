@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::{
-    Advance, Ask, AudienceFanout, ChannelFanout, Copies, Effect, Lag, Mode, RingLimits, Seat, SubscribeError,
+    Advance, Ask, AudienceFanout, ChannelFanout, Copies, Delay, Effect, Lag, Mode, Seat, SubscribeError,
     Subscription, Take, ViewerReports, WorkerNumber,
 };
 use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
@@ -21,15 +21,15 @@ use throng_protocol::message::SubscribeOptions;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
-use super::Receiver;
 use super::overload::Overload;
 use super::policy::PolicyPoll;
 use super::typing::PendingReport;
+use super::{Channels, Receiver};
 use crate::cache::directory::Directory;
 use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
 use crate::metrics::Metrics;
-use crate::upstream::Deadline;
+use crate::upstream::{Deadline, Upstream};
 use latency::Unwritten;
 
 /// Why a subscription could not start.
@@ -77,6 +77,7 @@ pub(super) struct ChannelStats {
     pub lag: Lag,
     pub rate: u32,
     pub mode: Mode,
+    pub delay: Delay,
 }
 
 #[derive(Debug)]
@@ -120,6 +121,7 @@ pub(crate) struct Due {
 pub(crate) struct Channel {
     info: ChannelInfo,
     clock: Clock,
+    upstream: Arc<Upstream>,
     directory: Arc<Directory>,
     history: Arc<HistoryCache>,
     metrics: Metrics,
@@ -140,17 +142,10 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    pub(super) fn new(
-        clock: Clock,
-        info: ChannelInfo,
-        limits: RingLimits,
-        directory: Arc<Directory>,
-        history: Arc<HistoryCache>,
-        metrics: Metrics,
-        overload: Arc<Overload>,
-    ) -> Self {
+    pub(super) fn new(info: ChannelInfo, channels: &Channels) -> Self {
+        let clock = channels.clock;
         // The one effect of a new fan-out is to follow at the head.
-        let fanout = ChannelFanout::new(clock.now_ms(), info.number, limits, &mut Vec::new());
+        let fanout = ChannelFanout::new(clock.now_ms(), info.number, channels.limits, &mut Vec::new());
         let inner = Inner {
             fanout,
             audience: AudienceFanout::new(info.number),
@@ -170,10 +165,11 @@ impl Channel {
         Self {
             info,
             clock,
-            directory,
-            history,
-            metrics,
-            overload,
+            upstream: Arc::clone(&channels.upstream),
+            directory: Arc::clone(&channels.directory),
+            history: Arc::clone(&channels.history),
+            metrics: channels.metrics.clone(),
+            overload: Arc::clone(&channels.overload),
             timer: Notify::new(),
             inner: Mutex::new(inner),
             open: watch::Sender::new(Opening::Waits),
@@ -313,7 +309,7 @@ impl Channel {
             fanout, receivers, ..
         } = &mut *inner;
         let of_worker = receivers.get(&worker);
-        fanout.step(worker, |session| {
+        let goes_on = fanout.step(worker, |session| {
             if let Some(receiver) = of_worker.and_then(|of_worker| of_worker.get(&session)) {
                 due.push(Due {
                     session,
@@ -324,7 +320,9 @@ impl Channel {
                 true => ControlFlow::Continue(()),
                 false => ControlFlow::Break(()),
             }
-        })
+        });
+        fanout.track_pass(self.clock.now_ms(), worker);
+        goes_on
     }
 
     /// Takes the next frames of each session under one lock. `stamps` gets the timestamps of entries not yet written to any client.
@@ -545,6 +543,7 @@ impl Channel {
             lag: inner.fanout.lag(),
             rate: inner.fanout.rate(self.clock.now_ms()),
             mode: inner.fanout.mode(),
+            delay: inner.fanout.delay(self.clock.now_ms()),
         }
     }
 }
@@ -553,6 +552,9 @@ impl Channel {
     /// Executes the fan-out's effects: notifies workers, sessions and the feed task.
     fn settle(self: &Arc<Self>, inner: &mut Inner) {
         self.pace(inner);
+        inner
+            .fanout
+            .track_entries(self.clock.now_ms(), self.core_now_ms());
         let Inner {
             fanout,
             receivers,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use throng_protocol::cluster::{Entry, FeedEvent};
-use throng_protocol::ids::{ChannelNumber, UserId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Ts, UserId, UserNumber};
 use throng_protocol::model::{KeptQualities, Qualities};
 
 use super::State;
@@ -24,6 +24,14 @@ impl State {
         let log = logs.get_mut(&ChannelNumber(channel)).unwrap();
         let entry = log.last_mut().unwrap();
         (entry.qualities, entry.sender_number) = (qualities.boxed(), UserNumber(u64::MAX));
+    }
+
+    /// Appends a message whose timestamp is `age_ms` in the past. For single-threaded tests, like [`Self::append_for`].
+    pub fn append_aged(&self, channel: u64, age_ms: u64) {
+        self.append(channel, 0, Bytes::from_static(b"x"));
+        let mut logs = self.logs.lock();
+        let entry = logs.get_mut(&ChannelNumber(channel)).unwrap().last_mut().unwrap();
+        entry.ts = Ts::from_millis(self.now_ms() - age_ms);
     }
 
     pub fn entry(&self, channel: u64, seq: usize) -> Entry {

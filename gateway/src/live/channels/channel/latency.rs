@@ -33,6 +33,12 @@ impl Unwritten {
 }
 
 impl Channel {
+    /// The estimated time of the core's clock, which sets the timestamps of entries.
+    pub(super) fn core_now_ms(&self) -> u64 {
+        let now_ms = self.clock.resampled().now_ms();
+        now_ms.saturating_add_signed(self.upstream.core_ahead_ms())
+    }
+
     /// Records the delivery latency of entries that a worker has just written to its first clients.
     pub fn written(&self, stamps: &mut Vec<Ts>) {
         if stamps.is_empty() {
