@@ -82,10 +82,15 @@ impl Figures {
 
     /// The series of a metric with labels: the text between the braces, and the value.
     pub fn series(&self, name: &str) -> impl Iterator<Item = (&str, u64)> {
-        self.0.lines().filter_map(move |line| {
-            let (labels, value) = line.strip_prefix(name)?.strip_prefix('{')?.rsplit_once("} ")?;
-            Some((labels, value.trim().parse().ok()?))
-        })
+        let series = self.raw_series(name);
+        series.filter_map(|(labels, value)| Some((labels, value.trim().parse().ok()?)))
+    }
+
+    /// Like [`Self::series`], with unparsed values.
+    #[doc(hidden)]
+    pub fn raw_series(&self, name: &str) -> impl Iterator<Item = (&str, &str)> {
+        let lines = self.0.lines();
+        lines.filter_map(move |line| line.strip_prefix(name)?.strip_prefix('{')?.rsplit_once("} "))
     }
 }
 

@@ -98,6 +98,18 @@ pub async fn run(args: EdgeArgs) -> Result<Exit, Failure> {
     Ok(if all_answer { Exit::Holds } else { Exit::Broken })
 }
 
+/// Warnings about the late ones among each edge's busiest channels, for `throng ctl status`.
+pub(crate) async fn late_channels(file: &ClusterFile) -> Vec<String> {
+    let edges = file.nodes.iter().filter(|node| node.core_id().is_none());
+    let warnings = edges.map(|node| async move {
+        let figures = health::figures(node.observe.as_ref()).await;
+        let channels = figures.as_ref().map(busiest).unwrap_or_default();
+        let warnings = channels.iter().filter_map(|channel| channel.warning(&node.id));
+        warnings.collect::<Vec<_>>()
+    });
+    join_all(warnings).await.concat()
+}
+
 fn history(figures: &Figures) -> Option<History> {
     let of_pages = |name: &str| figures.count(&format!("throng_gateway_page{name}"));
     let (bytes, core_bytes) = (of_pages("_bytes_total")?, of_pages("_core_bytes_total")?);
@@ -186,7 +198,7 @@ mod tests {
         };
         assert_eq!(
             serde_json::to_value(&edge).expect("serializable")["busiest"],
-            serde_json::json!([{"app": "a", "group": "g", "channel": "c", "rate": 60, "subscribers": 3, "mode": "notice"}])
+            serde_json::json!([{"app": "a", "group": "g", "channel": "c", "rate": 60, "subscribers": 3, "mode": "notice", "delay": null}])
         );
         let text = text(&[edge]);
         assert!(text.contains(": 3 clients, overloaded; "), "{text}");

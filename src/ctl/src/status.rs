@@ -92,7 +92,7 @@ struct Status {
     unavailable_shards: Vec<u32>,
     /// The unavailable shards by plane and pool, once the cluster has a replication factor.
     outages: Vec<serde_json::Value>,
-    /// Placements that defeat the isolation of planes or pools.
+    /// Placements that defeat the isolation of planes or pools, and late channels.
     warnings: Vec<String>,
     /// How many more core nodes can fail, whichever they are, before a shard loses its quorum.
     tolerated_failures: usize,
@@ -110,11 +110,13 @@ struct Status {
 /// Queries all processes, and prints the diagnosis.
 pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
-    let (mut seen, declared) = tokio::join!(look(admin.file(), &admin), admin.declared());
+    let late = crate::edge::late_channels(admin.file());
+    let (mut seen, declared, late) = tokio::join!(look(admin.file(), &admin), admin.declared(), late);
     // A node that has left the cluster is expected to be down, and counts for no quorum.
     let runs = |core: &Core| core.status.is_some() || core.untrusted.is_some() || core.stranger.is_some();
     seen.cores.retain(|core| !admin.is_former(core.id) || runs(core));
     let mut status = status(&seen, declared.as_ref(), admin.identity());
+    status.warnings.extend(late);
     let former = admin.file().cores().filter(|(id, _)| admin.is_former(*id));
     status.not_members = former.map(|(_, node)| node.id.clone()).collect();
     if args.json {
