@@ -28,7 +28,7 @@ groups:
           severity: critical
         annotations:
           summary: "core nodes of {{ $labels.job }} reach no leader of {{ $value }} shards"
-          description: "Run throng ctl status: it names the shards and their nodes. Start those nodes, or fix the network to them."
+          description: "Run throng ctl status: it names the shards and their nodes. Start those nodes, or fix the network to them. If their disks are lost, use throng ctl recover --shard."
       - alert: ThrongReplicaStopped
         expr: |-
           throng_core_failed_shards > 0
@@ -45,7 +45,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} replicas of {{ $labels.instance }} do not advance"
-          description: "Stop no other core node. Run throng ctl status, and check this node's disk and network."
+          description: "Stop no other core node of these shards. Run throng ctl status, and check this node's disk and network."
       - alert: ThrongNodeHalted
         expr: |-
           throng_core_halted == 1
@@ -54,6 +54,64 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has halted, because its data must not be served"
           description: "Its /readyz and its log name the cause and the remedy. The node keeps its data."
+      # No cluster of fewer than three nodes, or zones, can tolerate the failure of each.
+      - alert: ThrongNodeFailureNotTolerated
+        expr: |-
+          count by (job) (min by (job, peer) (throng_core_node_may_fail) == 0)
+          and count by (job) (count by (job, peer) (throng_core_node_may_fail)) >= 3
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} core nodes of {{ $labels.job }} cannot fail without a shard losing its quorum"
+          description: "Stop no core node that throng ctl status does not clear. Start or replace the nodes that are down, and restart those that are drained."
+      - alert: ThrongZoneFailureNotTolerated
+        expr: |-
+          min by (job, zone) (throng_core_zone_may_fail) == 0
+          and on (job) count by (job) (count by (job, zone) (throng_core_zone_may_fail)) >= 3
+          unless on (job) throng_core_node_may_fail == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a shard of {{ $labels.job }} would lose its quorum with the zone {{ $labels.zone }}"
+          description: "Run throng ctl status. Bring back the nodes that are down or drained, then run throng ctl shards balance."
+      - alert: ThrongZonesViolated
+        expr: |-
+          max by (job) (throng_core_shards_violating_zones) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} shards of {{ $labels.job }} have too many replicas in one zone"
+          description: "Run throng ctl shards balance."
+      - alert: ThrongNodeDrained
+        expr: |-
+          throng_core_node_draining == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is drained but still runs"
+          description: "Restart or remove it. Until then it leads no shard, and safety checks count it as down."
+      - alert: ThrongShardMoveSlow
+        expr: |-
+          max by (job, shard) (throng_core_shard_move_age_seconds) > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the move of shard {{ $labels.shard }} began {{ $value | humanizeDuration }} ago"
+          description: "Run throng ctl node list: it shows snapshot transfers. If none advances, repair the target, or move the replica elsewhere."
+      - alert: ThrongErasureDelayed
+        expr: |-
+          max by (job) (throng_core_erasure_oldest_age_seconds) > 6 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "an erasure in {{ $labels.job }} is unfinished after {{ $value | humanizeDuration }}"
+          description: "Run throng ctl status. An erasure waits for shards without a quorum, for snapshot transfers and for a running backup."
       - alert: ThrongShardsOutOfReach
         expr: |-
           throng_gateway_unreached_shards > 0
@@ -145,6 +203,26 @@ groups:
         annotations:
           summary: "p99 ack latency is {{ $value | humanizeDuration }}"
           description: "Check fsync latency on the core nodes, and leader placement with throng ctl leaders."
+      - alert: ThrongChannelLate
+        expr: |-
+          max by (job, instance) (throng_gateway_busy_channel_delay_seconds{stage="fanout"}) > 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a busy channel at {{ $labels.instance }} is delivered up to {{ $value | humanizeDuration }} after the commit"
+          description: "Run throng ctl status: it names the channel and the slow stage."
+      - alert: ThrongSubscribersLate
+        expr: |-
+          sum by (job, instance) (throng_gateway_busy_channel_late_subscribers) >= 10
+          > sum by (job, instance) (throng_gateway_busy_channel_subscribers) / 4
+          unless on (job, instance) throng_gateway_busy_channel_delay_seconds{stage="fanout"} > 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} subscribers of busy channels at {{ $labels.instance }} are late, although the edge keeps up"
+          description: "Run throng ctl edge to find the channels. Check the edge's bandwidth and the network to its clients."
       - alert: ThrongAppRateLimited
         expr: |-
           sum by (app, kind) (rate(throng_core_rate_limit_refused_total{scope="app"}[5m])) > 1
