@@ -63,6 +63,7 @@ mod roles;
 mod row_requests;
 mod screen;
 mod server_api;
+mod shard_loss;
 mod shards;
 mod signals;
 mod site;

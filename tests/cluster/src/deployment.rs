@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use rustix::process::Signal;
 use throng_client::{Client, ClientConfig, DeviceId, StaticToken};
 
 use crate::ctl::{Addresses, Ctl};
@@ -106,6 +107,14 @@ impl Deployment {
         blocking(|| self.cores.retain(|id, _| !ids.contains(id)));
     }
 
+    /// Sends a signal to a running core node.
+    pub fn signal(&self, id: usize, signal: Signal) -> Result<()> {
+        self.cores
+            .get(&id)
+            .context("the node does not run")?
+            .signal(signal)
+    }
+
     /// Registers an app.
     pub fn adopt(&self, name: &str) -> Result<App> {
         let at = |offset, count| (1..=count).map(|id| self.addresses.at(offset + id)).collect();
@@ -119,9 +128,14 @@ impl Deployment {
         Ok(App { ctl })
     }
 
+    /// A core node's data directory.
+    pub fn data(&self, id: usize) -> PathBuf {
+        self.dir.join(format!("core-{id}"))
+    }
+
     /// The directory of a core node's store.
     pub fn store(&self, id: usize) -> PathBuf {
-        self.dir.join(format!("core-{id}/store"))
+        self.data(id).join("store")
     }
 
     /// Kills all processes, and removes their data if the run has passed.

@@ -24,6 +24,7 @@ pub mod proxy;
 pub mod raid;
 pub mod regions;
 pub mod sdk;
+pub mod shard_loss;
 pub mod shards;
 pub mod status;
 pub mod system;

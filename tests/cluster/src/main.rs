@@ -21,6 +21,7 @@ use throng_cluster::pools;
 use throng_cluster::process::Binary;
 use throng_cluster::raid;
 use throng_cluster::regions::{self, Phase};
+use throng_cluster::shard_loss;
 use throng_cluster::upgrade::{self, released, released::Release, released::Released};
 
 /// Fault tests with real processes: every acked write must be stored exactly once, and all replicas must agree.
@@ -94,6 +95,17 @@ enum Command {
     Planes(Planes),
     /// Check that a pool stores its app's messages and no others, and that another app survives its loss
     Pools(Pools),
+    /// Lose the disks of a shard's quorum under load; recover the shard online, and check that no other is affected
+    ShardLoss(ShardLoss),
+}
+
+#[derive(Debug, Args)]
+struct ShardLoss {
+    /// Number of losses; three cover every plane and a backup, and six every plane with and without a survivor
+    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..))]
+    rounds: u16,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -273,6 +285,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Raid(args) => runtime.block_on(args.run()),
         Command::Planes(args) => runtime.block_on(args.run()),
         Command::Pools(args) => runtime.block_on(args.run()),
+        Command::ShardLoss(args) => runtime.block_on(args.run()),
     }
 }
 
@@ -384,6 +397,19 @@ impl Pools {
         };
         let report = pools::run(&orders).await?;
         conclude(&report, self.common.json, report.holds())
+    }
+}
+
+impl ShardLoss {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = shard_loss::Orders {
+            binary: self.common.binary()?,
+            rounds: self.rounds.into(),
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = shard_loss::run(&orders).await?;
+        conclude(&report, self.common.json, report.holds(orders.rounds))
     }
 }
 

@@ -14,6 +14,8 @@ pub struct Shard {
     pub shard: u32,
     /// The nodes that the map names.
     pub nodes: Vec<usize>,
+    /// The actual voters; none without a leader.
+    pub voters: Vec<usize>,
     /// Its leader, if it has one.
     pub leader: Option<usize>,
 }
