@@ -3,7 +3,7 @@
 //! The encoding preserves order. Numbers are big-endian. Names end with a zero byte, which cannot occur in a
 //! name, so no key is a prefix of another and a table scan returns names in order.
 //!
-//! A table that holds a user's name must be covered by [`erasure`](crate::erasure).
+//! A table that holds a user's name or number must be covered by [`erasure`](crate::erasure) and by `rebuild/users.rs`.
 //!
 //! | tag  | plane      | parts                        | record                  | table |
 //! |------|------------|------------------------------|-------------------------|-------|
@@ -196,25 +196,25 @@ pub(crate) const GROUP: u8 = 0x22;
 pub(crate) const MEMBER: u8 = 0x23;
 pub(crate) const CHANNEL: u8 = 0x24;
 pub(crate) const CHANNEL_COUNTER: u8 = 0x25;
-const LEDGER: u8 = 0x26;
+pub(crate) const LEDGER: u8 = 0x26;
 pub(crate) const GROUP_SHARD: u8 = 0x27;
 pub(crate) const ROLE: u8 = 0x28;
 pub(crate) const MEMBER_ROLES: u8 = 0x29;
 pub(crate) const LISTED: u8 = 0x2b;
 pub(crate) const USER_GROUP: u8 = 0x2c;
 pub(crate) const MEMBER_USER_GROUPS: u8 = 0x2d;
-const IN_USER_GROUP: u8 = 0x2e;
+pub(crate) const IN_USER_GROUP: u8 = 0x2e;
 const DOOMED: u8 = 0x2f;
 pub(crate) const GONE_GROUP: u8 = 0x30;
 const MEMBERSHIP: u8 = 0x31;
 const MEMBERSHIPS: u8 = 0x32;
 const CAPPED_MEMBERSHIP: u8 = 0x33;
 const DIRECT_MEMBERSHIP: u8 = 0x34;
-const BLOCKED_USER: u8 = 0x35;
+pub(crate) const BLOCKED_USER: u8 = 0x35;
 const ACCESS_HISTORY: u8 = 0x36;
 pub(crate) const LOG: u8 = 0x40;
 pub(crate) const TAIL: u8 = 0x41;
-const ENTRY: u8 = 0x42;
+pub(crate) const ENTRY: u8 = 0x42;
 const SENT: u8 = 0x43;
 pub(crate) const FENCES: u8 = 0x44;
 pub(crate) const FENCE: u8 = 0x45;
@@ -224,7 +224,7 @@ const CHANGED: u8 = 0x48;
 const QUOTES: u8 = 0x49;
 const QUOTED_BY: u8 = 0x4a;
 const RETAINED: u8 = 0x4b;
-const MENTION: u8 = 0x4e;
+pub(crate) const MENTION: u8 = 0x4e;
 pub(crate) const LET_IN: u8 = 0x4c;
 const DOOMED_LOG: u8 = 0x4d;
 const BLOCK: u8 = 0x4f;
@@ -240,17 +240,17 @@ pub(crate) const OUTBOX: u8 = 0x61;
 pub(crate) const INBOX: u8 = 0x62;
 pub(crate) const OUTBOX_SHARE: u8 = 0x63;
 const USER_MENTIONS: u8 = 0x80;
-const USER_MENTION: u8 = 0x81;
-const USER_MENTIONED: u8 = 0x82;
+pub(crate) const USER_MENTION: u8 = 0x81;
+pub(crate) const USER_MENTIONED: u8 = 0x82;
 const HIDDEN: u8 = 0x83;
 const HIDDEN_BLOCKS: u8 = 0x84;
 const READ: u8 = 0x85;
 const READ_ALL: u8 = 0x86;
-const KEPT_CHANNEL: u8 = 0x87;
+pub(crate) const KEPT_CHANNEL: u8 = 0x87;
 const KEPT_INDEX: u8 = 0x8c;
 pub(crate) const FORGOTTEN_CHANNEL: u8 = 0x8d;
 const FORGETTING: u8 = 0x8e;
-const LEVEL: u8 = 0xf0;
+pub(crate) const LEVEL: u8 = 0xf0;
 
 /// The key of a record. The keys that a plain message writes fit inline, so comparing them needs no pointer chasing.
 pub type Key = SmallVec<[u8; 36]>;

@@ -221,7 +221,8 @@ pub const HIDDEN_BLOCK_SEQS: u64 = 1_024;
 /// A user who fills a new block every day reaches it after 27 years, and a bot that hides everything stores 1.5 MB per channel.
 pub const HIDDEN_BLOCKS_MAX: u64 = 10_000;
 
-/// The maximum number of unfinished erasures. The coordinator reads them all to choose its next batch.
+/// The number of unfinished erasures at which new ones are refused, and the most that the coordinator reads to choose its next batch.
+/// Only a disaster recovery queues more.
 pub const ERASURE_JOBS_MAX: usize = 1_000;
 
 /// The maximum number of records that one step of an erasure scans: a few milliseconds, during which the shard applies nothing else.

@@ -6,7 +6,7 @@ mod app;
 mod app_change;
 mod backup;
 mod bootstrap;
-mod erasure;
+pub(crate) mod erasure;
 mod lease;
 mod placement;
 mod push;

@@ -6,17 +6,21 @@
 //! makes clients discard their cached entries.
 //!
 //! The rewrite is pure and takes two passes over all records: [`Remains::add`], then [`Rebuild::record`]. It sets
-//! absolute values, so it can be repeated after an interruption.
+//! absolute values, so it can be repeated after an interruption. The shards may have been saved at different moments; the submodules
+//! reconcile the references between them.
 
 mod channels;
-mod erasures;
+#[doc(hidden)]
+pub mod dangling;
 pub mod incarnation;
+mod repairs;
 mod rosters;
 mod tokens;
+#[doc(hidden)]
+pub mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use throng_protocol::cluster::ErasurePhase;
 use throng_protocol::ids::{AppId, Epoch, GroupId, NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{
@@ -25,10 +29,11 @@ use throng_protocol::placement::{
 use throng_protocol::sort;
 
 use self::channels::Channels;
-use self::erasures::Erasures;
 use self::incarnation::{ClockError, HighWater, Incarnation};
+use self::repairs::Repairs;
 use self::rosters::Rosters;
 use self::tokens::Tokens;
+use self::users::Users;
 use crate::codec::DecodeError;
 use crate::command::{Cause, ClusterKey, EventsCommand, MessageCommand};
 use crate::effect::Effects;
@@ -117,7 +122,7 @@ pub struct Remains {
     created: BTreeMap<(AppId, GroupId), u64>,
     /// The time of the newest message or change, Unix milliseconds.
     newest_ms: u64,
-    erasures: Erasures,
+    users: Users,
     tokens: Tokens,
 }
 
@@ -126,6 +131,7 @@ impl Remains {
     pub fn add(&mut self, shard: ShardId, key: &[u8], value: &[u8]) -> Result<(), ApplyError> {
         self.channels.add(shard, key, value)?;
         self.rosters.add(key, value)?;
+        self.users.add(shard, key, value)?;
         let high = &mut self.high_water;
         match keys::table(key) {
             keys::MAP => self.map = Some(MapRecord::decode(key, value)?.map),
@@ -176,7 +182,6 @@ impl Remains {
                 }
             }
             keys::DEVICE | keys::TOKEN_OWNER => self.tokens.add(shard, key, value)?,
-            keys::USER | keys::ERASURE_JOB => self.erasures.add(key, value)?,
             keys::INBOX => {
                 if let Some(source) = keys::inbox_source(key) {
                     self.add_peer(shard, source);
@@ -252,6 +257,12 @@ impl Remains {
     pub fn incarnation(&self, recovery: &Recovery) -> Result<Incarnation, ClockError> {
         let mut high = self.high_water;
         high.add_event(self.newest_ms);
+        high.add_counter(
+            self.users
+                .traces
+                .last_key_value()
+                .map_or(0, |(number, _)| number.0),
+        );
         high.next(recovery.now_ms, recovery.trust_clock)
     }
 
@@ -287,6 +298,7 @@ impl Remains {
                 .generation
                 .map_or(map.version, |last| skip_ahead(last.saturating_add(1))),
             placement,
+            repairs: Repairs::new(self.users, &map, incarnation),
             map,
             incarnation,
             version: incarnation.first_counter(),
@@ -303,7 +315,6 @@ impl Remains {
                 .cloned()
                 .collect(),
             created: self.created,
-            erasures: self.erasures,
             tokens: self.tokens,
         };
         rebuild.reconcile();
@@ -327,7 +338,7 @@ pub struct Rebuild {
     first_key: Option<u32>,
     /// The cluster keys to write.
     keys: Vec<ClusterKey>,
-    erasures: Erasures,
+    repairs: Repairs,
     outboxes: BTreeMap<ShardPair, OutboxRecord>,
     inboxes: BTreeMap<ShardPair, u64>,
     /// Groups that only message shards know.
@@ -401,6 +412,7 @@ impl Rebuild {
         let mut effects = Effects::at(level);
         let put = &mut effects;
         match keys::table(key) {
+            _ if self.repairs.remove(key, value, put)? => {}
             keys::MAP => put.put(
                 key,
                 &MapRecord {
@@ -418,13 +430,6 @@ impl Rebuild {
             keys::LEASE => put.delete(key),
             // Push restarts at the head: its positions belong to the old logs, and a backup's messages were pushed long ago.
             keys::PUSH_PROGRESS | keys::PUSH_ROUNDS => put.delete(key),
-            keys::ERASURE_JOB => {
-                // This store's replicas of other shards may lack steps that the checkpoint counts as done.
-                let mut job = crate::record::ErasureJobRecord::decode(key, value)?;
-                job.checkpoint = crate::erasure::Checkpoint::start_of(ErasurePhase::Requested);
-                put.put(key, &job);
-            }
-            keys::ERASURE | keys::ERASED if self.erasures.is_undone(key, value)? => put.delete(key),
             keys::NUMBER_STOCK => {
                 let ranges = Vec::new();
                 let stock = NumberStockRecord::decode(key, value)?;
@@ -506,6 +511,8 @@ impl Rebuild {
                 info, epoch, floor, ..
             } => (*epoch, *floor) = (self.epoch_of(info.number), self.version),
             Delivery::DeleteGroup { version, .. } => *version = self.version,
+            // The session shard has released these names, so no erasure would remove the mentions.
+            Delivery::Mention { app, users, .. } => users.retain(|user| !self.repairs.is_erased(app, user)),
             // An update for a lost log would block the outbox. Its channel no longer exists, so send a deletion, which is idempotent.
             Delivery::Access {
                 app,
@@ -553,7 +560,12 @@ impl Rebuild {
 
     /// The records that a shard gets in addition to its rewritten ones: counters, outbox positions, and state derived from other shards.
     pub fn added(&self, level: Level, shard: ShardId) -> Vec<Effect> {
-        let mut effects = Effects::at(self.rosters.level(shard, level));
+        let least = if self.repairs.erases() {
+            Level::THIRD
+        } else {
+            level
+        };
+        let mut effects = Effects::at(self.rosters.level(shard, level).max(least));
         if effects.level() > level {
             let level = effects.level().number();
             effects.put(keys::level(), &LevelRecord { level });
@@ -578,6 +590,7 @@ impl Rebuild {
             let (version, epoch) = (self.version, self.epoch);
             effects.put(keys::gone_group(app, group), &GoneGroupRecord { version, epoch });
         }
+        self.repairs.put(&self.map, shard, &mut effects);
         self.put_logs(shard, &mut effects);
         self.put_rosters(shard, &mut effects);
         effects.into_changes()

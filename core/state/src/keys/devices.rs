@@ -6,7 +6,7 @@ use throng_protocol::ids::DeviceId;
 use super::*;
 
 pub(crate) const DEVICE: u8 = 0x90;
-const SIGN_OUT: u8 = 0x91;
+pub(super) const SIGN_OUT: u8 = 0x91;
 pub(crate) const TOKEN_OWNER: u8 = 0x92;
 
 /// A device of a user.

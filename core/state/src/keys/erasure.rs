@@ -4,10 +4,10 @@ use throng_protocol::cluster::NameDigest;
 
 use super::*;
 
-const ERASURES: u8 = 0x18;
+pub(crate) const ERASURES: u8 = 0x18;
 pub(crate) const ERASURE: u8 = 0x19;
 pub(crate) const ERASURE_JOB: u8 = 0x1a;
-const ERASURE_NOTICE: u8 = 0x1b;
+pub(crate) const ERASURE_NOTICE: u8 = 0x1b;
 const REWRITTEN: u8 = 0x5e;
 pub(crate) const ERASED: u8 = 0xe0;
 
@@ -81,6 +81,30 @@ pub(crate) fn of_session_user(app: &AppId, user: &UserId) -> Vec<(Bytes, Bytes)>
         (Bytes::copy_from_slice(&start), Bytes::copy_from_slice(&end))
     };
     (USER_MENTIONS..=KEPT_CHANNEL).map(range).collect()
+}
+
+/// The app and user at the start of a key; `None` if it does not start with two valid names.
+pub(crate) fn user_of(key: &[u8]) -> Option<(AppId, UserId)> {
+    let (app, name) = group_of(key)?;
+    Some((app, UserId::new(name.as_str()).ok()?))
+}
+
+/// The user of a key in [`of_session_user`]; `None` for any other key.
+pub(crate) fn owner_name(key: &[u8]) -> Option<(AppId, UserId)> {
+    (USER_MENTIONS..=KEPT_CHANNEL)
+        .contains(&table(key))
+        .then(|| user_of(key))?
+}
+
+/// The user of a key of a profile, a device, a sign-out, notification settings or an inbox; `None` for any other key.
+pub(crate) fn owner_number(key: &[u8]) -> Option<UserNumber> {
+    match key {
+        [
+            PROFILE | USER_SETTINGS | GROUP_SETTINGS | DEVICE | SIGN_OUT | INBOX_BLOCK..=INBOX_PURGED,
+            parts @ ..,
+        ] => Some(UserNumber(u64::from_be_bytes(*parts.first_chunk()?))),
+        _ => None,
+    }
 }
 
 /// The number that a key ends with.

@@ -4,7 +4,7 @@ use super::*;
 
 pub(crate) const INBOX_BLOCK: u8 = 0xa0;
 const INBOX_POINTER: u8 = 0xa1;
-const INBOX_PURGED: u8 = 0xa2;
+pub(super) const INBOX_PURGED: u8 = 0xa2;
 const INBOX_EXPIRY: u8 = 0xa3;
 const INBOX_WATERMARKS: u8 = 0xa4;
 

@@ -3,7 +3,7 @@
 use super::*;
 
 const GROUP_DEFAULTS: u8 = 0x3b;
-const USER_SETTINGS: u8 = 0x88;
+pub(super) const USER_SETTINGS: u8 = 0x88;
 pub(crate) const GROUP_SETTINGS: u8 = 0x89;
 const FOLLOWER: u8 = 0x8a;
 

@@ -3,7 +3,7 @@
 use super::*;
 
 const APP_SETTINGS: u8 = 0x0b;
-const PROFILE: u8 = 0x38;
+pub(super) const PROFILE: u8 = 0x38;
 const HEADING: u8 = 0x39;
 const PROFILE_CHANGE: u8 = 0x3a;
 

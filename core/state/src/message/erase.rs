@@ -181,8 +181,7 @@ impl Scrub<'_> {
                 user_groups: Vec::new(),
                 limits: None,
             },
-            // This id is unique in the channel, because the head grows with every deletion.
-            client_message_id: ClientMessageId(u64::MAX - tail.head.0),
+            client_message_id: deletion_id(tail.head),
             first_attempt_ms: self.now_ms,
             proposed_ms: self.now_ms,
             target: Position {
@@ -199,6 +198,18 @@ impl Scrub<'_> {
         };
         change::change(&at, &message, effects).map(drop)
     }
+}
+
+/// The idempotency key of a deletion that follows `head`. It is unique in the channel, because the head grows with every deletion.
+fn deletion_id(head: Seq) -> ClientMessageId {
+    ClientMessageId(u64::MAX - head.0)
+}
+
+/// Whether the entry at `seq` is an erasure's deletion of a message.
+pub(crate) fn is_deletion(seq: Seq, entry: &EntryRecord) -> bool {
+    entry.kind == EntryKind::Delete
+        && entry.sender_number == UserNumber(0)
+        && entry.client_message_id == deletion_id(Seq(seq.0.saturating_sub(1)))
 }
 
 /// Notifies the live lists that may show an entry, with the name of its sender, as the channel's last message.

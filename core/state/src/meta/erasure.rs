@@ -6,6 +6,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 
 use super::rate_limits;
+use crate::command::ClusterKey;
 use crate::effect::Effects;
 use crate::erasure::{Checkpoint, JobCommand, JobRef, Subject};
 use crate::limits::{ERASURE_JOBS_MAX, ERASURE_NOTICES_MAX};
@@ -49,12 +50,16 @@ fn salt(view: &dyn View, effects: &mut Effects) -> Outcome<[u8; 16]> {
             "the cluster has not been bootstrapped",
         ));
     };
+    let salt = salt_of(&key);
+    effects.put(keys::erasures(), &ErasuresRecord { salt, notices: 0 });
+    Ok(salt)
+}
+
+pub(crate) fn salt_of(key: &ClusterKey) -> [u8; 16] {
     let digest = Sha256::new_with_prefix("erasure")
         .chain_update(key.secret)
         .finalize();
-    let salt = std::array::from_fn(|place| digest[place]);
-    effects.put(keys::erasures(), &ErasuresRecord { salt, notices: 0 });
-    Ok(salt)
+    std::array::from_fn(|place| digest[place])
 }
 
 fn begin(

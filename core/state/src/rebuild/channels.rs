@@ -122,6 +122,15 @@ impl Channels {
             .any(|log| !self.exists(*log))
     }
 
+    /// The channels without a log, and the logs without a channel, for which no outbox record is pending.
+    pub fn unmatched(&self) -> impl Iterator<Item = &ChannelNumber> {
+        let logs = self
+            .logs
+            .keys()
+            .filter(|log| !self.exists(**log) && !self.deleting.contains(log));
+        logs.chain(self.managed.keys().filter(|channel| !self.has_log(**channel)))
+    }
+
     pub fn exists(&self, channel: ChannelNumber) -> bool {
         self.managed.contains_key(&channel)
     }
@@ -161,6 +170,13 @@ impl Channels {
             }
             keys::FORGOTTEN_CHANNEL if keys::forgotten_channel_of(key).is_some_and(|of| self.exists(of)) => {
                 effects.delete(key);
+            }
+            // No deletion is announced for a channel that both of its shards have lost.
+            keys::KEPT_CHANNEL if !self.exists(ChannelNumber(keys::last_number(key).unwrap_or_default())) => {
+                effects.delete(key);
+                if let Some(entry) = keys::kept_index_of(key) {
+                    effects.delete(entry);
+                }
             }
             _ => self.remove_leftover(key, effects),
         }

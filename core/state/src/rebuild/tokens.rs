@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use throng_protocol::device::TokenDigest;
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{ShardId, UserNumber};
 
 use crate::effect::Effects;
 use crate::record::{Claimant, DeviceRecord, Record as _, TokenOwnerRecord};
@@ -23,8 +23,8 @@ enum Evidence {
     Single(Claimant),
     /// Both, for the same claim.
     Agreed,
-    /// Several claims.
-    Disputed,
+    /// Several claims, one of which is this.
+    Disputed(Claimant),
 }
 
 impl Tokens {
@@ -34,7 +34,7 @@ impl Tokens {
             let owner = TokenOwnerRecord::decode(key, value)?;
             self.add_claim(digest, owner.holder);
             if owner.revoked {
-                self.0.insert(digest, Evidence::Disputed);
+                self.0.insert(digest, Evidence::Disputed(owner.holder));
             }
         } else if let Some((user, _)) = keys::device_of(key)
             && let Some(claim) = DeviceRecord::decode(key, value)?.claim
@@ -43,6 +43,14 @@ impl Tokens {
             self.add_claim(claim.digest, Claimant { shard, user, index });
         }
         Ok(())
+    }
+
+    /// A claiming user of each token whose records do not agree.
+    pub fn unmatched(&self) -> impl Iterator<Item = UserNumber> {
+        self.0.values().filter_map(|evidence| match evidence {
+            Evidence::Single(claimant) | Evidence::Disputed(claimant) => Some(claimant.user),
+            Evidence::Agreed => None,
+        })
     }
 
     /// Rewrites a device or an ownership record.
@@ -70,7 +78,7 @@ impl Tokens {
         let evidence = match self.0.get(&digest) {
             None => Evidence::Single(claimant),
             Some(Evidence::Single(first)) if *first == claimant => Evidence::Agreed,
-            Some(_) => Evidence::Disputed,
+            Some(_) => Evidence::Disputed(claimant),
         };
         self.0.insert(digest, evidence);
     }

@@ -13,7 +13,7 @@ use throng_state::{Command, Reply};
 
 use crate::devices::{SHARDS, Sessions, register, remove, session_map};
 use crate::rebuild::rebuild;
-use crate::support::app;
+use crate::support::{MANAGEMENT, add_range, app};
 
 const USERS: u64 = 5;
 const NAMES: [&str; 2] = ["phone", "tablet"];
@@ -144,7 +144,10 @@ fn recover(cluster: &mut Sessions) {
         },
     );
     meta.reply(&Command::Meta(MetaCommand::Bootstrap { map, cluster_key }));
-    let mut shards = vec![(META_SHARD, &mut meta)];
+    let mut directory = MapView::new(Plane::Management);
+    directory.run(&add_range(1, 100));
+    (1..=USERS).for_each(|user| drop(directory.run(&crate::support::register(user))));
+    let mut shards = vec![(META_SHARD, &mut meta), (MANAGEMENT, &mut directory)];
     shards.extend(SHARDS.into_iter().zip(&mut cluster.shards));
     rebuild(&mut shards);
     // In a real recovery, the store also moves log indexes above all earlier ones. Simulate that.

@@ -40,6 +40,7 @@ mod mentions;
 mod message;
 mod message_model;
 mod meta;
+mod mixed_ages;
 mod named_mentions;
 mod notification_defaults;
 mod notification_settings;

@@ -4,7 +4,6 @@ use throng_protocol::ids::{ChannelNumber, Epoch, NodeId, Seq, ShardId, UserNumbe
 use throng_protocol::model::AccessChange;
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Placement, Plane};
 use throng_state::command::{ClusterKey, MetaCommand};
-use throng_state::erasure::is_erased;
 use throng_state::rebuild::incarnation::{ClockError, Incarnation};
 use throng_state::rebuild::{Rebuild, Recovery, Remains};
 use throng_state::record::{
@@ -277,6 +276,7 @@ fn notification_settings_survive_only_with_their_group() {
 
     let (mut backup, mut session) = (Backup::new(), session_shard());
     let all = Some(throng_protocol::notify::NotifyLevel::All);
+    backup.management.run(&join_all("g", &[2, 3]));
     // The management shard has lost the creation of `lost`, and the deletion and re-creation of `g`.
     for (number, of) in [(1, ("g", 1)), (2, ("g", 5)), (3, ("lost", 1))] {
         session.reply(&set(number, of, None, all));
@@ -442,26 +442,6 @@ fn pending_changes_of_a_lost_and_deleted_log_do_not_block_the_outbox() {
     assert_eq!(
         deliver_outbox(&mut recovered.management, &mut recovered.message, 10),
         2
-    );
-}
-
-#[test]
-fn an_erasure_that_began_after_meta_was_saved_does_not_block_the_name() {
-    let mut planes = Planes::new().after(&[add_range(1, 10), register(1)]);
-    let tombstone = throng_state::record::ErasedRecord {
-        index: 1,
-        released: false,
-    };
-    // User 2 has no directory entry any more.
-    let users = [1, 2].map(UserNumber);
-    for user in users {
-        let value = tombstone.encode(Level::THIRD);
-        planes.management.records.insert(keys::erased(user), value);
-    }
-    let recovered = planes.recovered_with(&planes).management;
-    assert_eq!(
-        users.map(|user| is_erased(&recovered, user).expect("readable")),
-        [false, true]
     );
 }
 

@@ -1,0 +1,106 @@
+//! The consistency check of references between shards. It reports from the evidence that a recovery repairs from.
+
+use serde::Serialize;
+
+use super::Remains;
+use super::users::{Fault, Finding};
+
+/// The maximum number of examples of one kind, which bounds the report.
+const EXAMPLES_MAX: usize = 5;
+
+/// The references of one kind that do not resolve.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Dangling {
+    /// A stable identifier.
+    pub kind: &'static str,
+    pub description: &'static str,
+    /// Whether they predate the last recovery. Others are normal in shards that were saved at different moments.
+    pub lasting: bool,
+    pub count: u64,
+    pub examples: Vec<String>,
+}
+
+#[derive(Default)]
+struct Report(Vec<Dangling>);
+
+impl Report {
+    fn add(&mut self, (kind, description): (&'static str, &'static str), lasting: bool, example: String) {
+        let known = self
+            .0
+            .iter_mut()
+            .find(|known| (known.kind, known.lasting) == (kind, lasting));
+        let Some(known) = known else {
+            let (count, examples) = (1, vec![example]);
+            return self.0.push(Dangling {
+                kind,
+                description,
+                lasting,
+                count,
+                examples,
+            });
+        };
+        known.count += 1;
+        if known.examples.len() < EXAMPLES_MAX {
+            known.examples.push(example);
+        }
+    }
+
+    fn add_user(&mut self, finding: Finding) {
+        let kind = match finding.fault {
+            Fault::Unregistered => (
+                "unregistered_user",
+                "members or senders without a directory entry",
+            ),
+            Fault::Superseded => (
+                "superseded_user",
+                "members or senders whose name has passed to another user",
+            ),
+            Fault::Nameless => ("nameless_user", "unknown users with devices, settings or blocks"),
+            Fault::Erased => ("erased_user", "erased users whose data remains"),
+            Fault::Erasing => return,
+        };
+        let example = match finding.name.filter(|_| finding.fault != Fault::Erased) {
+            Some((app, user)) => format!("{user} of app {app}"),
+            None => format!("user number {}", finding.number),
+        };
+        self.add(kind, finding.is_lasting, example);
+    }
+}
+
+impl Remains {
+    /// The references that do not resolve, once all records of all shards are added. Pending outbox records and unfinished erasures
+    /// count as carried out.
+    #[doc(hidden)]
+    pub fn dangling(mut self) -> Vec<Dangling> {
+        let mut report = Report::default();
+        for finding in self.users.findings(0) {
+            report.add_user(finding);
+        }
+        self.channels.settle(&self.created, &self.inboxes, 0);
+        for channel in self.channels.unmatched() {
+            let kind = ("channel", "channels without a log, or logs without a channel");
+            report.add(kind, false, format!("channel number {channel}"));
+        }
+        let unsent = self
+            .inboxes
+            .keys()
+            .filter(|pair| !self.outboxes.contains_key(pair));
+        let apart = self.outboxes.iter().filter(|(pair, outbox)| {
+            let received = self.inboxes.get(pair).copied().unwrap_or_default();
+            !(outbox.acked..=outbox.last).contains(&received)
+        });
+        for (source, target) in unsent.chain(apart.map(|(pair, _)| pair)) {
+            let kind = (
+                "outbox",
+                "pairs of shards of which one lacks updates that the other has",
+            );
+            report.add(kind, false, format!("shard {source} to {target}"));
+        }
+        for user in self.tokens.unmatched() {
+            let kind = ("push_token", "push tokens without one agreed owner");
+            report.add(kind, false, format!("user number {user}"));
+        }
+        report.0
+    }
+}

@@ -1,0 +1,188 @@
+//! Carries out the [findings](super::users) about users.
+//!
+//! Erasure jobs do most of the work after the cluster has started. The recovery itself does the part that cannot wait: it removes
+//! devices, which would get pushes, and the state under a name, which its next user would see. It also writes the tombstones, because
+//! their log index separates the mentions of an erased user from those of the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
+use throng_protocol::placement::{ClusterMap, META_SHARD, PlacementKey};
+
+use super::incarnation::{self, Incarnation};
+use super::users::{Fault, Finding, Name, Users, is_management, is_session};
+use crate::effect::Effects;
+use crate::record::{
+    ErasedRecord, ErasureRecord, ErasuresRecord, KeptChannelRecord, Record as _, TokenOwnerRecord, UserRecord,
+};
+use crate::{ApplyError, keys};
+
+#[derive(Debug, Clone)]
+pub(super) struct Repairs {
+    users: Users,
+    findings: BTreeMap<UserNumber, Finding>,
+    /// The names in the repaired directory, without those of erased users.
+    names: BTreeSet<Name>,
+    /// The names whose erasure runs again.
+    erased: BTreeSet<Name>,
+    /// Those that their session shard has not released, each with its [boundary](Self::boundary).
+    unreleased: BTreeMap<Name, u64>,
+    incarnation: Incarnation,
+}
+
+impl Repairs {
+    pub fn new(users: Users, map: &ClusterMap, incarnation: Incarnation) -> Self {
+        let findings = users.findings(incarnation::start_ms(incarnation.number().into()));
+        let mut repairs = Self {
+            users,
+            findings: findings
+                .into_iter()
+                .map(|finding| (finding.number, finding))
+                .collect(),
+            names: BTreeSet::new(),
+            erased: BTreeSet::new(),
+            unreleased: BTreeMap::new(),
+            incarnation,
+        };
+        let live = repairs
+            .users
+            .traces
+            .iter()
+            .filter(|(number, _)| repairs.is_live(**number));
+        repairs.names = live.filter_map(|(_, trace)| trace.name.clone()).collect();
+        for finding in repairs.findings.values() {
+            let Some(name) = &finding.name else { continue };
+            if finding.fault == Fault::Unregistered {
+                repairs.names.insert(name.clone());
+            } else if let Some(erasure) = repairs.users.erasures.get(&finding.number) {
+                repairs.erased.insert(name.clone());
+                let session = map.shard_of(PlacementKey::Session(&name.0, &name.1));
+                if session.is_some_and(|session| !erasure.marked.contains(&session.id)) {
+                    let boundary = repairs.boundary(finding);
+                    repairs.unreleased.insert(name.clone(), boundary);
+                }
+            }
+        }
+        repairs
+    }
+
+    /// Whether the cluster has erasures, which need cluster version 3 on every shard.
+    pub fn erases(&self) -> bool {
+        !self.users.erasures.is_empty() || self.findings.values().any(|finding| finding.job.is_some())
+    }
+
+    /// Whether the erasure of a name runs again.
+    pub fn is_erased(&self, app: &AppId, user: &UserId) -> bool {
+        self.erased.contains(&(app.clone(), user.clone()))
+    }
+
+    /// Whether a number that occurs in a record has a directory entry after the recovery, and is not erased.
+    fn is_live(&self, number: UserNumber) -> bool {
+        self.findings
+            .get(&number)
+            .is_none_or(|finding| finding.fault == Fault::Unregistered)
+    }
+
+    /// The first log index that can be the next user's, on a shard that has missed an erasure: where the shard resumed.
+    fn boundary(&self, finding: &Finding) -> u64 {
+        let earlier = self.users.recovered.filter(|_| finding.is_lasting);
+        earlier.unwrap_or(self.incarnation).first_counter()
+    }
+
+    /// Removes a record that is the own state of an erased or lost user. Returns whether it did.
+    pub fn remove(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Result<bool, ApplyError> {
+        let is_removed = if let Some(number) = keys::owner_number(key) {
+            !self.is_live(number)
+        } else if keys::table(key) == keys::TOKEN_OWNER {
+            !self.is_live(TokenOwnerRecord::decode(key, value)?.holder.user)
+        } else if let Some(name) = keys::owner_name(key) {
+            match (self.unreleased.get(&name), keys::table(key)) {
+                (Some(boundary), keys::KEPT_CHANNEL) if self.names.contains(&name) => {
+                    KeptChannelRecord::decode(key, value)?.changed < *boundary
+                }
+                (Some(_), _) => true,
+                // A name can be mentioned without being registered.
+                (None, table) => table > keys::USER_MENTIONED && !self.names.contains(&name),
+            }
+        } else {
+            false
+        };
+        if is_removed {
+            effects.delete(key);
+            if let Some(entry) = keys::kept_index_of(key).or_else(|| keys::follower_of(key)) {
+                effects.delete(entry);
+            }
+        }
+        Ok(is_removed)
+    }
+
+    /// Writes a shard's restored directory entries, tombstones and jobs.
+    pub fn put(&self, map: &ClusterMap, shard: ShardId, effects: &mut Effects) {
+        if shard == META_SHARD {
+            return self.put_jobs(effects);
+        }
+        let released = is_session(shard);
+        // Without its tombstone, the next recovery would take the state of the name's next user for the erased user's.
+        for (number, erasure) in self.users.erasures.iter().filter(|_| released) {
+            if !erasure.marked.contains(&shard) {
+                effects.put(keys::erased(*number), &ErasedRecord { index: 0, released });
+            }
+        }
+        for (&number, finding) in &self.findings {
+            let erasure = self.users.erasures.get(&number);
+            if let (Fault::Unregistered, Some((app, user))) = (finding.fault, &finding.name) {
+                if map
+                    .shard_of(PlacementKey::Directory(app, user))
+                    .is_some_and(|of| of.id == shard)
+                {
+                    effects.put(keys::user(app, user), &UserRecord { number });
+                }
+            } else if finding.job.is_some() && erasure.is_none_or(|erasure| !erasure.marked.contains(&shard))
+            {
+                // A message shard without data of the user may have been added after the erasure.
+                let has_data =
+                    erasure.is_some_and(|of| of.by_number.contains(&shard) || of.by_name.contains(&shard));
+                let has_index = match is_management(shard) {
+                    true => finding.fault != Fault::Superseded,
+                    false => has_data || !finding.has_successor,
+                };
+                let index = match has_index {
+                    true => self.boundary(finding),
+                    false => 0,
+                };
+                effects.put(keys::erased(number), &ErasedRecord { index, released });
+            }
+        }
+    }
+
+    /// The jobs may exceed [`ERASURE_JOBS_MAX`](crate::limits::ERASURE_JOBS_MAX). The coordinator reads only that many at a time.
+    fn put_jobs(&self, effects: &mut Effects) {
+        let mut jobs = self
+            .findings
+            .values()
+            .filter_map(|finding| finding.job.as_ref())
+            .peekable();
+        if jobs.peek().is_some() && !self.users.is_salt_stored {
+            let salt = self.users.salt;
+            effects.put(keys::erasures(), &ErasuresRecord { salt, notices: 0 });
+        }
+        for job in jobs {
+            let number = job.subject.number;
+            effects.put(keys::erasure_job(job.digest, number), job);
+            if self
+                .users
+                .last
+                .get(&job.digest)
+                .is_none_or(|last| last.number <= number)
+            {
+                let last = ErasureRecord {
+                    number,
+                    messages: job.subject.messages,
+                    requested_ms: job.requested_ms,
+                    finished_ms: 0,
+                };
+                effects.put(keys::erasure(job.digest), &last);
+            }
+        }
+    }
+}
