@@ -412,7 +412,7 @@ impl Rebuild {
         let mut effects = Effects::at(level);
         let put = &mut effects;
         match keys::table(key) {
-            _ if self.repairs.remove(key, value, put)? => {}
+            _ if self.repairs.remove(shard, key, value, put)? => {}
             keys::MAP => put.put(
                 key,
                 &MapRecord {

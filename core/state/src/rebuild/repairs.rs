@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
-use throng_protocol::placement::{ClusterMap, META_SHARD, PlacementKey};
+use throng_protocol::placement::{ClusterMap, META_SHARD, PlacementKey, Plane};
 
 use super::incarnation::{self, Incarnation};
 use super::users::{Fault, Finding, Name, Users, is_management, is_session};
@@ -21,12 +21,15 @@ use crate::{ApplyError, keys};
 pub(super) struct Repairs {
     users: Users,
     findings: BTreeMap<UserNumber, Finding>,
-    /// The names in the repaired directory, without those of erased users.
-    names: BTreeSet<Name>,
+    /// The repaired directory, without erased users.
+    names: BTreeMap<Name, UserNumber>,
     /// The names whose erasure runs again.
     erased: BTreeSet<Name>,
     /// Those that their session shard has not released, each with its [boundary](Self::boundary).
     unreleased: BTreeMap<Name, u64>,
+    /// For each session shard, the lowest erased number that it has missed and whose name cannot be identified. Any user with a higher
+    /// number may have taken that name, and must not inherit its state.
+    unidentified: BTreeMap<ShardId, UserNumber>,
     incarnation: Incarnation,
 }
 
@@ -39,9 +42,10 @@ impl Repairs {
                 .into_iter()
                 .map(|finding| (finding.number, finding))
                 .collect(),
-            names: BTreeSet::new(),
+            names: BTreeMap::new(),
             erased: BTreeSet::new(),
             unreleased: BTreeMap::new(),
+            unidentified: BTreeMap::new(),
             incarnation,
         };
         let live = repairs
@@ -49,17 +53,33 @@ impl Repairs {
             .traces
             .iter()
             .filter(|(number, _)| repairs.is_live(**number));
-        repairs.names = live.filter_map(|(_, trace)| trace.name.clone()).collect();
+        repairs.names = live
+            .filter_map(|(number, trace)| Some((trace.name.clone()?, *number)))
+            .collect();
         for finding in repairs.findings.values() {
             let Some(name) = &finding.name else { continue };
             if finding.fault == Fault::Unregistered {
-                repairs.names.insert(name.clone());
+                repairs.names.insert(name.clone(), finding.number);
             } else if let Some(erasure) = repairs.users.erasures.get(&finding.number) {
                 repairs.erased.insert(name.clone());
                 let session = map.shard_of(PlacementKey::Session(&name.0, &name.1));
                 if session.is_some_and(|session| !erasure.marked.contains(&session.id)) {
                     let boundary = repairs.boundary(finding);
                     repairs.unreleased.insert(name.clone(), boundary);
+                }
+            }
+        }
+        for (number, erasure) in &repairs.users.erasures {
+            let name = repairs
+                .findings
+                .get(number)
+                .and_then(|finding| finding.name.as_ref());
+            if erasure.request.is_none() && name.is_none() {
+                for shard in map
+                    .shard_ids(Plane::Session)
+                    .filter(|shard| !erasure.marked.contains(shard))
+                {
+                    repairs.unidentified.entry(shard).or_insert(*number);
                 }
             }
         }
@@ -90,19 +110,31 @@ impl Repairs {
     }
 
     /// Removes a record that is the own state of an erased or lost user. Returns whether it did.
-    pub fn remove(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Result<bool, ApplyError> {
+    pub fn remove(
+        &self,
+        shard: ShardId,
+        key: &[u8],
+        value: &[u8],
+        effects: &mut Effects,
+    ) -> Result<bool, ApplyError> {
         let is_removed = if let Some(number) = keys::owner_number(key) {
             !self.is_live(number)
         } else if keys::table(key) == keys::TOKEN_OWNER {
             !self.is_live(TokenOwnerRecord::decode(key, value)?.holder.user)
         } else if let Some(name) = keys::owner_name(key) {
             match (self.unreleased.get(&name), keys::table(key)) {
-                (Some(boundary), keys::KEPT_CHANNEL) if self.names.contains(&name) => {
+                (Some(boundary), keys::KEPT_CHANNEL) if self.names.contains_key(&name) => {
                     KeptChannelRecord::decode(key, value)?.changed < *boundary
                 }
                 (Some(_), _) => true,
-                // A name can be mentioned without being registered.
-                (None, table) => table > keys::USER_MENTIONED && !self.names.contains(&name),
+                (None, table) => match self.names.get(&name) {
+                    Some(number) => self
+                        .unidentified
+                        .get(&shard)
+                        .is_some_and(|erased| erased < number),
+                    // A name can be mentioned without being registered.
+                    None => table > keys::USER_MENTIONED,
+                },
             }
         } else {
             false

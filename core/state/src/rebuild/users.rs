@@ -73,7 +73,7 @@ pub(super) struct Trace {
 pub(super) struct Erasure {
     name: Option<Name>,
     /// The digest of the name and the time of the request, if the meta shard knows the erasure.
-    request: Option<(NameDigest, u64)>,
+    pub request: Option<(NameDigest, u64)>,
     /// Whether it includes messages; `None` if the meta shard does not know, or only knows a later erasure under the name.
     messages: Option<bool>,
     finished_ms: u64,

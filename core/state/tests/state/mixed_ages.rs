@@ -289,6 +289,13 @@ fn an_erasure_that_runs_again_spares_the_next_user_of_the_name() {
 }
 
 #[test]
+fn the_next_user_inherits_no_draft_although_no_shard_links_the_erasure_to_the_name() {
+    let older = Cluster::at(3).with_user("secret");
+    let newer = older.erased().with_user("successor");
+    assert!(!newer.with(&older, &[META, SESSION]).recovered().has("secret"));
+}
+
+#[test]
 fn the_faults_that_an_earlier_recovery_left_are_lasting_and_another_repairs_them() {
     let older = Cluster::at(3).with_user("secret");
     let mut cluster = older
