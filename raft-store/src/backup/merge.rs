@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use throng_protocol::ids::{ShardId, UserNumber};
@@ -18,13 +19,14 @@ use crate::lmdb::export;
 use crate::lmdb::read_only::ReadOnlyStore;
 use crate::raft::types::Applied;
 use crate::store::export::{Visit, range};
+use crate::store::image::Image;
 use crate::store::keys::{self, Meta};
-use crate::store::{Limit, Reads, Store as _, Table, record};
+use crate::store::{Batch, Limit, Reads, Store as _, Table, record};
 
 /// The replicas that a merged backup will have. The stores are only read, and must not change meanwhile.
 #[derive(Debug, Default)]
 pub struct Merge {
-    replicas: BTreeMap<ShardId, (At, PathBuf)>,
+    replicas: BTreeMap<ShardId, (At, Source)>,
     /// Whether each gathered shard had a quorum.
     gathered: BTreeMap<ShardId, bool>,
     level: Option<Level>,
@@ -32,11 +34,28 @@ pub struct Merge {
     cluster: Option<u32>,
 }
 
+/// A closed store.
+#[derive(Debug, Clone)]
+enum Source {
+    Dir(PathBuf),
+    Image(Arc<Image>),
+}
+
 impl Merge {
     /// Takes those replicas of a closed store that are ahead of the ones so far, and returns their shards.
     pub fn add(&mut self, dir: &Path) -> io::Result<Vec<ShardId>> {
+        self.add_source(&Source::Dir(dir.to_owned()))
+    }
+
+    /// [`Self::add`] for a simulated disk.
+    #[doc(hidden)]
+    pub fn add_image(&mut self, image: Image) -> io::Result<Vec<ShardId>> {
+        self.add_source(&Source::Image(Arc::new(image)))
+    }
+
+    fn add_source(&mut self, source: &Source) -> io::Result<Vec<ShardId>> {
         let mut taken = Vec::new();
-        let level = read(dir, &mut |reads| {
+        let level = read(source, &mut |reads| {
             if let Some(key) = first_cluster_key(reads).map_err(io::Error::other)? {
                 let cluster = crc32fast::hash(&key);
                 if *self.cluster.get_or_insert(cluster) != cluster {
@@ -46,7 +65,7 @@ impl Merge {
             for shard in inspect::shards(reads).map_err(io::Error::other)? {
                 let end = inspect::log_end(reads, shard).map_err(io::Error::other)?;
                 if let Some(end) = end.filter(|_| end > self.end(shard)) {
-                    self.replicas.insert(shard, (end, dir.to_owned()));
+                    self.replicas.insert(shard, (end, source.clone()));
                     taken.push(shard);
                 }
             }
@@ -72,8 +91,8 @@ impl Merge {
         is_pending: impl Fn(&ErasureJobRecord) -> bool,
     ) -> io::Result<BTreeSet<(UserNumber, bool)>> {
         let mut erasures = BTreeSet::new();
-        if let Some((_, dir)) = self.replicas.get(&META_SHARD) {
-            read(dir, &mut |reads| {
+        if let Some((_, source)) = self.replicas.get(&META_SHARD) {
+            read(source, &mut |reads| {
                 each_in_meta(
                     reads,
                     throng_state::keys::last_erasures(),
@@ -97,17 +116,34 @@ impl Merge {
 
     /// Writes and finishes the backup; returns its size in bytes.
     pub fn write(&self, folder: BackupFolder) -> io::Result<u64> {
-        // One store is open at a time: the memory maps of hundreds would exhaust the address space.
-        let records = |table: Table, visit: &mut Visit<'_>| {
-            self.replicas.iter().try_for_each(|(shard, (_, dir))| {
-                read(dir, &mut |reads| self.select(reads, *shard, table, visit)).map(drop)
-            })
-        };
         let mut file = BufWriter::with_capacity(CHUNK_BYTES, &folder.data);
-        export::write(&records, &mut file)?;
+        export::write(&|table, visit| self.records(table, visit), &mut file)?;
         file.flush()?;
         folder.seal(self.level.unwrap_or(Level::FIRST))?;
         Ok(folder.data.metadata()?.len())
+    }
+
+    /// The backup as a simulated disk.
+    #[doc(hidden)]
+    pub fn image(&self) -> io::Result<Image> {
+        let (mut image, mut batch) = (Image::default(), Batch::new());
+        batch.needs(self.level.unwrap_or(Level::FIRST));
+        image.apply(&batch);
+        for table in [Table::Log, Table::Meta, Table::State] {
+            self.records(table, &mut |key, value| {
+                batch.put(table, Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+                Ok(())
+            })?;
+        }
+        image.apply(&batch);
+        Ok(image)
+    }
+
+    /// Visits a table of the backup. One store is open at a time: the memory maps of hundreds would exhaust the address space.
+    fn records(&self, table: Table, visit: &mut Visit<'_>) -> io::Result<()> {
+        self.replicas.iter().try_for_each(|(shard, (_, source))| {
+            read(source, &mut |reads| self.select(reads, *shard, table, visit)).map(drop)
+        })
     }
 
     fn select(
@@ -161,7 +197,11 @@ fn each_in_meta<R: Record>(
 }
 
 /// Reads a closed store; returns its format.
-fn read(dir: &Path, work: &mut dyn FnMut(&dyn Reads) -> io::Result<()>) -> io::Result<Level> {
+fn read(source: &Source, work: &mut dyn FnMut(&dyn Reads) -> io::Result<()>) -> io::Result<Level> {
+    let dir = match source {
+        Source::Dir(dir) => dir,
+        Source::Image(image) => return work(&**image).map(|()| image.level()),
+    };
     let store = ReadOnlyStore::open(dir).map_err(io::Error::other)?;
     let mut result = Ok(());
     store.read(&mut |reads| {
