@@ -58,7 +58,9 @@ pub use dispatch::push::hosted::HostedPush;
 pub use limits::FAR_BEHIND;
 pub use node::config::{CoreConfig, GroupLimitsTable, PeerConfig, Storage, TlsFiles};
 pub use node::error::CoreError;
-pub use node::recover::{LeftOver, ShardGaps, left_over, preview_recovery, recover, recover_with};
+pub use node::recover::{
+    LeftOver, ShardGaps, dangling_references, left_over, preview_recovery, recover, recover_with,
+};
 pub use node::repair::{DiscardBlocker, PeerReport, discard_blocker};
 pub use node::{BackEnds, CoreNode, CoreParts, STORE_FOLDER};
 pub use settings::{
@@ -71,4 +73,6 @@ pub use throng_raft_store::{
     BackupFolder, ClosedStore, CopyReader, Damage, Holding, OpenError, is_store, verify,
 };
 pub use throng_raft_store::{Contents, Merge, missing_wal, verify_contents, verify_without_wal};
+#[doc(hidden)]
+pub use throng_state::rebuild::dangling::Dangling;
 pub use throng_state::rebuild::incarnation::ClockError;

@@ -10,6 +10,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_raft_store::rebuild::RecoverOptions;
 use throng_raft_store::{NodeStore, ReadOnlyStore, StoreOptions, is_store, rebuild};
+use throng_state::rebuild::dangling::Dangling;
 use throng_state::rebuild::incarnation::ClockError;
 
 use crate::node::error::CoreError;
@@ -33,6 +34,9 @@ pub struct ShardGaps {
     pub missing: Vec<ShardId>,
     /// For each node, the shards with data here in which it had no vote. In that node's store they may be far behind.
     pub in_transit: BTreeMap<NodeId, Vec<ShardId>>,
+    /// The references between its shards that a recovery reconciles.
+    #[doc(hidden)]
+    pub dangling: Vec<Dangling>,
 }
 
 /// Summarizes the store in a directory without modifying it.
@@ -45,9 +49,7 @@ pub fn preview_recovery(
     dir: &Path,
     options: RecoverOptions,
 ) -> Result<(LeftOver, ShardGaps, Option<ClockError>), CoreError> {
-    must_be_store(dir)?;
-    let store = ReadOnlyStore::open(dir).map_err(|error| CoreError::store(dir, error))?;
-    let store = NodeStore::in_memory(Arc::new(store));
+    let store = read_only(dir)?;
     let remains = rebuild::remains(&store).map_err(|error| failed(dir, &error))?;
     let ends = rebuild::log_ends(&store).map_err(|error| failed(dir, &error))?;
     let map = remains.map().cloned().unwrap_or_default();
@@ -56,16 +58,32 @@ pub fn preview_recovery(
         let shards = held.iter().filter(|shard| remains.is_in_transit(shard, node.id));
         (node.id, shards.map(|shard| shard.id).collect())
     });
-    let gaps = ShardGaps {
-        missing: missing.iter().map(|shard| shard.id).collect(),
-        in_transit: in_transit.collect(),
-    };
+    let missing = missing.iter().map(|shard| shard.id).collect();
+    let in_transit = in_transit.collect();
     let left = LeftOver {
         nodes: map.nodes,
         newest_ms: remains.newest_ms(),
         untold: remains.untold(),
     };
-    Ok((left, gaps, remains.incarnation(&options.now()).err()))
+    let clock = remains.incarnation(&options.now()).err();
+    let gaps = ShardGaps {
+        missing,
+        in_transit,
+        dangling: remains.dangling(),
+    };
+    Ok((left, gaps, clock))
+}
+
+/// The references between the shards of a complete store that do not resolve.
+#[doc(hidden)]
+pub fn dangling_references(dir: &Path) -> Result<Vec<Dangling>, CoreError> {
+    rebuild::dangling(&read_only(dir)?).map_err(|error| failed(dir, &error))
+}
+
+fn read_only(dir: &Path) -> Result<NodeStore, CoreError> {
+    must_be_store(dir)?;
+    let store = ReadOnlyStore::open(dir).map_err(|error| CoreError::store(dir, error))?;
+    Ok(NodeStore::in_memory(Arc::new(store)))
 }
 
 /// Makes a single-node cluster from a store, as a new incarnation of its cluster, and returns the new map. After an interruption, call it

@@ -22,6 +22,7 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane};
 use throng_state::Effect;
+use throng_state::rebuild::dangling::Dangling;
 use throng_state::rebuild::incarnation::{Incarnation, SKEW_MS_MAX};
 use throng_state::rebuild::{Rebuild, Recovery, Remains};
 
@@ -55,12 +56,15 @@ pub struct RecoverOptions {
     pub trust_clock: bool,
     /// Start the shards that the store lacks without data, instead of refusing.
     pub allow_empty_shards: bool,
+    /// Replaces the system clock, in the simulation. Unix milliseconds.
+    #[doc(hidden)]
+    pub now_ms: Option<u64>,
 }
 
 impl RecoverOptions {
     /// A recovery with these options, the system clock and random secrets.
     pub fn now(self) -> Recovery {
-        let mut recovery = Recovery::new(now_ms(), rand::random());
+        let mut recovery = Recovery::new(self.now_ms.unwrap_or_else(now_ms), rand::random());
         recovery.trust_clock = self.trust_clock;
         match self.new_cluster {
             true => recovery.as_new_cluster(rand::random()),
@@ -103,9 +107,23 @@ fn invalid(reason: impl ToString) -> io::Error {
 /// Scans a store, without changing it, for the data that a recovery needs. From log entries that are not applied yet, it takes only
 /// the send times of messages.
 pub fn remains(store: &NodeStore) -> io::Result<Remains> {
+    scan(store)?.ok_or_else(no_map)
+}
+
+/// The references between the shards of a store that do not resolve in its applied state. The store must have all shards.
+#[doc(hidden)]
+pub fn dangling(store: &NodeStore) -> io::Result<Vec<Dangling>> {
+    Ok(scan(store)?.map(Remains::dangling).unwrap_or_default())
+}
+
+/// `None` for a store without a cluster map.
+fn scan(store: &NodeStore) -> io::Result<Option<Remains>> {
     let mut remains = Remains::default();
     let meta = applied_of(store, META_SHARD)?;
     add_all(store, META_SHARD, &meta, &mut remains)?;
+    if remains.map().is_none() {
+        return Ok(None);
+    }
     let mut last = META_SHARD;
     while let Some((shard, _)) = shard_after(&remains, last)? {
         let applied = applied_of(store, shard)?;
@@ -113,7 +131,7 @@ pub fn remains(store: &NodeStore) -> io::Result<Remains> {
         add_log(store, shard, &applied, &mut remains)?;
         last = shard;
     }
-    Ok(remains)
+    Ok(Some(remains))
 }
 
 /// The end of the log of each replica that has data. An unreadable replica has none.
@@ -186,7 +204,9 @@ pub async fn rebuild_with(
     for end in ends.iter().chain([&meta]) {
         reset_log(&mut batch, end, member, rebuild.incarnation());
     }
-    let wait = rebuild.due_ms().saturating_sub(now_ms());
+    let wait = rebuild
+        .due_ms()
+        .saturating_sub(options.now_ms.unwrap_or_else(now_ms));
     if wait <= WAIT_MS_MAX {
         tokio::time::sleep(Duration::from_millis(wait + 1)).await;
     }

@@ -2,13 +2,20 @@
 
 mod live;
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 
-use throng_core::{STORE_FOLDER, is_store, verify_without_wal};
+use throng_core::{Dangling, STORE_FOLDER, dangling_references, is_store, verify_without_wal};
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::sort;
-use throng_server::store_check::{Found, apart, warn_without_quorum};
+use throng_server::store_check::{Found, apart, describe, warn_without_quorum};
+
+const LASTING: &str = "But an earlier recovery has left its shards inconsistent. To repair the cluster, run `throng ctl upgrade finish` if it is \
+                       below version 3, stop its edges, take a backup, and restore that with `throng ctl recover --copy`";
+
+const PASSING: &str = "Its shards were saved at different moments, which is normal. `throng ctl recover` reconciles these references, and \
+                       a node with peers catches up";
 
 /// The arguments of `throng ctl verify`.
 #[derive(Debug, Clone, clap::Args)]
@@ -58,12 +65,58 @@ pub async fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
         if holds.is_none_or(|holds| holds.gathered && !holds.missing.is_empty()) {
             exit = Exit::Broken;
         }
+        // A reference into a missing shard cannot be judged.
+        let is_complete = holds.is_some_and(|holds| holds.missing.is_empty());
+        let dangling = is_complete
+            .then(|| dangling_references(&store))
+            .transpose()
+            .map_err(|error| {
+                let next = "use the release that wrote the store, or another backup";
+                Failure::new(
+                    "the references between shards cannot be checked",
+                    store.display().to_string(),
+                    next,
+                )
+                .because(error.to_string())
+            })?;
+        if dangling.iter().flatten().any(|dangling| dangling.lasting) {
+            exit = Exit::Broken;
+        }
+        let report = Report { found, dangling };
         match args.json {
-            true => tell::say(serde_json::to_string(&found).unwrap_or_default()),
-            false => tell::say(found),
+            true => tell::say(serde_json::to_string(&report).unwrap_or_default()),
+            false => tell::say(report),
         }
     }
     Ok(exit)
+}
+
+/// The result for one store.
+#[derive(serde::Serialize)]
+struct Report {
+    #[serde(flatten)]
+    found: Found,
+    /// `None` if the references were not checked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dangling: Option<Vec<Dangling>>,
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.found)?;
+        for (lasting, heading) in [(true, LASTING), (false, PASSING)] {
+            let found = self
+                .dangling
+                .iter()
+                .flatten()
+                .filter(|dangling| dangling.lasting == lasting);
+            let lines: Vec<String> = found.map(describe).collect();
+            if !lines.is_empty() {
+                write!(f, "\n  {heading}:\n    {}", lines.join("\n    "))?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Finds the stores in a backup, a node's data directory, or the directory of `throng up`.

@@ -9,4 +9,6 @@ pub mod push;
 mod server_api;
 pub mod store_check;
 pub mod tls;
+#[doc(hidden)]
+pub mod undone;
 mod webhooks;

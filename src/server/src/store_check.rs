@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
-use throng_core::{Contents, Holding, is_store, missing_wal};
+use throng_core::{Contents, Dangling, Holding, is_store, missing_wal};
 use throng_output::failure::Failure;
 use throng_output::tell;
 use throng_protocol::ids::ShardId;
@@ -77,6 +77,23 @@ pub fn warn_without_quorum(holds: &Contents) {
             shard_list(&holds.without_quorum)
         ));
     }
+}
+
+/// Describes one kind of dangling references in a line.
+#[doc(hidden)]
+pub fn describe(dangling: &Dangling) -> String {
+    let Dangling {
+        description,
+        count,
+        examples,
+        ..
+    } = dangling;
+    let more = if *count > examples.len() as u64 {
+        ", …"
+    } else {
+        ""
+    };
+    format!("{description}: {count} ({}{more})", examples.join(", "))
 }
 
 /// Names shards in a sentence: `shard 101`, or `shards 101, 102`.

@@ -282,13 +282,18 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     assert!(!acked.is_empty() && !replay.has_exited().expect("a status"));
     replay.kill().expect("killed");
     for backup in ["backup", "fetched"] {
-        let holds = &cluster.json(&format!("ctl verify --json @{backup}"))["holds"];
+        let verified = cluster.json(&format!("ctl verify --json @{backup}"));
+        assert!(verified["dangling"].is_array(), "{verified}");
+        let holds = &verified["holds"];
         assert!(holds["gathered"] == true && holds["missing"].is_null(), "{holds}");
     }
 
     let other = free_node(&[voters, cluster.voters(101)].concat());
     back_up_without_shard_101(&mut cluster, other);
-    cluster.restore("--copy @backup", &["single-node cluster"]);
+    cluster.restore(
+        "--copy @backup --json",
+        &["single-node cluster", r#""undone":["erasures of users"#],
+    );
     let restored = cluster.messages();
     for (place, message) in &acked {
         assert_eq!(restored.get(place), Some(message), "{place:?}");
@@ -301,7 +306,7 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     // In the older backup the channel is public.
     cluster.restore(
         "--copy @partial --fill-from @older",
-        &["kicks, erasures", "partial merged with"],
+        &["erasures that other shards know run again", "partial merged with"],
     );
     cluster.assert_access(1);
     cluster.restore(

@@ -18,13 +18,14 @@ use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::ids::NodeId;
-use throng_protocol::placement::NodeInfo;
+use throng_protocol::placement::{NodeInfo, Plane};
 
 use super::data_dir::{self, Owner};
 use super::peers::PeerClient;
 use super::{NodeArgs, Ports, core_failure, own};
 use crate::config::CoreFile;
-use crate::store_check::{Counts, shard_list, warn_without_quorum, whole_store};
+use crate::store_check::{Counts, describe, shard_list, warn_without_quorum, whole_store};
+use crate::undone;
 
 /// The name of the store during a recovery, so that a node does not start from an incomplete one.
 const RECOVERING: &str = "store.recovering";
@@ -37,6 +38,9 @@ const RESTORED: &str = "RESTORED";
 
 /// Lock files and temporary files of a store, which are not copied.
 const TRANSIENT: [&str; 3] = ["LOCK", "lock.mdb", "spool"];
+
+/// A recovery of the whole cluster can take every plane back.
+const PLANES: [Plane; 4] = [Plane::Meta, Plane::Management, Plane::Message, Plane::Session];
 
 /// The arguments of `throng ctl recover`.
 #[derive(Debug, Clone, clap::Args)]
@@ -64,9 +68,36 @@ pub struct RecoverArgs {
     /// Accept this machine's clock although it is behind the data, or more than 5 years ahead of it
     #[arg(long)]
     trust_clock: bool,
+    /// Print the result as JSON, and the report on stderr
+    #[arg(long)]
+    json: bool,
 }
 
 impl RecoverArgs {
+    /// Prints a line of the report.
+    fn say(&self, line: String) {
+        match self.json {
+            true => tell::note(line),
+            false => tell::say(line),
+        }
+    }
+
+    fn say_consequences(&self, gaps: &ShardGaps) {
+        for dangling in &gaps.dangling {
+            self.say(format!("the recovery reconciles {}", describe(dangling)));
+        }
+        self.say(undone::warning(&undone::of(&PLANES)));
+    }
+
+    /// Ends the command with its last line, and with its JSON.
+    fn conclude(&self, line: String) -> Exit {
+        self.say(line);
+        if self.json {
+            tell::say(serde_json::json!({"dry_run": self.dry_run, "undone": undone::of(&PLANES)}));
+        }
+        Exit::Holds
+    }
+
     fn options(&self) -> RecoverOptions {
         let mut options = RecoverOptions::default();
         (options.new_cluster, options.trust_clock) = (self.new_cluster, self.trust_clock);
@@ -126,11 +157,11 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
         .map(|node| (node.id, node.address()))
         .collect_tree();
     let mut silent = unreachable_nodes(&file, client.as_ref(), &others).await?;
-    let merged = fill(&found, &args.fill_from)?;
+    let merged = fill(&args, &found)?;
     let sources = std::iter::once(&found).chain(&args.fill_from);
     let names: Vec<String> = sources.map(|dir| dir.display().to_string()).collect();
     let found = merged.as_ref().map_or(&*found, TempDir::path);
-    let (left, gaps) = report_remaining_data(found, &names.join(" merged with "), args.options(), &ports)?;
+    let (left, gaps) = report_remaining_data(found, &names.join(" merged with "), &args, &ports)?;
     check_shards(&args, NodeId(file.id), &gaps)?;
     // A clone has another cluster id, so the original may keep running.
     if !args.new_cluster {
@@ -142,9 +173,9 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
     if client.is_none() && !silent.is_empty() {
         tell::note("the other core nodes were not queried, because this node has no valid certificate yet");
     }
+    args.say_consequences(&gaps);
     if args.dry_run {
-        tell::say("nothing was changed");
-        return Ok(Exit::Holds);
+        return Ok(args.conclude("nothing was changed".to_owned()));
     }
     if !silent.is_empty() && !args.others_are_lost {
         return Err(Failure::usage(
@@ -171,8 +202,7 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
     map.map_err(|error| core_failure(&error, &ports))?;
     Owner::of(&file).claim(&data)?;
     finish(&data).map_err(failed)?;
-    tell::say(next_steps(file.id));
-    Ok(Exit::Holds)
+    Ok(args.conclude(next_steps(file.id)))
 }
 
 fn next_steps(id: u64) -> String {
@@ -185,7 +215,8 @@ fn next_steps(id: u64) -> String {
 }
 
 /// Merges a backup with the stores of `--fill-from`, if there are any, into a temporary directory.
-fn fill(copy: &Path, others: &[PathBuf]) -> Result<Option<TempDir>, Failure> {
+fn fill(args: &RecoverArgs, copy: &Path) -> Result<Option<TempDir>, Failure> {
+    let others = &args.fill_from;
     if others.is_empty() {
         return Ok(None);
     }
@@ -201,7 +232,7 @@ fn fill(copy: &Path, others: &[PathBuf]) -> Result<Option<TempDir>, Failure> {
     let mut add = |dir: &Path| {
         whole_store(dir)?;
         if let Some(missing) = missing_wal(dir) {
-            tell::say(format!(
+            args.say(format!(
                 "{} has lost the writes of its last second, because {missing}",
                 dir.display()
             ));
@@ -218,8 +249,7 @@ fn fill(copy: &Path, others: &[PathBuf]) -> Result<Option<TempDir>, Failure> {
         tell::note(match taken.is_empty() {
             true => format!("no shard is taken from {other}"),
             false => format!(
-                "warning: taking {} from {other}. Later writes there are lost, and later kicks, erasures and deletions of messages may \
-                 be undone",
+                "warning: taking {} from {other}. Later changes there are undone; the erasures that other shards know run again",
                 shard_list(&taken)
             ),
         });
@@ -322,37 +352,37 @@ fn refuse_foreign(data: &Path) -> Result<(), Failure> {
 fn report_remaining_data(
     found: &Path,
     name: &str,
-    options: RecoverOptions,
+    args: &RecoverArgs,
     ports: &Ports,
 ) -> Result<(LeftOver, ShardGaps), Failure> {
     let holds = whole_store(found)?;
     warn_without_quorum(&holds);
     let (left, gaps, clock) =
-        preview_recovery(found, options).map_err(|error| core_failure(&error, ports))?;
+        preview_recovery(found, args.options()).map_err(|error| core_failure(&error, ports))?;
     let nodes: Vec<String> = left
         .nodes
         .iter()
         .map(|node| format!("core-{}", node.id))
         .collect();
-    tell::say(format!(
+    args.say(format!(
         "{name} has data of a cluster with the nodes {}: {}",
         nodes.join(", "),
         Counts(&holds)
     ));
     if left.newest_ms > 0 {
-        tell::say(format!(
+        args.say(format!(
             "the newest message is from {}; data that only other nodes had is lost, even if it is older",
             when::moment(left.newest_ms)
         ));
     }
     if left.untold > 0 {
-        tell::say(format!(
+        args.say(format!(
             "updates between shards are missing ({}): access lists and deletions are reapplied, but mentions and quotes may be outdated",
             left.untold
         ));
     }
     if let Some(missing) = missing_wal(found) {
-        tell::say(format!(
+        args.say(format!(
             "the writes of the last second are lost, because {missing}"
         ));
     }
