@@ -2,7 +2,7 @@
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
 //! latencies and jitter. `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push` and `scale_out` check safety under the
-//! seed's random faults. The drills check the standard invariants in scripted situations.
+//! seed's random faults, and `mixed_ages` after its random recoveries. The drills check the standard invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
@@ -15,6 +15,7 @@ pub(crate) mod hot;
 pub(crate) mod inbox;
 mod kit;
 pub(crate) mod lists;
+pub(crate) mod mixed_ages;
 mod noisy_neighbour;
 pub(crate) mod notifications;
 pub(crate) mod planes;
@@ -33,6 +34,7 @@ const ALL: &[Scenario] = &[
     hot::SCENARIO,
     inbox::SCENARIO,
     lists::SCENARIO,
+    mixed_ages::SCENARIO,
     noisy_neighbour::SCENARIO,
     notifications::SCENARIO,
     planes::SCENARIO,

@@ -109,6 +109,11 @@ fn replicas_move_under_faults_without_losing_a_message() {
 }
 
 #[test]
+fn shards_of_different_ages_are_consistent_after_a_recovery() {
+    passes("mixed_ages");
+}
+
+#[test]
 fn each_plane_fails_without_stopping_the_others() {
     passes("planes");
 }
