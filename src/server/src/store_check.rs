@@ -111,7 +111,7 @@ impl fmt::Display for Found {
             (Some(damage), _) if missing_wal(&self.store).is_some() => write!(
                 f,
                 "{store} is corrupt: {damage}\n  Put the files `journal-*` back. If they are lost, a node with healthy peers rebuilds \
-                 itself at its start; without peers, `throng ctl recover` continues without the last writes."
+                 itself at its start; otherwise its log names the recovery, which loses the last writes."
             ),
             (damage, _) => write!(
                 f,

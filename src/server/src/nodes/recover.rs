@@ -33,6 +33,9 @@ const RECOVERING: &str = "store.recovering";
 /// The name of a backup while it is copied into the data directory.
 const COPYING: &str = "store.copying";
 
+/// The name under which the node's own store is kept after it was merged with others.
+const MERGED: &str = "store.before-recovery";
+
 /// Marks an unfinished store that came from a backup, so that it may be replaced by a new copy.
 const RESTORED: &str = "RESTORED";
 
@@ -50,8 +53,9 @@ pub struct RecoverArgs {
     /// Restore this backup, made by `throng ctl backup`; the node must have no store
     #[arg(long, value_name = "DIR")]
     copy: Option<PathBuf>,
-    /// Take the shards that --copy lacks, or has an older state of, from this backup or store; may be repeated; staged in TMPDIR
-    #[arg(long, value_name = "DIR", requires = "copy")]
+    /// Take the shards that --copy or this node's store lacks, or has an older state of, from this backup or store; may be repeated;
+    /// staged in TMPDIR
+    #[arg(long, value_name = "DIR")]
     fill_from: Vec<PathBuf>,
     /// Start the shards of which no data is left as empty ones; their contents are lost
     #[arg(long)]
@@ -187,13 +191,9 @@ async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
             "make sure that this cannot happen, and pass --others-are-lost",
         ));
     }
-    let (store, half) = (data.join(STORE_FOLDER), data.join(RECOVERING));
     let failed = |error: io::Error| Failure::io("preparing the recovery", &data, &error);
-    match &args.copy {
-        Some(_) => take(found, &data).map_err(failed)?,
-        None if half.exists() => {}
-        None => rename(&store, &half, &data).map_err(failed)?,
-    }
+    let is_copy = args.copy.is_some() || merged.is_some();
+    let half = stage(is_copy.then_some(found), &data).map_err(failed)?;
     let node = NodeInfo {
         id: NodeId(file.id),
         address: me.address(),
@@ -285,8 +285,8 @@ fn check_shards(args: &RecoverArgs, node: NodeId, gaps: &ShardGaps) -> Result<()
     Err(Failure::usage(
         format!("the source has no data of {missing}; nothing was changed"),
         "the command line",
-        "gather a backup from the surviving nodes with `throng ctl backup`, and pass it with --copy; add --fill-from with an older \
-         backup for shards without a replica, or --allow-empty-shards to give up their data",
+        "if the other core nodes run, `throng ctl status` names the recovery that fits. If they are stopped, add --fill-from with the \
+         `store` of each; for shards without a replica, add --fill-from with a backup, or --allow-empty-shards to give up their data",
     ))
 }
 
@@ -306,8 +306,34 @@ fn source(args: &RecoverArgs, data: &Path) -> Result<PathBuf, Failure> {
             "pass the backup, or omit --copy to resume the recovery",
         )),
         Some(copy) => Ok(copy.clone()),
+        None if !args.fill_from.is_empty() => own_source(data),
         None if half.exists() => Ok(half),
         None => refuse_interrupted_recovery(data).map(|()| store),
+    }
+}
+
+/// The node's own store as one source of a merge. It is never modified, so an interrupted recovery starts over from it.
+fn own_source(data: &Path) -> Result<PathBuf, Failure> {
+    let (store, kept) = (data.join(STORE_FOLDER), data.join(MERGED));
+    let refused = |what, dir: &Path, next| Err(Failure::usage(what, dir.display().to_string(), next));
+    let half = data.join(RECOVERING);
+    match (
+        store.exists(),
+        kept.exists(),
+        half.exists() && !half.join(RESTORED).exists(),
+    ) {
+        (true, true, _) => refused(
+            "the store of an earlier recovery is still here",
+            &kept,
+            "move it away",
+        ),
+        (false, true, false) => Ok(kept),
+        (false, _, true) => refused(
+            "a recovery of this core node was interrupted",
+            data,
+            "omit --fill-from to resume it",
+        ),
+        _ => Ok(store),
     }
 }
 
@@ -470,13 +496,27 @@ async fn unreachable_nodes(
                         "core-{id} is running and has data: a recovery would create a second cluster (split brain)"
                     ),
                     address.clone(),
-                    "if a majority has current data, start this node normally: it needs no recovery; otherwise first stop that node, even if it \
-                     has halted, and never start it on that data again",
+                    "if a majority has current data, start this node normally: it needs no recovery. Otherwise run `throng ctl status`, which \
+                     names the recovery that fits; for this one, stop all core nodes, halted ones too, and never start them on that data again",
                 ));
             }
         }
     }
     Ok(silent)
+}
+
+/// Puts `copy`, or else the node's own store, under the name of an unfinished recovery, and returns that path.
+fn stage(copy: Option<&Path>, data: &Path) -> io::Result<PathBuf> {
+    let (store, half) = (data.join(STORE_FOLDER), data.join(RECOVERING));
+    copy.map_or(Ok(()), |copy| take(copy, data))?;
+    if store.exists() {
+        rename(
+            &store,
+            &data.join(if half.exists() { MERGED } else { RECOVERING }),
+            data,
+        )?;
+    }
+    Ok(half)
 }
 
 /// Copies a backup into the data directory, in place of an earlier attempt.
