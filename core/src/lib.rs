@@ -62,6 +62,8 @@ pub use node::recover::{
     LeftOver, ShardGaps, dangling_references, left_over, preview_recovery, recover, recover_with,
 };
 pub use node::repair::{DiscardBlocker, PeerReport, discard_blocker};
+#[doc(hidden)]
+pub use node::starting::Starting;
 pub use node::{BackEnds, CoreNode, CoreParts, STORE_FOLDER};
 pub use settings::{
     CoreSettings, EventSettings, GroupLimitSettings, InitialShards, LeaderSettings, Preferred,

@@ -13,6 +13,7 @@ pub(crate) mod recover;
 mod reload;
 pub(crate) mod repair;
 mod start;
+pub(crate) mod starting;
 mod status_log;
 
 use std::net::SocketAddr;
@@ -96,20 +97,31 @@ impl CoreNode {
 
     /// [`Self::start`] with all settings. They override the fields of `config` that mean the same.
     pub async fn start_with_settings(config: CoreConfig, settings: CoreSettings) -> Result<Self, CoreError> {
+        Self::start_observed(config, settings, None).await
+    }
+
+    /// [`Self::start_with_settings`] with the socket of `config.observe`, if the caller has bound it already.
+    #[doc(hidden)]
+    pub async fn start_observed(
+        config: CoreConfig,
+        settings: CoreSettings,
+        observe: Option<TcpListener>,
+    ) -> Result<Self, CoreError> {
         let config = config.with_settings(&settings);
-        Self::open(config, settings, Arc::new(SystemClock)).await
+        Self::open(config, settings, Arc::new(SystemClock), observe).await
     }
 
     /// [`Self::start`] with a custom wall clock.
     pub async fn start_with_clock(config: CoreConfig, clock: SharedClock) -> Result<Self, CoreError> {
         let settings = config.settings();
-        Self::open(config, settings, clock).await
+        Self::open(config, settings, clock, None).await
     }
 
     fn open(
         config: CoreConfig,
         settings: CoreSettings,
         clock: SharedClock,
+        observe: Option<TcpListener>,
     ) -> BoxFuture<'static, Result<Self, CoreError>> {
         Box::pin(async move {
             config.check().map_err(CoreError::Config)?;
@@ -117,8 +129,8 @@ impl CoreNode {
             let store = start::open_store(&config).await?;
             let endpoint = ClusterEndpoint::bind(config.listen, &tls)?;
             let observe = match config.observe {
-                Some(address) => Some(start::bind_http(address).await?),
-                None => None,
+                Some(address) if observe.is_none() => Some(start::bind_http(address).await?),
+                _ => observe,
             };
             let parts = CoreParts {
                 clock,

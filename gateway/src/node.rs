@@ -119,7 +119,7 @@ impl Gateway {
         balancers: Vec<IpNetwork>,
     ) -> Result<Self, GatewayError> {
         let (settings, time) = (config.settings(), TimeSource::Clock(now_ms));
-        Self::open(config, settings, time, balancers).await
+        Self::open(config, settings, time, balancers, None).await
     }
 
     /// [`Self::start`] with all settings. They override the fields of `config` that mean the same.
@@ -127,15 +127,25 @@ impl Gateway {
         config: GatewayConfig,
         settings: GatewaySettings,
     ) -> Result<Self, GatewayError> {
+        Self::start_observed(config, settings, None).await
+    }
+
+    /// [`Self::start_with_settings`] with the socket of `config.observe`, if the caller has bound it already.
+    #[doc(hidden)]
+    pub async fn start_observed(
+        config: GatewayConfig,
+        settings: GatewaySettings,
+        observe: Option<TcpListener>,
+    ) -> Result<Self, GatewayError> {
         let balancers = settings.balancers().map_err(GatewayError::Config)?;
         let config = config.with_settings(&settings);
-        Self::open(config, settings, TimeSource::Clock(now_ms), balancers).await
+        Self::open(config, settings, TimeSource::Clock(now_ms), balancers, observe).await
     }
 
     /// [`Self::start`] with the given time source instead of the system clock.
     pub async fn start_by(config: GatewayConfig, time: TimeSource) -> Result<Self, GatewayError> {
         let settings = config.settings();
-        Self::open(config, settings, time, Vec::new()).await
+        Self::open(config, settings, time, Vec::new(), None).await
     }
 
     fn open(
@@ -143,6 +153,7 @@ impl Gateway {
         settings: GatewaySettings,
         time: TimeSource,
         balancers: Vec<IpNetwork>,
+        observe: Option<TcpListener>,
     ) -> BoxFuture<'static, Result<Self, GatewayError>> {
         Box::pin(async move {
             config.check().map_err(GatewayError::Config)?;
@@ -156,8 +167,8 @@ impl Gateway {
             }
             let tls = ServerTls::load(&config.tls.cert, &config.tls.key)?;
             let observe = match config.observe {
-                Some(address) => Some(bind(address).await?),
-                None => None,
+                Some(address) if observe.is_none() => Some(bind(address).await?),
+                _ => observe,
             };
             let web_socket = match config.web_socket {
                 Some(address) => Some(WebSocketPort::bind(

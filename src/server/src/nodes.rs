@@ -16,8 +16,8 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
-use throng_core::{CoreConfig, CoreError, CoreNode, Leaders, PeerConfig};
+use futures_util::future::{LocalBoxFuture, OptionFuture};
+use throng_core::{CoreConfig, CoreError, CoreNode, Leaders, PeerConfig, Starting};
 use throng_gateway::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayError};
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
@@ -122,19 +122,18 @@ pub fn core(args: NodeArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
 
 async fn core_with_restarts(args: NodeArgs) -> Result<Exit, Failure> {
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
-    let mut take_over = args.take_over();
-    while let Some(data) = run_core(&args, take_over, &mut signals, &mut hangups).await? {
-        repair::set_stale_aside(&data).await?;
-        // The stopped node may hold its ports a moment longer.
-        take_over = PREDECESSOR;
+    let mut stale = run_core(&args, None, &mut signals, &mut hangups).await?;
+    while stale.is_some() {
+        stale = run_core(&args, stale, &mut signals, &mut hangups).await?;
     }
     Ok(Exit::Holds)
 }
 
-/// Runs a core node until it stops. Returns its data directory if the store is stale and the node must restart without it.
+/// Runs a core node until it stops. Returns its data directory if the store is stale and the node must restart without it; the next
+/// call gets that as `stale`.
 async fn run_core(
     args: &NodeArgs,
-    take_over: Duration,
+    stale: Option<PathBuf>,
     signals: &mut Signals,
     hangups: &mut Hangups,
 ) -> Result<Option<PathBuf>, Failure> {
@@ -142,27 +141,30 @@ async fn run_core(
     let (webhook_policy, webhook_transport) = file.webhooks.load(&sources)?;
     let ports = Ports::of_core(own(&file)?).await?;
     ports.check()?;
+    let starting = Starting::serve(ports.observe, "throng_core_ready").await;
+    // A node that has just stopped may hold its ports a moment longer.
+    let take_over = stale.as_ref().map_or(args.take_over(), |_| PREDECESSOR);
+    if let Some(data) = stale {
+        repair::set_stale_aside(&data).await?;
+    }
     new_ca::check_core(&file).await?;
     let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, Some(file.folder()));
     let config = core_config(&file, &ports).map_err(naming_path)?;
     let until = Instant::now() + take_over;
-    // Check the store before opening any port, because that may take long.
+    // Check the store before opening any other port, because that may take long.
     let known = tokio::select! {
-        known = repair::prepare(&file, &ports, until) => known.map_err(naming_path)?,
+        known = repair::prepare(&file, &ports, until, &starting) => known.map_err(naming_path)?,
         () = signals.next() => return Ok(None),
     };
     // Bind before the node starts, so that it does not join the cluster if the port is unavailable.
-    let port = match ports.server_api {
-        Some(addr) => Some(
-            server_api::listen(&file, addr, take_over)
-                .await
-                .map_err(naming_path)?,
-        ),
-        None => None,
-    };
-    let node = start_core(take_over, &file, &config, &ports)
-        .await
-        .map_err(naming_path)?;
+    let port = OptionFuture::from(
+        ports
+            .server_api
+            .map(|addr| server_api::listen(&file, addr, take_over)),
+    );
+    let port = port.await.transpose().map_err(naming_path)?;
+    let node = start_core(take_over, &file, &config, &ports, starting).await;
+    let node = node.map_err(naming_path)?;
     let push = push::Running::start(&node, providers).await?;
     let webhooks = crate::webhooks::Worker::start(node.back_ends(), webhook_transport);
     let me = own(&file)?;
@@ -215,7 +217,7 @@ async fn drain_core(
 ) {
     // Stop push and webhook delivery first, while the node still leads the shards that store their progress.
     let began = Instant::now();
-    let push = futures_util::future::OptionFuture::from(push.map(push::Running::stop));
+    let push = OptionFuture::from(push.map(push::Running::stop));
     tokio::join!(push, webhooks.stop());
     let timeout = timeout.saturating_sub(began.elapsed());
     // Stop the Server API during the drain: the node still answers requests in flight, and a slow one does not delay the drain.
@@ -240,10 +242,12 @@ async fn start_core(
     file: &CoreFile,
     config: &CoreConfig,
     ports: &Ports,
+    starting: Starting,
 ) -> Result<CoreNode, Failure> {
+    starting.waits_for("the node is opening its store".to_owned());
     let until = Instant::now() + take_over;
     loop {
-        match CoreNode::start_with_settings(config.clone(), file.settings.clone()).await {
+        match CoreNode::start_observed(config.clone(), file.settings.clone(), starting.listener()).await {
             Ok(node) => return Ok(node),
             Err(CoreError::Locked { .. } | CoreError::AddressInUse { .. }) if Instant::now() < until => {
                 tokio::time::sleep(TAKE_OVER_PAUSE).await;
@@ -263,6 +267,7 @@ async fn run_gateway(args: NodeArgs) -> Result<Exit, Failure> {
     let (file, sources) = preflight::gateway(&args, &Text::read(&args.config)?)?;
     let ports = Ports::of_edge(own_edge(&file)?).await?;
     ports.check()?;
+    let starting = Starting::serve(ports.observe, "throng_gateway_ready").await;
     new_ca::check_edge(&file).await?;
     let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, None);
     let config = gateway_config(&file, &ports).map_err(naming_path)?;
@@ -272,8 +277,9 @@ async fn run_gateway(args: NodeArgs) -> Result<Exit, Failure> {
         settings.workers = throng_output::threads::configured()?.map(|threads| threads.min(WORKERS_MAX));
     }
     let until = Instant::now() + args.take_over();
+    starting.waits_for("the edge is opening its ports and its history cache".to_owned());
     let gateway = loop {
-        match Gateway::start_with_settings(config.clone(), settings.clone()).await {
+        match Gateway::start_observed(config.clone(), settings.clone(), starting.listener()).await {
             Ok(gateway) => break gateway,
             Err(GatewayError::AddressInUse { .. }) if Instant::now() < until => {
                 tokio::time::sleep(TAKE_OVER_PAUSE).await;
@@ -281,6 +287,7 @@ async fn run_gateway(args: NodeArgs) -> Result<Exit, Failure> {
             Err(error) => return Err(naming_path(gateway_failure(&error, &ports))),
         }
     };
+    drop(starting);
     let running = RunningEdge {
         args: &args,
         edge: &gateway,

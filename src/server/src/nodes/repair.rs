@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use throng_core::{
-    ClosedStore, CoreError, CoreNode, Damage, DiscardBlocker, OpenError, STORE_FOLDER, discard_blocker,
-    missing_wal,
+    ClosedStore, CoreError, CoreNode, Damage, DiscardBlocker, OpenError, STORE_FOLDER, Starting,
+    discard_blocker, missing_wal,
 };
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
@@ -38,9 +38,13 @@ const CLOSING: Duration = Duration::from_secs(30);
 /// Polling interval for the state of the peers or of this node.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The remedy for lost WAL files if no peers can replace the store.
-const WITHOUT_WAL: &str = "put the files `journal-*` back; if they are lost, stop all core nodes and run `throng ctl recover` on the one \
-                           with the newest data, which continues without the writes of the last second";
+/// The remedy for lost WAL files on the only core node.
+const WITHOUT_WAL: &str = "put the files `journal-*` back; if they are lost, `throng ctl recover` on this node continues without the \
+                           writes of the last second";
+
+/// The same for a node with peers, which has no map while its store is closed.
+const WITHOUT_WAL_AND_PEERS: &str = "put the files `journal-*` back. If they are lost, `throng ctl status` names the recovery that fits; \
+                                     if no node serves, stop all and run `throng ctl recover` with --fill-from for each other store";
 
 /// The store size in bytes above which the check takes seconds, and is therefore logged.
 const LARGE: u64 = 1_000_000_000;
@@ -48,7 +52,12 @@ const LARGE: u64 = 1_000_000_000;
 /// Verifies the store before the node starts, unless `storage.check` is off, and moves a corrupt one aside once the peers have a
 /// majority without this node. Returns the damage if the node must start with it and be repaired later: only records are corrupt and
 /// the node is needed for a quorum, or the peers run an older release. Waits until `until` for another process to release the store.
-pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<Option<String>, Failure> {
+pub async fn prepare(
+    file: &CoreFile,
+    ports: &Ports,
+    until: Instant,
+    starting: &Starting,
+) -> Result<Option<String>, Failure> {
     if !file.settings.storage.check {
         return Ok(None);
     }
@@ -63,6 +72,10 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
         }
     };
     let bytes = closed.bytes();
+    starting.waits_for(format!(
+        "the node is verifying its store of {} MB",
+        bytes.div_ceil(1_000_000)
+    ));
     if bytes > LARGE {
         tracing::info!(
             megabytes = bytes / 1_000_000,
@@ -89,7 +102,7 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
         );
         return Ok(None);
     }
-    if !await_peers(file, &damage, lacks_wal).await? {
+    if !await_peers(file, &damage, lacks_wal, starting).await? {
         return Ok(Some(damage.to_string()));
     }
     set_aside(&file.folder(), ASIDE, &closed)?;
@@ -97,7 +110,13 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
 }
 
 /// Waits until the peers can rebuild a damaged store. Returns false if the node has to start with the damage instead.
-async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Result<bool, Failure> {
+async fn await_peers(
+    file: &CoreFile,
+    damage: &Damage,
+    lacks_wal: bool,
+    starting: &Starting,
+) -> Result<bool, Failure> {
+    starting.waits_for(format!("the store is damaged ({damage}): querying the peers"));
     let others = PeerClient::of(file)?;
     let mut logged = None;
     while let Some(blocker) = query_blocker(file, &others).await {
@@ -114,16 +133,16 @@ async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Resul
                 );
                 return Ok(false);
             }
-            (DiscardBlocker::NoMajority(nodes), _) if lacks_wal && logged.as_ref() != Some(&blocker) => {
-                tracing::warn!(
-                    "waiting until {nodes}, to rebuild from the peers. If that is impossible, {WITHOUT_WAL}"
+            (DiscardBlocker::NoMajority(nodes), _) if logged.as_ref() != Some(&blocker) => {
+                let otherwise = match lacks_wal {
+                    true => WITHOUT_WAL_AND_PEERS,
+                    false => "stop this process, and start the node as it is with --set storage.check=false",
+                };
+                let wait = format!(
+                    "waiting until {nodes}, to rebuild from the peers. If that is impossible, {otherwise}"
                 );
-            }
-            (DiscardBlocker::NoMajority(nodes), Damage::Pages(_)) if logged.as_ref() != Some(&blocker) => {
-                tracing::warn!(
-                    "waiting until {nodes}, to rebuild from the peers. If that is impossible, stop this process, and start the node as it is \
-                 with --set storage.check=false"
-                )
+                tracing::warn!("{wait}");
+                starting.waits_for(format!("the store is damaged ({damage}): {wait}"));
             }
             _ => {}
         }
