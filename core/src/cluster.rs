@@ -5,6 +5,7 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod clock_skew;
+pub(crate) mod health;
 pub(crate) mod heartbeats;
 pub(crate) mod identity;
 mod join;
@@ -40,6 +41,7 @@ use crate::settings::CoreSettings;
 use crate::shard::ShardHost;
 use crate::shard::replica::Replica;
 use clock_skew::ClockSkew;
+use health::Health;
 use heartbeats::Heartbeats;
 use identity::Identity;
 use leader_placement::Leaders;
@@ -61,6 +63,7 @@ pub(crate) struct Cluster {
     /// How long a peer may miss heartbeats before it counts as unresponsive.
     pub peer_timeout: Duration,
     pub heartbeats: Heartbeats,
+    pub health: Health,
     pub skew: ClockSkew,
     pub rtt: RttMonitor,
     pub store_checks: StoreChecks,

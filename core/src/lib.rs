@@ -26,7 +26,7 @@
 //! | `shard/` | `ShardHost`, replicas, and their outbox, retention and purge tasks | `raft` |
 //! | `raft/` | Raft groups behind a facade, group commit, replication; the only user of openraft | no other directory |
 //!
-//! Any layer may import the single files beside these directories: `settings`, `counters`, `refusal`, `text`, `limits` and `clock`.
+//! Any layer may import the modules beside these directories: `safety`, `settings`, `counters`, `refusal`, `text`, `limits` and `clock`.
 //! `tests/tidy/src/layers.rs` enforces the order, so no import cycle joins two directories.
 //!
 //! The layers share no global context: `shard` has `ShardContext`, `cluster` has `Cluster`, and `dispatch` has `Context`. A layer calls
@@ -48,6 +48,8 @@ mod node;
 mod presence;
 mod raft;
 mod refusal;
+#[doc(hidden)]
+pub mod safety;
 mod settings;
 mod shard;
 mod text;

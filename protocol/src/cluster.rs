@@ -110,6 +110,8 @@ pub use nodes::{
     ClusterNodes, GroupMembers, Hindrance, NewNode, NodeDirectory, NodeGroups, NodeStanding, NodesChange,
     NodesReply, NodesRequest,
 };
+#[doc(hidden)]
+pub use nodes::{NodeOverview, NodeState};
 pub use notify::{NotifyChange, NotifyReply, NotifyRequest};
 pub use pages::{
     BlockState, PAGE_BLOCKS_MAX, PAGE_READERS_MAX, PageAnswer, PagePlace, PageQuestion, STRETCH_BYTES_MAX,

@@ -25,6 +25,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::cluster::Cluster;
+use crate::cluster::health::{self, Report};
 use crate::cluster::rate_limits::Debits;
 use crate::cluster::stale::{self, StoreCheck};
 use crate::limits::{DEBITS_MISSED_HEARTBEATS, HEARTBEATS_PENDING_MAX};
@@ -40,6 +41,8 @@ struct Heartbeat {
     /// The charges to rate limits that the sender has admitted since its last heartbeat to the receiver.
     #[serde(with = "Since::<3>")]
     debits: Debits,
+    #[serde(with = "Since::<4>")]
+    health: Option<Report>,
 }
 
 /// The node heartbeats that this node has received.
@@ -126,6 +129,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             Some(()) = in_flight.next() => continue,
         }
         stale::on_tick(&cluster);
+        health::on_tick(&cluster);
         distribute_debits(&cluster);
         let due = turn.is_multiple_of(timing.beats_per_heartbeat());
         let led: Vec<_> = cluster
@@ -156,7 +160,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
                 && let Ok(permit) = Arc::clone(peer_slots).try_acquire_owned()
             {
                 let exchanged = exchange(&cluster, other, timing.election_max);
-                in_flight.push(exchanged.map(move |()| drop(permit)).boxed());
+                in_flight.push(exchanged.map(move |_| drop(permit)).boxed());
             }
         }
         if due {
@@ -166,17 +170,19 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
     }
 }
 
-/// Sends this node's heartbeat to a peer, and handles the response.
-pub(super) async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Duration) {
+/// Sends this node's heartbeat to a peer, and handles the response. Returns its health report, or `None` without a response.
+pub(super) async fn exchange(
+    cluster: &Cluster,
+    other: NodeId,
+    time_limit: Duration,
+) -> Option<Option<Report>> {
     // A failure needs no handling: the missing heartbeat is the signal.
-    let Ok(Ok(client)) = timeout(time_limit, cluster.peers.rpc(other, NODE_HEARTBEAT_LANE)).await else {
-        return;
-    };
+    let client = timeout(time_limit, cluster.peers.rpc(other, NODE_HEARTBEAT_LANE)).await;
+    let client = client.ok()?.ok()?;
     let version = client.version();
     let heartbeat = cluster::encode_at(&local_heartbeat(cluster, other), version);
-    if let Ok(answer) = client.call(heartbeat, time_limit).await {
-        receive(cluster, other, version, &answer);
-    }
+    let answer = client.call(heartbeat, time_limit).await.ok()?;
+    receive(cluster, other, version, &answer)
 }
 
 /// Handles a peer's heartbeat on a connection of wire `version`, and returns this node's.
@@ -204,6 +210,7 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
         leads: led.collect(),
         stores: stale::check_for(cluster, to),
         debits: cluster.rate_limits.debits.take(to),
+        health: Some(health::report(cluster)),
     }
 }
 
@@ -216,11 +223,11 @@ fn distribute_debits(cluster: &Cluster) {
     });
 }
 
-fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) {
+fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) -> Option<Option<Report>> {
     cluster.peers.record_heartbeat(from);
     let Ok(heartbeat) = cluster::decode_at::<Heartbeat>(heartbeat, version) else {
         tracing::warn!(%from, "malformed node heartbeat");
-        return;
+        return None;
     };
     cluster.heartbeats.received.fetch_add(1, Ordering::Relaxed);
     stale::receive(cluster, from, version, heartbeat.stores);
@@ -235,6 +242,8 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) {
         }
     }
     cluster.rate_limits.receive(heartbeat.debits);
+    cluster.health.record(from, heartbeat.health.clone());
+    Some(heartbeat.health)
 }
 
 #[cfg(test)]
@@ -249,6 +258,7 @@ mod tests {
             leads: vec![(ShardId(101), 3)],
             stores: StoreCheck::default(),
             debits: Debits::new(),
+            health: Some(Report::default()),
         };
         assert_eq!(cluster::encode_at(&heartbeat, 10), [1, 101, 3].as_slice());
     }

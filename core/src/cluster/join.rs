@@ -24,6 +24,7 @@ use crate::limits::{
     CALL_ATTEMPT_TIMEOUT, JOIN_RETRY_PAUSE, PROPOSE_TIMEOUT, REMOVAL_CHECK_INTERVAL, SOLO_BOOTSTRAP_DELAY,
 };
 use crate::raft::{GroupParts, Transport as _, VOTE_LANE};
+use crate::safety::{Advice, REFILLING};
 use crate::shard::replica::Replica;
 use crate::text::{NAMED_MAX, list};
 
@@ -42,7 +43,7 @@ struct PeerStates {
 pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Option<GroupParts>) {
     let state = match parts {
         Some(_) if cluster.is_remote(replica.shard()) => "this replica is moving here and has no vote yet",
-        Some(_) => "this node started with an empty store and has no vote yet",
+        Some(_) => REFILLING,
         None => "this node has data, but no leader has confirmed its vote since it started",
     };
     if let Some(parts) = parts {
@@ -284,9 +285,14 @@ impl PeerStates {
     /// The wait reason while no reachable peer has data of a shard that was formed.
     fn no_copy(&self) -> String {
         match self.unreachable.is_empty() {
-            true => "all replicas of the shard have lost their data, so it stays closed: keep any old data directory, and recover \
-                     from a backup (docs/operate/backup.md)".to_owned(),
-            false => format!("no reachable node has the shard's data: start {}", list(&self.unreachable, NAMED_MAX)),
+            true => format!(
+                "all replicas of the shard have lost their data, so it stays closed: keep any old data directory, and {}",
+                Advice::AskStatus
+            ),
+            false => format!(
+                "no reachable node has the shard's data: start {}",
+                list(&self.unreachable, NAMED_MAX)
+            ),
         }
     }
 
@@ -296,11 +302,11 @@ impl PeerStates {
             .iter()
             .filter(|node| **node == me || self.new.contains(node));
         let advice = match empty.count() * 2 > voters.len() {
-            true => {
-                ". If a majority of its replicas has lost its data, put the lost data directories back, or run `throng ctl backup` \
-                 and recover from that (docs/operate/backup.md)"
-            }
-            false => "",
+            true => format!(
+                ". A majority of its replicas has lost its data: put the lost data directories back, or {}",
+                Advice::AskStatus
+            ),
+            false => String::new(),
         };
         format!(
             "this replica is empty, and others have data ({}): {reason}{advice}",
@@ -321,18 +327,24 @@ impl PeerStates {
         let others = self.founding.len() + self.with_data.len() + self.older.len() + self.unreachable.len();
         let all = map.map_or(empty.len() + others, |map| map.nodes.len());
         let (empty_list, with_data) = (list(&empty, NAMED_MAX), list(&self.with_data, NAMED_MAX));
+        let recover = Advice::for_map(
+            map,
+            self.with_data
+                .first()
+                .copied()
+                .filter(|_| self.with_data.len() == 1),
+        );
         if empty.len() > all / 2 {
             return format!(
                 "a majority of the core nodes has lost its data ({empty_list}), and no new cluster is bootstrapped while others \
-                 have theirs ({with_data}): put the lost data directories back, or stop all core nodes and run `throng ctl recover` \
-                 on one that has data (docs/operate/backup.md)"
+                 have theirs ({with_data}): put the lost data directories back, or {recover}"
             );
         }
         let mut text = format!("this node's store is empty, and others have data ({with_data}): {reason}");
         let silent: Vec<NodeId> = self.unreachable.iter().copied().filter(is_member).collect();
         if !silent.is_empty() && (empty.len() + silent.len()) * 2 >= all {
             let silent = list(&silent, NAMED_MAX);
-            text += &format!("; start {silent}, or run `throng ctl recover` if their data is lost too");
+            text += &format!("; start {silent}. If their data is lost too, {recover}");
         }
         text
     }
@@ -468,7 +480,7 @@ mod tests {
             ..PeerStates::default()
         };
         let text = two_lost.lost(NodeId(1), None, "no leader");
-        assert!(text.contains("`throng ctl recover`"), "{text}");
+        assert!(text.contains("`throng ctl status`"), "without a map: {text}");
         assert!(
             text.contains("majority") && text.contains("(1, 2)") && text.contains("(3)"),
             "{text}"

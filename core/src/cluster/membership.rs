@@ -8,6 +8,8 @@
 //! Related files: `core/src/cluster/planner.rs` assigns replicas and leaders to nodes, and `core/src/node/hosting.rs` starts and deletes
 //! this node's replicas to match the map.
 
+#[cfg(test)]
+mod advice_tests;
 mod leader_call;
 mod local;
 mod plan;
@@ -23,8 +25,8 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use throng_protocol::cluster::{
-    Answer, ClusterNodes, NewNode, NodeGroups, NodeRequest, NodesChange, NodesReply, NodesRequest, Refusal,
-    Reply, Request, ShardsReport,
+    Answer, ClusterNodes, NewNode, NodeGroups, NodeRequest, NodeState, NodesChange, NodesReply, NodesRequest,
+    Refusal, Reply, Request, ShardsReport,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{NodeId, ShardId};
@@ -33,9 +35,9 @@ use throng_raft_store::wire::Stand;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::{Reply as StateReply, query};
 
-use crate::cluster::Cluster;
 use crate::cluster::leader_placement::evacuate_all;
 use crate::cluster::map::ClusterState;
+use crate::cluster::{Cluster, health};
 use crate::limits::CALL_ATTEMPT_TIMEOUT;
 use crate::raft::Transport as _;
 use crate::refusal::{refused, unexpected};
@@ -56,7 +58,7 @@ pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
         NodesRequest::Look => NodesReply::Node(groups(cluster)),
         NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_state(cluster).await?.map.version),
         NodesRequest::Directory => NodesReply::Directory(local::directory(cluster)),
-        NodesRequest::Drain => NodesReply::Drained(drain(cluster).await),
+        NodesRequest::Drain => drain(cluster).await,
         NodesRequest::Survey => {
             let state = confirmed_state(cluster).await?;
             NodesReply::Cluster(survey(cluster, &state).await.report())
@@ -118,7 +120,6 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
         replica.is_some_and(|replica| replica.level().is_ok_and(|level| level >= cluster.level()))
     };
     let forming = state.iter().flat_map(|state| state.placement.forming.keys());
-    let zone = cluster.settings().borrow().zone.clone();
     let role = cluster.settings().borrow().role();
     NodeGroups {
         role,
@@ -130,7 +131,7 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
             .iter()
             .filter_map(|replica| replica.handle().members())
             .collect(),
-        zone: zone.or_else(|| cluster.leaders.regions.get(&cluster.id()).cloned()),
+        zone: cluster.zone(),
         shards: state
             .iter()
             .flat_map(|state| &state.map.shards)
@@ -145,7 +146,14 @@ async fn survey(cluster: &Cluster, state: &ClusterState) -> Survey {
     let map = state.map.clone();
     let nodes = query_nodes(cluster, map.nodes.iter().map(|node| node.id)).await;
     let meta = cluster.shards.get(META_SHARD);
+    let is_drained = |node: &NodeId| {
+        matches!(
+            cluster.reported_state(*node),
+            NodeState::Draining | NodeState::Drained
+        )
+    };
     let mut seen = Survey {
+        drained: nodes.keys().copied().filter(is_drained).collect(),
         map,
         placement: state.placement.clone(),
         nodes,
@@ -290,9 +298,11 @@ async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
     }
 }
 
-/// Gives up leadership until this node restarts. Returns the shards that no other node took over.
-async fn drain(cluster: &Cluster) -> Vec<ShardId> {
-    cluster.abdicate();
+/// Gives up leadership until this node restarts, if the cluster can spare it. Returns the shards that no other node took over.
+async fn drain(cluster: &Cluster) -> NodesReply {
+    if let Err(problem) = health::abdicate_if_spare(cluster).await {
+        return NodesReply::Hindered(problem.into());
+    }
     let offers = evacuate_all(cluster).await;
     tracing::info!(
         offers,
@@ -301,5 +311,5 @@ async fn drain(cluster: &Cluster) -> Vec<ShardId> {
     let led = cluster
         .replicas()
         .filter(|replica| replica.handle().leadership().leads);
-    led.map(|replica| replica.shard()).collect()
+    NodesReply::Drained(led.map(|replica| replica.shard()).collect())
 }

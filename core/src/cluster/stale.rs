@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, heartbeats};
 use crate::limits::STORE_CHECK_TIMEOUT;
+use crate::safety::Advice;
 use crate::text::{NAMED_MAX, list};
 use evidence::Report;
 
@@ -292,13 +293,13 @@ fn on_stale_peers(cluster: &Cluster, sender: NodeId, nodes: &[NodeId]) {
     }
     let stale = checks.with_trust(&others, Trust::Stale);
     if stale.len() * 2 > others.len() && has_cluster(cluster) {
+        let state = cluster.metadata.current();
         cluster.shards.halt(format!(
             "the stores of other core nodes went back in time ({}), and the rest are no majority. This node has newer data and \
-             keeps it: put the newest data directories back and restart this node, or stop all core nodes and run `throng ctl \
-             recover` on core node {}. If the stale nodes have served meanwhile, the histories have forked, and either remedy drops \
-             the messages that only they acked: first copy every data directory (docs/operate/backup.md)",
+             keeps it: put the newest data directories back and restart this node, or {}. If the stale nodes have served meanwhile, \
+             the histories have forked, and either remedy drops the messages that only they acked: first copy every data directory",
             list(&stale, NAMED_MAX),
-            cluster.id()
+            Advice::for_map(state.as_ref().map(|state| &state.map), Some(cluster.id()))
         ));
     }
 }
@@ -310,11 +311,12 @@ fn halt_stale(cluster: &Cluster, staleness: Staleness) {
         true => "its data directory is older than the one that replaced it",
         false => "its store went back in time, as after a restored snapshot or backup",
     };
+    // The map went back in time with the store, so it does not show which recovery is possible.
     cluster.shards.halt(format!(
-        "{cause}; core node {witness} has seen a later state. It resyncs by itself once a majority of the core nodes works without \
-         it. If none can, put the newest data directories back, or stop all core nodes and run `throng ctl recover` on the one with \
-         the newest data. Both drop any messages that only stale nodes have acked, so first copy every data directory. After a \
-         recovery elsewhere, move this node's data aside and add it again (docs/operate/backup.md)"
+        "{cause}; core node {witness} has seen a later state. It resyncs by itself once every shard has a majority without it. If \
+         one cannot, put the newest data directories back, or {}. Both drop any messages that only stale nodes have acked, so first \
+         copy every data directory. After a recovery, start this node on an empty data directory (docs/operate/backup.md)",
+        Advice::AskStatus
     ));
     cluster.store_checks.found_stale.cancel();
 }

@@ -2,6 +2,7 @@
 //! that all processes share.
 
 mod certificates;
+pub(super) mod placement;
 mod storage;
 mod traffic;
 mod webhooks;

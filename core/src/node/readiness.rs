@@ -11,13 +11,11 @@ use throng_protocol::ids::{NodeId, ShardId};
 
 use crate::cluster::Cluster;
 use crate::limits::FAR_BEHIND;
+use crate::safety::Problem;
 use crate::text::{NAMED_MAX, list};
 
 const CATCHING_UP: &str =
     "the replica is catching up after its start: stop no other core node until it is ready";
-
-/// The last resort for shards without a quorum.
-const RECOVER: &str = "If a majority has lost its data, run `throng ctl recover`";
 
 /// A snapshot of the facts that decide a node's readiness.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -49,6 +47,8 @@ pub(crate) struct Readiness {
     pub nodes: usize,
     /// Whether shards are on subsets of the nodes.
     pub is_placed: bool,
+    /// The last resort for the shards without a quorum.
+    pub recovery: Option<Problem>,
     /// This clock minus the majority's, if the skew is too large; 0 otherwise.
     pub clock_skew_ms: i64,
 }
@@ -106,6 +106,9 @@ impl Readiness {
         readiness.nodes = others.len() + 1;
         let unreachable = |node: &NodeId| !cluster.peers.is_alive(*node, cluster.peer_timeout);
         readiness.unreachable = others.into_iter().filter(unreachable).collect();
+        if !readiness.leaderless.is_empty() || !readiness.remote_leaderless.is_empty() {
+            readiness.recovery = cluster.model().and_then(|model| model.recovery());
+        }
         readiness
     }
 
@@ -202,15 +205,20 @@ impl Readiness {
             true => "A majority of each shard's nodes".to_owned(),
             false => format!("{} of {}", self.nodes / 2 + 1, self.nodes),
         };
+        let recovery = self
+            .recovery
+            .as_ref()
+            .map(|last| format!("; {last}"))
+            .unwrap_or_default();
         if self.unreachable.is_empty() {
             return format!(
-                "{which}, though all {} core nodes answer; if this persists, check the logs of the other nodes. {RECOVER}",
+                "{which}, though all {} core nodes answer; if this persists, check the logs of the other nodes{recovery}",
                 self.nodes
             );
         }
         format!(
             "{which}: core nodes that do not answer: {}. {majority} must run and reach each other; start them, or fix \
-             the network to them. {RECOVER}",
+             the network to them{recovery}",
             list(&self.unreachable, NAMED_MAX)
         )
     }
@@ -262,7 +270,7 @@ mod tests {
                 },
                 &[
                     "none of the 15 shards has a leader: core nodes that do not answer: 1, 2. 2 of 3 must run and reach \
-                   each other; start them, or fix the network to them. If a majority has lost its data, run `throng ctl recover`",
+                   each other; start them, or fix the network to them",
                 ],
             ),
             (
@@ -272,7 +280,7 @@ mod tests {
                 },
                 &[
                     "2 of 15 shards have no leader (3, 4), though all 3 core nodes answer; if this persists, check the logs of \
-                   the other nodes. If a majority has lost its data, run `throng ctl recover`",
+                   the other nodes",
                 ],
             ),
             (

@@ -19,6 +19,7 @@ use super::error::CoreError;
 use super::http::{self, Monitored};
 use super::listener::Listener;
 use super::metrics::Metrics;
+use super::metrics::placement::PlacementMetrics;
 use super::readiness::Readiness;
 use super::status_log::StatusLog;
 use super::{CoreNode, CoreParts, STORE_FOLDER};
@@ -93,6 +94,7 @@ pub(super) async fn start(
         // Shorter than the time after which a shard counts as leaderless, so that both are reported together.
         peer_timeout: leaderless_timeout(config.shard_timing()) / 2,
         heartbeats: Heartbeats::default(),
+        health: Default::default(),
         skew: ClockSkew::default(),
         rtt: RttMonitor::new(config.shard_timing()),
         store_checks: StoreChecks::default(),
@@ -183,12 +185,14 @@ impl CoreNode {
             let metrics = Metrics::new(self.cluster.counters().clone());
             metrics.identify(config.id, config.leaders.regions.get(&config.id));
             metrics.storage.set_limit(config.store_bytes_max());
+            let mut registry = metrics.registry();
+            registry.register_collector(Box::new(PlacementMetrics(cluster())));
             let monitored = Monitored {
                 ctx: Arc::clone(&self.ctx),
                 traffic,
                 certificates: Arc::clone(&self.certificates),
                 store: config.data.join(STORE_FOLDER),
-                registry: metrics.registry(),
+                registry,
                 metrics,
             };
             self.spawn(http::serve(listener, monitored, self.stop.clone()));

@@ -7,6 +7,7 @@ mod basics;
 mod deletion;
 mod devices;
 mod diffusion;
+mod drains;
 mod emptied;
 mod erasure;
 mod far;

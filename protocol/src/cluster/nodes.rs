@@ -3,6 +3,8 @@
 //! A change is one new cluster map. Shard leaders then reconcile their Raft membership with the map, so an
 //! interrupted change continues and the request can be retried.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{ShardsChange, ShardsReport};
@@ -17,7 +19,7 @@ pub enum NodesRequest {
     Look,
     /// The version of the map, confirmed by a quorum. For the leader of the meta shard. Core nodes only.
     MapVersion,
-    /// Transfers all of the node's leaderships, and keeps it from leading until it restarts. Admin only.
+    /// Transfers all of the node's leaderships, and keeps it from leading until it restarts, unless a shard needs it. Admin only.
     Drain,
     /// Lists the core nodes with the progress of any change. For the leader of the meta shard. Admin only.
     Survey,
@@ -89,7 +91,7 @@ pub enum NodesReply {
     Drained(Vec<ShardId>),
     /// Reply to `Survey` and `Change`.
     Cluster(ClusterNodes),
-    /// Reply to `Change` and `Shards`, if a precondition failed and nothing was changed.
+    /// Reply to `Change`, `Shards` and `Drain`, if a precondition failed and nothing was changed.
     Hindered(Hindrance),
     /// Reply to `Directory`.
     Directory(NodeDirectory),
@@ -117,6 +119,46 @@ pub struct NodeDirectory {
     pub server_api: Option<String>,
     /// Whether this node has given up leadership until its next start.
     pub is_drained: bool,
+    #[doc(hidden)]
+    #[serde(with = "Since::<4>")]
+    pub overview: Option<NodeOverview>,
+}
+
+/// A core node's state, and the unfinished work that it knows of.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeOverview {
+    pub state: NodeState,
+    /// The cluster version.
+    pub level: u16,
+    /// The time since the node learned of each unfinished move.
+    pub move_seconds: BTreeMap<ShardId, u64>,
+    /// The number of unfinished erasures.
+    pub erasures: u64,
+    /// The age of the oldest of them.
+    pub oldest_erasure_seconds: u64,
+}
+
+/// Whether a cluster can rely on a core node.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeState {
+    #[default]
+    Up,
+    /// It is checking whether it may be drained.
+    Draining,
+    /// It still votes, but may be stopped at any moment.
+    Drained,
+    /// It does not answer.
+    Down,
+    /// It has stopped serving, although its store is not known to be stale.
+    Halted,
+    /// It has halted because its store went back in time.
+    Stale,
+    /// It has no map yet.
+    Empty,
 }
 
 /// A failed precondition of a change.

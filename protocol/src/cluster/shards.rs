@@ -56,7 +56,7 @@ pub struct ShardsReport {
     /// The wanted voters of each shard.
     #[serde(with = "encoding::ClusterMap")]
     pub map: ClusterMap,
-    /// The placement record of that map. Without a change, the meta leader reports the roles that the nodes declare now.
+    /// The placement record of that map. Without a change, the meta leader reports the roles and zones that the nodes declare now.
     pub placement: Placement,
     /// The actual voters of each shard that has a leader, the leader first.
     pub voters: BTreeMap<ShardId, Vec<NodeId>>,

@@ -714,6 +714,10 @@ fn nodes() -> Vec<NodesReply> {
     directory.observe = Some("0.0.0.0:7201".into());
     directory.server_api = Some("core-1:7401".into());
     directory.is_drained = true;
+    let overview = directory.overview.insert(Default::default());
+    (overview.state, overview.level) = (NodeState::Drained, 4);
+    overview.move_seconds.insert(SHARD, 5);
+    (overview.erasures, overview.oldest_erasure_seconds) = (6, 7);
     vec![
         NodesReply::Directory(directory),
         NodesReply::Node(NodeGroups {

@@ -13,7 +13,6 @@ mod fixtures;
 pub mod health;
 pub mod host_port;
 pub mod ids;
-pub mod names;
 pub mod probe;
 pub mod shard_change;
 pub mod tls;
@@ -21,5 +20,7 @@ pub mod token;
 pub mod verdict;
 pub mod waiting;
 pub mod when;
+
+pub use throng_core::safety::names;
 
 pub use self::client::{Admin, ChannelOf, Fencing, NodeAnswer, NodeUsage, Silence, ask_node};

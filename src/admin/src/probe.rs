@@ -54,9 +54,20 @@ pub fn look<'a>(file: &'a ClusterFile, admin: &'a Admin) -> BoxFuture<'a, Seen> 
                 about,
             }
         });
-        let (mut cores, edges, placed) = tokio::join!(join_all(cores), join_all(edges), admin.placed());
+        let ids: Vec<NodeId> = file.cores().map(|(id, _)| NodeId(id)).collect();
+        let (mut cores, edges, declared, directories) = tokio::join!(
+            join_all(cores),
+            join_all(edges),
+            admin.declared(),
+            admin.directories_of(&ids)
+        );
         mark_superseded(&mut cores);
-        Seen { cores, edges, placed }
+        Seen {
+            cores,
+            edges,
+            declared,
+            directories,
+        }
     })
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use throng_core::safety::Model;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::cluster::{ShardsChange, ShardsReport};
@@ -76,7 +77,20 @@ pub fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Fa
         ShardsChange::Balance { replicas } if replicas.is_some() && replicas != after.placement.replicas => {
             Err(overridden())
         }
-        ShardsChange::Balance { .. } => Ok(format!("the shards are balanced: {}", factor(after))),
+        ShardsChange::Balance { .. } => {
+            let misplaced = Model::of_plan(after).violating_roles();
+            let shards = after.map.shards.iter().map(|shard| shard.id);
+            let left: Vec<ShardId> = shards
+                .filter(|shard| misplaced.contains(shard) || after.is_stranded(*shard))
+                .collect();
+            Ok(match left.is_empty() {
+                true => format!("the shards are balanced: {}", factor(after)),
+                false => format!(
+                    "the shards are balanced, except {}, whose pool lacks nodes or a quorum",
+                    names::shards(&left)
+                ),
+            })
+        }
         ShardsChange::Move { shard, to, .. } => {
             let moved = after.map.shard(shard).filter(|info| info.voters.contains(&to));
             Ok(format!(
@@ -93,7 +107,15 @@ pub fn outcome(change: &ShardsChange, after: &ShardsReport) -> Result<String, Fa
                 "check `throng ctl status`, and add the missing number",
             )),
         },
-        ShardsChange::Assign { ref tenant, .. } => Ok(destination(&after.placement, tenant)),
+        ShardsChange::Assign { ref tenant, ref pool } => {
+            let is_own =
+                |shard: &ShardId| pool.is_some() && after.placement.pools.get(shard) == pool.as_ref();
+            let caveat = match Model::of_plan(after).violating_roles().iter().any(is_own) {
+                true => ". The pool is not isolated yet: its shards are on other nodes",
+                false => "",
+            };
+            Ok(destination(&after.placement, tenant) + caveat)
+        }
         ShardsChange::Dissolve(ref pool) => Ok(format!(
             "pool {pool} is dissolved, and its shards are shared and closed: run `throng ctl shards balance`, then remove its nodes \
              or change their setting `pool`"
@@ -174,7 +196,7 @@ async fn stall_advice(admin: &Admin, change: &ShardsChange) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{moving, six_nodes};
+    use crate::fixtures::{moving, pooled, six_nodes};
 
     #[test]
     fn an_abandoned_or_overridden_change_is_a_failure() {
@@ -195,5 +217,13 @@ mod tests {
         ] {
             assert_eq!(outcome(&change, &six_nodes()).unwrap_err().exit, Exit::Broken);
         }
+    }
+
+    #[test]
+    fn a_balance_does_not_claim_the_shard_of_a_pool_without_nodes() {
+        let (mut report, balance) = (pooled(), ShardsChange::Balance { replicas: None });
+        assert!(!outcome(&balance, &report).unwrap().contains("except"));
+        report.placement.roles.clear();
+        assert!(outcome(&balance, &report).unwrap().contains("except shard 101"));
     }
 }

@@ -3,12 +3,14 @@
 mod outages;
 mod quorums;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use throng_core::FAR_BEHIND;
+use throng_core::safety::Model;
 use throng_output::collect::CollectTree as _;
-use throng_protocol::cluster::{NodeStatus, ShardStatus, ShardsReport, TooFar};
+use throng_protocol::cluster::{NodeDirectory, NodeStatus, ShardStatus, ShardsReport, TooFar};
+use throng_protocol::ids::NodeId;
 
 pub use self::outages::Outage;
 pub use self::quorums::may_vote;
@@ -21,9 +23,6 @@ const REPLACE: &str = "If a node is lost for good, run `throng ctl node replace`
 
 /// The remedy for a `cluster.json` that lists none of the current core nodes.
 const ADOPT: &str = "if the cluster was restored onto a core node that cluster.json does not list, run `throng ctl adopt` again";
-
-/// The last resort without a quorum.
-const RECOVER: &str = "If a majority has lost its data, run `throng ctl recover`";
 
 /// A core node and its reported status.
 #[derive(Debug, Clone)]
@@ -59,14 +58,16 @@ pub struct Edge {
 }
 
 /// All processes of a cluster.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Seen {
     /// The core nodes, in the order of `cluster.json`.
     pub cores: Vec<Core>,
     /// The edges, in the same order.
     pub edges: Vec<Edge>,
-    /// The newest shard map; `None` while every node holds every shard.
-    pub placed: Option<ShardsReport>,
+    /// The newest shard map, with the nodes' current roles and zones; `None` if no node reports one.
+    pub declared: Option<ShardsReport>,
+    /// The directories of the nodes that answered.
+    pub directories: BTreeMap<NodeId, NodeDirectory>,
 }
 
 /// The diagnosis of a cluster.
@@ -132,11 +133,11 @@ impl fmt::Display for Edge {
 impl Seen {
     /// Diagnoses the cluster.
     pub fn verdict(&self) -> Verdict {
-        self.settled().diagnose()
+        self.settled().diagnose(&self.model())
     }
 
-    fn diagnose(&self) -> Verdict {
-        let leaders = self.leaders();
+    fn diagnose(&self, model: &Model) -> Verdict {
+        let leaders = self.leaders(model);
         let unled = leaders.values().filter(|led| !**led).count();
         let silent: Vec<&str> = self
             .cores
@@ -151,12 +152,18 @@ impl Seen {
         let lists_no_member = waits.iter().all(|wait| wait.contains("is not a member"))
             && silent.len() + waits.len() == self.cores.len();
         match waits.is_empty() {
-            _ if self.placed.is_some() => problems.extend([self.quorum_problems(&silent), waits].concat()),
-            true => problems.extend(self.core_problem(unled, leaders.len(), &silent)),
+            _ if self.placed().is_some() => {
+                problems.extend([self.quorum_problems(model, &silent), waits].concat())
+            }
+            true => problems.extend(self.core_problem(model, unled, leaders.len(), &silent)),
             // The reports of waiting replicas already name the missing nodes and the fix.
             false => problems.extend(waits),
         }
+        problems.extend(self.cores.iter().filter_map(starting));
         problems.extend(self.cores.iter().filter_map(stopped));
+        // Without a map it is unknown which recovery is possible, unless the release cannot spread its shards.
+        let has_map = self.declared.is_some() || self.directories.is_empty();
+        problems.extend(model.recovery().filter(|_| has_map).map(|last| last.to_string()));
         problems.extend(self.cores.iter().filter_map(|core| self.behind(core)));
         problems.extend(self.distance_problem());
         let serves = match leaders.is_empty() {
@@ -257,7 +264,7 @@ impl Seen {
         cores.chain(edges).flat_map(of).collect()
     }
 
-    fn core_problem(&self, unled: usize, shards: usize, silent: &[&str]) -> Option<String> {
+    fn core_problem(&self, model: &Model, unled: usize, shards: usize, silent: &[&str]) -> Option<String> {
         let (nodes, majority) = (self.cores.len(), self.cores.len() / 2 + 1);
         if silent.len() == nodes {
             return Some(format!(
@@ -275,9 +282,8 @@ impl Seen {
         match (unled, silent.len()) {
             (0, 0) => None,
             (_, 0) if strangers > 0 => Some(which),
-            (0, gone) => {
-                let spare = (nodes - gone).saturating_sub(strangers + majority);
-                let then = match spare {
+            (0, _) => {
+                let then = match model.tolerated_failures() {
                     0 => "one more failure loses the quorum".to_owned(),
                     1 => "the quorum tolerates 1 more failure".to_owned(),
                     spare => format!("the quorum tolerates {spare} more failures"),
@@ -292,7 +298,7 @@ impl Seen {
             )),
             _ => Some(format!(
                 "{which}, and {}: {majority} of {nodes} core nodes must run and reach each other; start {them} again, or \
-                 fix the network to {them}. {RECOVER}",
+                 fix the network to {them}",
                 no_answer(silent)
             )),
         }
@@ -373,6 +379,17 @@ fn stranger(core: &Core) -> Option<String> {
     Some(format!("{} {}", core.name, core.stranger.as_ref()?))
 }
 
+/// A process that runs, but is still checking its store or waiting to rebuild it.
+fn starting(core: &Core) -> Option<String> {
+    let is_starting = core.about.heard && core.about.level.is_none() && core.about.wire.is_some();
+    (is_starting && core.status.is_none()).then(|| {
+        format!(
+            "{} is running, but has not started its node yet: its /readyz gives the reason",
+            core.name
+        )
+    })
+}
+
 /// Why replicas of a node have stopped.
 fn stopped(core: &Core) -> Option<String> {
     let shards = core.status.iter().flat_map(|status| &status.shards);
@@ -426,7 +443,7 @@ fn edge_problem(edge: &Edge, leaderless: bool) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use throng_protocol::ids::{NodeId, ShardId};
+    use throng_protocol::ids::ShardId;
 
     use super::*;
     use crate::about::Certificate;
@@ -473,7 +490,7 @@ mod tests {
         Seen {
             cores: cores.into_iter().enumerate().map(core).collect(),
             edges: edges.iter().enumerate().map(edge).collect(),
-            placed: None,
+            ..Seen::default()
         }
     }
 
@@ -534,8 +551,8 @@ mod tests {
                 Some(false),
                 "nothing is served:",
                 "none of the 4 shards has a leader, and core-2, core-3 do not answer: 2 of 3 core nodes must run and \
-                 reach each other; start them again, or fix the network to them. If a majority has lost its data, run `throng ctl \
-                 recover`",
+                 reach each other; start them again, or fix the network to them; if the current data of core-2, core-3 is lost for \
+                 good: stop all core nodes and run `throng ctl recover` on core node 1 (docs/operate/backup.md#recover-from-a-lost-quorum)",
             ),
             (
                 seen([None; 3], &[lost()]),

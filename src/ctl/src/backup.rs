@@ -259,6 +259,11 @@ pub async fn copy(admin: &Admin, scope: Scope, folder: &Path) -> Result<Copied, 
         None => survey.single_source(admin).await,
     };
     let copied = match single {
+        // Only a gathered backup records that it had no quorum.
+        Some(node) if survey.lacks_quorum() && survey.nodes().contains(&node) => {
+            await_current(admin, node, folder).await?;
+            gather::run(admin, Survey::take(admin, vec![node]).await, false, folder).await?
+        }
         Some(node) => copy_node(admin, node, folder).await?,
         None => gather::run(admin, survey, scope.allow_missing, folder).await?,
     };
@@ -274,10 +279,7 @@ pub async fn copy(admin: &Admin, scope: Scope, folder: &Path) -> Result<Copied, 
 
 /// Copies the store of a node that holds every shard.
 async fn copy_node(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, Failure> {
-    let wanted = admin.carried_out().await;
-    if let Some(missing) = await_applied(admin, node, &wanted).await {
-        return Err(lagging(node, folder, &missing));
-    }
+    let wanted = await_current(admin, node, folder).await?;
     let bytes = download(admin, node, None, folder).await?;
     let holds = verify_backup(folder).await?;
     if let Some(missing) = missing(&wanted, &holds.holding.ends) {
@@ -292,6 +294,15 @@ async fn copy_node(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied,
         level: holds.holding.level,
         holds: Some(holds),
     })
+}
+
+/// Waits until a node has applied the entries that any node has applied now, and returns those indexes.
+async fn await_current(admin: &Admin, node: NodeId, folder: &Path) -> Result<BTreeMap<u32, u64>, Failure> {
+    let wanted = admin.carried_out().await;
+    match await_applied(admin, node, &wanted).await {
+        Some(missing) => Err(lagging(node, folder, &missing)),
+        None => Ok(wanted),
+    }
 }
 
 /// Downloads a node's store, or `only` one shard of it, into a new directory. Returns the bytes received.

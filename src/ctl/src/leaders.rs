@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use throng_admin::verdict::may_vote;
 use throng_admin::{Admin, NodeAnswer, names};
+use throng_core::safety::Advice;
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
@@ -317,6 +318,14 @@ async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
     let seen = Leadership::look(&admin).await;
     let to = NodeId(args.to);
     can_lead(&seen, to)?;
+    if admin.is_drained(to) {
+        let next = Advice::EndDrain(vec![to]).to_string();
+        return Err(Failure::usage(
+            "the core node is drained, so it cannot lead",
+            format!("core-{to}"),
+            next,
+        ));
+    }
     let wanted = wanted(&seen, &args)?;
     if wanted
         .iter()

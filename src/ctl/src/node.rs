@@ -14,6 +14,7 @@ use serde::Serialize;
 use throng_admin::Admin;
 use throng_admin::cluster_file::ClusterFile;
 use throng_admin::host_port::HostPort;
+use throng_core::safety::Model;
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
@@ -218,13 +219,18 @@ async fn list(args: ListArgs) -> Result<Exit, Failure> {
             let role = roles::suffix(&declared.placement, node.node);
             tell::say(line(node, &seen) + role.as_str() + refill.as_deref().unwrap_or_default());
         }
-        for warning in roles::warnings(&declared) {
+        for warning in warnings(&declared) {
             tell::note(format_args!("warning: {warning}"));
         }
     }
     let is_whole =
         seen.changing().next().is_none() && !is_moving(&seen) && seen.nodes.iter().all(|node| node.answers);
     Ok(if is_whole { Exit::Holds } else { Exit::Broken })
+}
+
+fn warnings(declared: &ShardsReport) -> Vec<String> {
+    let warnings = Model::of_plan(declared).warnings();
+    warnings.iter().map(ToString::to_string).collect()
 }
 
 /// A node's progress in catching up with its peers.
@@ -303,14 +309,8 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     if let Some((what, next)) = hindrance(&seen, node) {
         return Err(Failure::usage(what, name, next));
     }
-    let problems = spare::problems(&file, &admin, args.node).await;
-    if !problems.is_empty() {
-        return Err(Failure::usage(
-            format!("the cluster cannot spare this node now: {}", problems.join("; ")),
-            name,
-            "fix these problems first",
-        ));
-    }
+    let checked = spare::check(&file, &admin, node).await;
+    checked.map_err(|hindrance| Failure::usage(hindrance.what, &name, hindrance.next))?;
     if dry_run {
         tell::say("dry run: the operation is possible; nothing was changed");
         return Ok(Exit::Holds);
@@ -338,7 +338,7 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// The reason why a node cannot be drained now, and the remedy.
+/// The reason why the membership does not allow a drain now, and the remedy.
 fn hindrance(seen: &ClusterNodes, node: NodeId) -> Option<(String, String)> {
     if !seen.nodes.iter().any(|known| known.node == node) {
         return Some((
@@ -352,25 +352,10 @@ fn hindrance(seen: &ClusterNodes, node: NodeId) -> Option<(String, String)> {
             "add others with `throng ctl node add`, or stop it anyway".to_owned(),
         ));
     }
-    if let Some(placed) = &seen.placed {
-        return placed::drain_hindrance(seen, placed, node);
-    }
-    if let Some(changing) = changes(seen).next() {
-        let next = "wait for the membership change to complete: `throng ctl node list` shows its progress"
-            .to_owned();
-        return Some((changing, next));
-    }
-    let silent = seen
-        .nodes
-        .iter()
-        .find(|known| known.node != node && !known.answers)?;
-    Some((
-        format!(
-            "core-{} does not answer, and a second node would be down",
-            silent.node
-        ),
-        format!("start core-{} first, or replace it", silent.node),
-    ))
+    // Without a replication factor, the map does not record the voters before a change.
+    let changing = changes(seen).next().filter(|_| seen.placed.is_none())?;
+    let next = "wait for the membership change to complete: `throng ctl node list` shows its progress";
+    Some((changing, next.to_owned()))
 }
 
 #[derive(Debug, Serialize)]
@@ -437,7 +422,7 @@ impl Report {
         Self {
             shards: seen.shards,
             nodes: seen.nodes.iter().map(node).collect(),
-            warnings: roles::warnings(declared),
+            warnings: warnings(declared),
         }
     }
 }
@@ -533,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_drained_only_if_the_cluster_can_spare_it() {
+    fn only_a_member_of_a_settled_cluster_is_drained() {
         let whole = || {
             vec![
                 node(1, true, 15, true),
@@ -545,14 +530,6 @@ mod tests {
         let word = |nodes, of| hindrance(&seen(nodes), NodeId(of)).expect("a hindrance").0;
         assert!(word(whole(), 7).contains("no such"));
         assert!(word(vec![node(1, true, 15, true)], 1).contains("only core node"));
-        let mut away = whole();
-        away[2].answers = false;
-        assert_eq!(
-            hindrance(&seen(away.clone()), NodeId(3)),
-            None,
-            "it is away itself"
-        );
-        assert!(word(away, 2).contains("core-3 does not answer"));
         let mut changing = whole();
         changing.push(node(4, true, 1, true));
         assert!(word(changing, 2).contains("core-4 comes"));

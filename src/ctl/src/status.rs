@@ -1,5 +1,7 @@
 //! `throng ctl status`: cluster health and suggested fixes.
 
+mod safety;
+
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -8,16 +10,15 @@ use throng_admin::Admin;
 use throng_admin::about::About;
 use throng_admin::health::Health;
 use throng_admin::probe::look;
-use throng_admin::shard_change::factor;
 use throng_admin::verdict::{Core, Edge, Outage, Seen};
+use throng_core::safety::Model;
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
-use throng_protocol::cluster::{ClusterIdentity, ShardsReport};
+use throng_protocol::cluster::ClusterIdentity;
 use throng_protocol::ids::NodeId;
-use throng_protocol::placement::Placement;
 
-use super::shards::show;
+use self::safety::{NodeSafety, Safety};
 use crate::roles::{self, RoleFields};
 
 /// The arguments of `throng ctl status`.
@@ -64,6 +65,8 @@ struct NodeLine {
     /// Absent if no node reports a map.
     #[serde(flatten)]
     role: Option<RoleFields>,
+    #[serde(flatten)]
+    safety: NodeSafety,
 }
 
 #[derive(Debug, Serialize)]
@@ -92,10 +95,10 @@ struct Status {
     unavailable_shards: Vec<u32>,
     /// The unavailable shards by plane and pool, once the cluster has a replication factor.
     outages: Vec<serde_json::Value>,
-    /// Placements that defeat the isolation of planes or pools, and late channels.
+    /// Drains, late channels, and placements that defeat zones, planes or pools. They do not affect the exit code.
     warnings: Vec<String>,
-    /// How many more core nodes can fail, whichever they are, before a shard loses its quorum.
-    tolerated_failures: usize,
+    #[serde(flatten)]
+    safety: Safety,
     /// The highest cluster version that a core node reports.
     level: Option<u16>,
     /// Like `incarnation`, this is `None` if no reachable node reports it.
@@ -111,23 +114,20 @@ struct Status {
 pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let late = crate::edge::late_channels(admin.file());
-    let (mut seen, declared, late) = tokio::join!(look(admin.file(), &admin), admin.declared(), late);
+    let (mut seen, late) = tokio::join!(look(admin.file(), &admin), late);
     // A node that has left the cluster is expected to be down, and counts for no quorum.
     let runs = |core: &Core| core.status.is_some() || core.untrusted.is_some() || core.stranger.is_some();
     seen.cores.retain(|core| !admin.is_former(core.id) || runs(core));
-    let mut status = status(&seen, declared.as_ref(), admin.identity());
+    let model = seen.model();
+    let mut status = status(&seen, &model, admin.identity());
     status.warnings.extend(late);
     let former = admin.file().cores().filter(|(id, _)| admin.is_former(*id));
     status.not_members = former.map(|(_, node)| node.id.clone()).collect();
     if args.json {
         tell::say(serde_json::to_string(&status).unwrap_or_default());
     } else {
-        tell::say(text(
-            &seen,
-            &declared.unwrap_or_default().placement,
-            &status,
-            args.shards,
-        ));
+        let is_recovered = admin.identity().is_some_and(ClusterIdentity::is_recovered);
+        tell::say(text(&seen, &model, &status, is_recovered, args.shards));
     }
     // The exit code reflects only the core nodes, because edges come and go.
     let whole = status.unreachable.is_empty()
@@ -139,7 +139,13 @@ pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     Ok(if whole { Exit::Holds } else { Exit::Broken })
 }
 
-fn status(seen: &Seen, declared: Option<&ShardsReport>, identity: Option<ClusterIdentity>) -> Status {
+fn status(seen: &Seen, model: &Model, identity: Option<ClusterIdentity>) -> Status {
+    let is_recovered = seen.declared.is_some() && identity.is_some_and(ClusterIdentity::is_recovered);
+    let warnings = model
+        .after_recovery()
+        .filter(|_| is_recovered)
+        .into_iter()
+        .chain(model.warnings());
     let verdict = seen.verdict();
     let outages = seen.outages();
     let silent = seen.cores.iter().filter(|core| core.status.is_none());
@@ -170,18 +176,22 @@ fn status(seen: &Seen, declared: Option<&ShardsReport>, identity: Option<Cluster
             .collect(),
         unavailable_shards: seen.unavailable().iter().map(|shard| shard.0).collect(),
         outages: outages.iter().map(Outage::json).collect(),
-        warnings: declared.map(roles::warnings).unwrap_or_default(),
-        tolerated_failures: seen.tolerated_failures(),
+        warnings: warnings.map(|warning| warning.to_string()).collect(),
+        safety: Safety::of(seen, model),
         level: seen.cores.iter().filter_map(|core| core.about.level).max(),
         cluster_id: identity.map(|identity| identity.id().to_string()),
         incarnation: identity.map(ClusterIdentity::incarnation),
-        nodes: seen.cores.iter().map(|core| node_line(core, declared)).collect(),
+        nodes: seen
+            .cores
+            .iter()
+            .map(|core| node_line(core, seen, model))
+            .collect(),
         edges: seen.edges.iter().map(edge_line).collect(),
         not_members: Vec::new(),
     }
 }
 
-fn node_line(core: &Core, declared: Option<&ShardsReport>) -> NodeLine {
+fn node_line(core: &Core, seen: &Seen, model: &Model) -> NodeLine {
     NodeLine {
         id: core.name.clone(),
         address: core.address.clone(),
@@ -191,7 +201,11 @@ fn node_line(core: &Core, declared: Option<&ShardsReport>) -> NodeLine {
         answers: core.status.is_some(),
         wrong_data: core.stranger.clone(),
         leads: core.leads(),
-        role: declared.map(|report| RoleFields::of(&report.placement, NodeId(core.id))),
+        role: seen
+            .declared
+            .as_ref()
+            .map(|report| RoleFields::of(&report.placement, NodeId(core.id))),
+        safety: NodeSafety::of(model, NodeId(core.id)),
     }
 }
 
@@ -214,7 +228,7 @@ fn edge_line(edge: &Edge) -> EdgeLine {
 }
 
 /// Renders the verdict, the problems with their fixes, and a line for each process.
-fn text(seen: &Seen, placement: &Placement, status: &Status, shards: bool) -> String {
+fn text(seen: &Seen, model: &Model, status: &Status, is_recovered: bool, shards: bool) -> String {
     let mut lines = vec![status.verdict.clone()];
     lines.extend(status.problems.iter().map(|problem| format!("  {problem}")));
     lines.extend(
@@ -236,25 +250,17 @@ fn text(seen: &Seen, placement: &Placement, status: &Status, shards: bool) -> St
         let region = region.map_or_else(String::new, |region| format!(", in {region:?}"));
         format!("{name:<8} {address:<22} {summary}{region}")
     };
-    for core in &seen.cores {
-        let state = format!("{core}{}", roles::suffix(placement, NodeId(core.id)));
-        lines.push(row(&core.name, &core.address, &core.about, state));
+    for (core, line) in seen.cores.iter().zip(&status.nodes) {
+        let state = format!(
+            "{core}{}",
+            roles::suffix(&model.report.placement, NodeId(core.id))
+        );
+        lines.push(row(&core.name, &core.address, &core.about, state) + line.safety.suffix());
     }
     for edge in &seen.edges {
         lines.push(row(&edge.name, &edge.address, &edge.about, edge.to_string()));
     }
-    if let Some(placed) = &seen.placed {
-        lines.push(format!(
-            "{}; further node failures tolerated: {}",
-            factor(placed),
-            status.tolerated_failures
-        ));
-        lines.extend(
-            show::plan(placed)
-                .iter()
-                .map(|step| format!("in progress: {step}")),
-        );
-    }
+    lines.extend(status.safety.lines(model, is_recovered));
     let identity = status.cluster_id.as_ref().zip(status.incarnation);
     lines.extend(identity.map(|(id, incarnation)| format!("cluster {id}, incarnation {incarnation}")));
     lines.extend(releases(seen, status.level));
@@ -337,7 +343,7 @@ mod tests {
                 &Seen {
                     cores: vec![core],
                     edges: vec![edge],
-                    placed: None,
+                    ..Seen::default()
                 },
                 Some(3),
             )

@@ -108,6 +108,18 @@ fn text(seen: &ClusterVersions) -> String {
                 .map(|(peer, why)| format!("  {}", remedy(peer, why))),
         );
     }
+    let cores = || {
+        seen.nodes
+            .iter()
+            .filter(|node| matches!(node.peer, PeerId::Core(_)))
+    };
+    // Fewer nodes tolerate no failure at any time.
+    if cores().count() > 2 && cores().any(|node| node.holds_back == Some(HoldsBack::Older)) {
+        lines.push(
+            "Stop one core node at a time, and only while `throng ctl status` shows that it may fail."
+                .to_owned(),
+        );
+    }
     lines.join("\n")
 }
 
@@ -279,6 +291,7 @@ mod tests {
                 "  core-3 does not answer: start it, or fix the network to it; if it is permanently gone, pass `--without-core 3` to \
                  `throng ctl upgrade finish`",
                 "  edge-2 is offline: start it; if it is permanently gone, pass `--without-edge 2` to `throng ctl upgrade finish`",
+                "Stop one core node at a time, and only while `throng ctl status` shows that it may fail.",
             ]
         );
         let ready = text(&seen(1, vec![node(core(1), Some(9), None)]));

@@ -12,6 +12,8 @@ const GAUGES: &[&str] = &[
     "throng_core_clock_ahead_seconds",
     "throng_core_disk_free_bytes",
     "throng_core_disk_size_bytes",
+    "throng_core_erasure_oldest_age_seconds",
+    "throng_core_erasures_unfinished",
     "throng_core_failed_shards",
     "throng_core_feed_followers",
     "throng_core_feed_lanes",
@@ -21,6 +23,8 @@ const GAUGES: &[&str] = &[
     "throng_core_info",
     "throng_core_last_backup_timestamp_seconds",
     "throng_core_leader_shards",
+    "throng_core_node_draining",
+    "throng_core_node_may_fail",
     "throng_core_online_users",
     "throng_core_peer_round_trip_seconds",
     "throng_core_presence_lanes",
@@ -28,10 +32,13 @@ const GAUGES: &[&str] = &[
     "throng_core_push_unserved_shards",
     "throng_core_rate_limit_buckets",
     "throng_core_ready",
+    "throng_core_shard_move_age_seconds",
+    "throng_core_shards_violating_zones",
     "throng_core_stalled_shards",
     "throng_core_store_size_bytes",
     "throng_core_store_size_max_bytes",
     "throng_core_unavailable_remote_shards",
+    "throng_core_zone_may_fail",
     "throng_gateway_certificate_end_timestamp_seconds",
     "throng_gateway_channels",
     "throng_gateway_connections",
@@ -278,6 +285,8 @@ pub fn check_all(system: &[Process]) {
     samples.extend(RATE_LIMIT_SERIES.map(String::from));
     // These gauges exist only with a webhook; `check_webhooks` checks them.
     samples.extend(WEBHOOK_GAUGES.iter().map(|name| (*name).to_owned()));
+    // These have series only with zones or during a move; core/tests/cluster/drains.rs checks them.
+    samples.extend(["throng_core_zone_may_fail", "throng_core_shard_move_age_seconds"].map(String::from));
     // This counter appears only under a flood of requests; gateway/tests/edge/rate_limits/refusals.rs checks it.
     samples.insert("throng_gateway_rate_limit_cached_total".to_owned());
     let used: BTreeSet<&str> = deployed().filter(|name| !is_of_push(name)).collect();

@@ -12,8 +12,8 @@ pub const LAYERS: &[(&str, &[&str])] = &[
     (
         "core/src/",
         &[
-            "clock", "limits", "text", "refusal", "counters", "settings", "raft", "shard", "cluster", "feed",
-            "presence", "dispatch", "node",
+            "clock", "limits", "text", "refusal", "counters", "settings", "safety", "raft", "shard",
+            "cluster", "feed", "presence", "dispatch", "node",
         ],
     ),
     ("protocol/src/", &["util", "model", "frames", "client", "cluster"]),

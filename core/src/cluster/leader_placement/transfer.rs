@@ -2,6 +2,7 @@
 //! when a node is drained.
 
 use futures_util::future::join_all;
+use throng_protocol::cluster::NodeState;
 use throng_protocol::ids::NodeId;
 use tokio::time::timeout;
 
@@ -47,6 +48,11 @@ pub(super) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
     }
     if !cluster.peers.is_alive(node, cluster.peer_timeout) {
         return Some(format!("core node {node} does not answer"));
+    }
+    if cluster.reported_state(node) == NodeState::Drained {
+        return Some(format!(
+            "core node {node} is drained, and leads nothing until it is restarted"
+        ));
     }
     if cluster.peers.watch_leaving().borrow().contains(&node) {
         return Some(format!("core node {node} is stopping or gone"));

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::{
-    ClusterNodes, GroupMembers, Hindrance, NewNode, NodeGroups, NodeStanding, NodesChange,
+    ClusterNodes, GroupMembers, Hindrance, NewNode, NodeGroups, NodeStanding, NodeState, NodesChange,
+    ShardsReport,
 };
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{ClusterMap, NodeInfo, Placement};
+use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Placement};
 use throng_raft_store::NODE_MAX;
 
+use crate::safety::{Fault, Model, NodeHealth, is_majority};
 use crate::text::{NAMED_MAX, list};
 
 /// The map, and each node's report of its Raft groups; `None` for unreachable nodes.
@@ -17,6 +19,8 @@ pub(super) struct Survey {
     pub map: ClusterMap,
     pub placement: Placement,
     pub nodes: BTreeMap<NodeId, Option<NodeGroups>>,
+    /// The nodes whose last heartbeat reported a drain.
+    pub drained: BTreeSet<NodeId>,
     /// The voters that the map no longer has, as far as their addresses are known.
     pub leaving: Vec<NodeInfo>,
     /// The former nodes; `None` if there is no record of them.
@@ -49,10 +53,6 @@ pub(super) fn concurrent_change() -> Hindrance {
     )
 }
 
-fn majority(nodes: usize) -> usize {
-    nodes / 2 + 1
-}
-
 /// How many of `nodes` may fail without the loss of a majority.
 fn failures_tolerated(nodes: usize) -> usize {
     nodes.saturating_sub(1) / 2
@@ -80,12 +80,12 @@ impl Survey {
     fn has_quorum(&self, group: &GroupMembers) -> bool {
         let has_replica =
             |node: &NodeGroups| node.takes_part || node.groups.iter().any(|own| own.shard == group.shard);
-        let may_work = |node: &&NodeId| {
+        let may_work = |node: NodeId| {
             self.nodes
-                .get(node)
+                .get(&node)
                 .is_none_or(|reported| reported.as_ref().is_some_and(has_replica))
         };
-        group.voters.iter().filter(may_work).count() >= majority(group.voters.len())
+        is_majority(&group.voters, &may_work)
     }
 
     /// The nodes that are voters of at least one shard in [`Self::groups`], which omits leaderless shards.
@@ -144,7 +144,7 @@ impl Survey {
             node,
             address: self.map.node(node).map(|info| info.address.clone()),
             answers: matches!(self.nodes.get(&node), Some(Some(_))),
-            takes_part: self.unavailable(&[node]).is_empty(),
+            takes_part: self.takes_part(node),
             votes: count(node, &|group, node| group.voters.contains(&node)),
             leads: leads(node),
         };
@@ -170,15 +170,9 @@ impl Survey {
             return Ok(None);
         }
         self.check_settled(None)?;
-        let silent = self.unavailable(&self.ids());
-        if !silent.is_empty() && self.placement.replicas.is_none() {
-            return Err(hindrance(
-                format!(
-                    "{} cannot vote now (unreachable or lacking data), and a majority is harder to reach with one more node",
-                    named(&silent)
-                ),
-                "start them and wait until they are ready, or replace one with the new node: `throng ctl node replace`",
-            ));
+        if self.placement.replicas.is_none() {
+            // A majority is harder to reach with one more node.
+            self.model().check_available(&self.ids(), "vote")?;
         }
         check_candidate(new, candidate)?;
         Ok(Some(self.with(Some(new), None)))
@@ -215,7 +209,7 @@ impl Survey {
         }
         // A node that is stuck joining may itself be replaced.
         self.check_settled(Some(old))?;
-        self.check_quorum(&self.ids())?;
+        self.check_running_quorum()?;
         check_candidate(new, candidate)?;
         Ok(Some(self.with(Some(new), Some(old))))
     }
@@ -243,7 +237,7 @@ impl Survey {
             ));
         }
         self.check_settled(Some(node))?;
-        self.check_quorum(&self.ids())?;
+        self.check_running_quorum()?;
         self.check_quorum(&stay)?;
         let (before, after) = (
             failures_tolerated(self.map.nodes.len()),
@@ -301,16 +295,31 @@ impl Survey {
         self.map.nodes.iter().map(|node| node.id).collect()
     }
 
-    /// Those of `nodes` that cannot vote: they are unreachable, or do not have all their data yet.
-    pub(super) fn unavailable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
-        let takes_part = |reported: &NodeGroups| reported.takes_part;
-        let answers = |node: &NodeId| {
-            self.nodes
-                .get(node)
-                .and_then(Option::as_ref)
-                .is_some_and(takes_part)
+    /// Whether a node answers, and all its replicas work.
+    pub(super) fn takes_part(&self, node: NodeId) -> bool {
+        matches!(self.nodes.get(&node), Some(Some(reported)) if reported.takes_part)
+    }
+
+    /// The model for the checks of a change. A node does not report which of its replicas fail, so the meta shard stands for them.
+    pub(super) fn model(&self) -> Model {
+        let health = |node: NodeId| {
+            let is_drained = self.drained.contains(&node);
+            let mut health = NodeHealth::from(if is_drained {
+                NodeState::Drained
+            } else {
+                NodeState::Up
+            });
+            health
+                .faults
+                .extend((!self.takes_part(node)).then_some((META_SHARD, Fault::Waiting)));
+            (node, health)
         };
-        nodes.iter().copied().filter(|node| !answers(node)).collect()
+        let answering = self.nodes.iter().filter(|(_, reported)| reported.is_some());
+        Model {
+            nodes: answering.map(|(node, _)| health(*node)).collect(),
+            report: ShardsReport::default(),
+            level: None,
+        }
     }
 
     pub(super) fn unknown(&self, node: NodeId) -> Hindrance {
@@ -385,29 +394,22 @@ impl Survey {
         }
     }
 
-    /// Checks the quorum of shards that are on all `nodes`. Placed shards are checked one by one, with their plan.
+    /// Checks that `nodes` can be the voters of all shards. Placed shards are checked one by one, with their plan.
     fn check_quorum(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
         match self.placement.replicas {
             Some(_) => Ok(()),
-            None => self.check_majority(nodes),
+            None => Ok(self.model().check_majority(nodes)?),
         }
     }
 
-    /// Checks that a majority of `nodes` is available.
-    pub(super) fn check_majority(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
-        let silent = self.unavailable(nodes);
-        let (answer, needed) = (nodes.len() - silent.len(), majority(nodes.len()));
-        if answer >= needed {
-            return Ok(());
+    /// [`Self::check_quorum`] for the current voters. Drained ones count, so that a dead node can be replaced before they stop.
+    fn check_running_quorum(&self) -> Result<(), Hindrance> {
+        let drained = BTreeSet::new();
+        Self {
+            drained,
+            ..self.clone()
         }
-        Err(hindrance(
-            format!(
-                "{} cannot vote now (unreachable or lacking data): of {} only {answer} would be left, and {needed} are needed",
-                named(&silent),
-                named(nodes)
-            ),
-            "start these first and wait until they are ready, or replace them",
-        ))
+        .check_quorum(&self.ids())
     }
 
     fn with(&self, new: Option<&NewNode>, old: Option<NodeId>) -> ClusterMap {
@@ -497,6 +499,7 @@ mod tests {
                 .map(info)
                 .collect(),
             past: Some(vec![NodeId(7)]),
+            drained: BTreeSet::new(),
             placement: Placement::default(),
         }
     }
@@ -612,13 +615,7 @@ mod tests {
         let mut refills = three.clone();
         let reported = refills.nodes.get_mut(&NodeId(3)).and_then(Option::as_mut);
         reported.unwrap().takes_part = false;
-        refused(
-            &refills,
-            &add(4),
-            &new(),
-            "core-3 cannot vote",
-            "wait until they are ready",
-        );
+        refused(&refills, &add(4), &new(), "core-3 cannot vote", "wait for core-3");
         let never_comes = seen(&[1, 2, 3, 4], &[1, 2, 3], &[4]);
         refused(
             &never_comes,

@@ -25,10 +25,10 @@ impl Survey {
         roles.filter(|(_, role)| *role != NodeRole::default()).collect()
     }
 
-    /// The current placement with the declared roles, which differ from the recorded ones until the next balance.
+    /// The current placement with the declared roles and zones, which differ from the recorded ones until the next balance.
     pub(super) fn declared_report(&self) -> ShardsReport {
         let mut report = self.shards_report();
-        report.placement.roles = self.roles(&self.map);
+        (report.placement.roles, report.placement.zones) = (self.roles(&self.map), self.zones(&self.map));
         report
     }
 
@@ -308,6 +308,7 @@ mod tests {
             placement,
             leaving: Vec::new(),
             past: None,
+            drained: BTreeSet::new(),
         }
     }
 

@@ -14,6 +14,7 @@ use throng_protocol::placement::ShardInfo;
 use super::leader_call::has_quorum;
 use super::query_nodes;
 use crate::cluster::{Cluster, join};
+use crate::safety::Advice;
 use crate::text::{NAMED_MAX, list};
 
 /// Checks that this emptied node may rejoin the meta shard, which `holders` have. The error is the reason to wait.
@@ -49,9 +50,9 @@ pub(crate) async fn check_rejoin(cluster: &Cluster, holders: &[NodeId]) -> Resul
     }
     Err(format!(
         "this node's store is empty, and it rejoins no shard while some of its shards have no quorum ({}): start their other \
-         nodes, or put the lost data directories back. If these are gone, run `throng ctl backup` and recover from that \
-         (docs/operate/backup.md)",
-        list(&shards, NAMED_MAX)
+         nodes, or put the lost data directories back. If these are gone, {}",
+        list(&shards, NAMED_MAX),
+        Advice::AskStatus
     ))
 }
 

@@ -121,7 +121,7 @@ impl Survey {
         plan.placement.moving.clear();
         for (before, after) in actual.into_iter().zip(&plan.map.shards) {
             if !same_nodes(&before.voters, &after.voters) || before.voters.first() != after.voters.first() {
-                self.check_majority(&after.voters)?;
+                self.model().check_majority(&after.voters)?;
                 plan.placement.moving.insert(before.id, before.voters);
             }
         }
@@ -150,7 +150,7 @@ impl Survey {
         for shard in shards {
             pool_plan::check_enough_nodes(placement, &nodes, shard, replicas)?;
         }
-        let unavailable = self.unavailable(&nodes);
+        let unavailable = self.model().unavailable(&nodes);
         let planner = Planner {
             placement,
             nodes: &nodes,
@@ -158,13 +158,17 @@ impl Survey {
             unavailable: &unavailable.iter().copied().collect(),
             replicas: replicas as usize,
         };
-        planner
-            .plan(shards, fixed)
-            .ok_or_else(|| not_available(&unavailable))
+        // The roles admit enough nodes, so only unavailable ones can prevent a plan.
+        let plan = planner.plan(shards, fixed);
+        plan.ok_or_else(|| {
+            self.check_available(&nodes)
+                .err()
+                .unwrap_or_else(concurrent_change)
+        })
     }
 
     /// The zones that the nodes of a map report; for an unreachable node, its last known zone.
-    fn zones(&self, map: &ClusterMap) -> BTreeMap<NodeId, Region> {
+    pub(super) fn zones(&self, map: &ClusterMap) -> BTreeMap<NodeId, Region> {
         let zone = |node: NodeId| match self.nodes.get(&node) {
             Some(Some(reported)) => reported.zone.clone(),
             _ => self.placement.zones.get(&node).cloned(),
@@ -218,13 +222,14 @@ impl Survey {
             pool_plan::check_target(&plan.placement, to, self.map.shard(shard))?;
             self.check_available(&[to])?;
         }
-        self.check_majority(voters)?;
+        self.model().check_majority(voters)?;
         // A leader that stays keeps leading, and an unavailable node is the last choice.
-        let unavailable = self.unavailable(voters);
+        let unavailable = self.model().unavailable(voters);
         sort::sort_by_key(voters, |node| {
             (Some(node) != actual.first(), unavailable.contains(node))
         });
         plan.placement.moving.insert(shard, actual.clone());
+        plan.placement.zones = self.zones(&self.map);
         Ok(())
     }
 
@@ -301,7 +306,7 @@ impl Survey {
                 "wait for that change to complete: `throng ctl shards list` shows its progress",
             ));
         }
-        let holds_up = |node: NodeId| self.is_joining(node) || !self.unavailable(&[node]).is_empty();
+        let holds_up = |node: NodeId| self.is_joining(node) || !self.takes_part(node);
         let moving: Vec<ShardId> = self.placement.moving.keys().copied().collect();
         match moving.is_empty() || except.is_some_and(holds_up) {
             true => Ok(()),
@@ -310,10 +315,7 @@ impl Survey {
     }
 
     fn check_available(&self, nodes: &[NodeId]) -> Checked {
-        match self.unavailable(nodes).as_slice() {
-            [] => Ok(()),
-            unavailable => Err(not_available(unavailable)),
-        }
+        Ok(self.model().check_available(nodes, "take replicas")?)
     }
 }
 
@@ -321,16 +323,6 @@ pub(super) fn not_balanced() -> Hindrance {
     hindrance(
         "every core node holds every shard, because no replication factor was chosen yet",
         "choose one with `throng ctl shards balance --replicas 3`",
-    )
-}
-
-fn not_available(nodes: &[NodeId]) -> Hindrance {
-    hindrance(
-        format!(
-            "{} cannot take replicas now (unreachable or lacking data)",
-            named(nodes)
-        ),
-        "wait until `throng ctl node list` shows every node as ready; replace or remove a dead one",
     )
 }
 

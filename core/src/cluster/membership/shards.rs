@@ -199,6 +199,7 @@ mod tests {
             nodes: BTreeMap::from([(id, None)]),
             leaving: Vec::new(),
             past: None,
+            drained: Default::default(),
         };
         seen.placement.forming.insert(shard, vec![id]);
         seen.placement.last_added = Some(shard);

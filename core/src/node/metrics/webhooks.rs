@@ -66,7 +66,7 @@ impl WebhookMetrics {
 }
 
 /// The encoder does not escape label values.
-fn escaped(name: &str) -> String {
+pub(super) fn escaped(name: &str) -> String {
     name.replace('\\', "\\\\").replace('"', "\\\"")
 }
 

@@ -36,7 +36,7 @@ impl Admin {
         }
     }
 
-    /// Makes a node give up all leadership until its next start. Returns the shards that it could not hand over.
+    /// Makes a node give up all leadership until its next start, unless a shard needs it. Returns the shards that it could not hand over.
     pub async fn drain(&self, node: NodeId) -> Result<Vec<ShardId>, Failure> {
         let place = format!("core-{node}");
         let silent = || {
@@ -50,6 +50,9 @@ impl Admin {
         let request = Request::Node(NodeRequest::Nodes(NodesRequest::Drain));
         match self.ask_node(node, addr, &request, REQUEST_TIMEOUT).await {
             Ok(Ok(Reply::Nodes(NodesReply::Drained(kept)))) => Ok(kept),
+            Ok(Ok(Reply::Nodes(NodesReply::Hindered(Hindrance { what, next })))) => {
+                Err(Failure::usage(what, place, next))
+            }
             Ok(Ok(other)) => Err(unexpected_reply(&other)),
             Err(Silence::Older) => Err(Failure::older(place)),
             _ => Err(silent()),

@@ -6,7 +6,8 @@ use futures_util::future::{BoxFuture, join_all};
 use throng_output::collect::CollectTree as _;
 use throng_output::failure::Failure;
 use throng_protocol::cluster::{
-    Hindrance, NodeRequest, NodesReply, NodesRequest, Reply, Request, ShardsChange, ShardsReport,
+    Hindrance, NodeDirectory, NodeRequest, NodesReply, NodesRequest, Reply, Request, ShardsChange,
+    ShardsReport,
 };
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::NodeRole;
@@ -50,13 +51,32 @@ impl Admin {
             .filter(|report| report.placement.replicas.is_some())
     }
 
-    /// The newest map of any reachable node, with the roles that the reachable nodes declare now. Needs no quorum.
+    /// The newest map of any reachable node, with the roles and zones that the reachable nodes declare now, and the voters that healthy
+    /// leaders report. Needs no quorum.
     pub async fn declared(&self) -> Option<ShardsReport> {
         let (newest, replies) = tokio::join!(self.newest_placement(), self.ask_members(NodesRequest::Look));
         let mut report = newest?;
+        let mut terms = BTreeMap::new();
         for (node, reply) in replies {
-            if let NodesReply::Node(groups) = reply {
-                report.placement.roles.insert(node, groups.role);
+            let NodesReply::Node(reported) = reply else {
+                continue;
+            };
+            report.placement.roles.insert(node, reported.role);
+            report.placement.zones.remove(&node);
+            report
+                .placement
+                .zones
+                .extend(reported.zone.map(|zone| (node, zone)));
+            for group in reported.groups {
+                // A deposed leader may still claim the shard, so the highest term wins.
+                if reported.takes_part
+                    && group.leads
+                    && !group.is_changing
+                    && terms.get(&group.shard) < Some(&group.term)
+                {
+                    terms.insert(group.shard, group.term);
+                    report.voters.insert(group.shard, group.voters);
+                }
             }
         }
         report
@@ -64,6 +84,19 @@ impl Admin {
             .roles
             .retain(|_, role| *role != NodeRole::default());
         Some(report)
+    }
+
+    /// The current directories, with the states, of those of these nodes that answer.
+    pub async fn directories_of(&self, nodes: &[NodeId]) -> BTreeMap<NodeId, NodeDirectory> {
+        let replies = self
+            .ask_each(NodesRequest::Directory, nodes.to_vec())
+            .await
+            .into_iter();
+        let directories = replies.filter_map(|(node, reply)| match reply {
+            NodesReply::Directory(directory) => Some((node, directory)),
+            _ => None,
+        });
+        directories.collect_tree()
     }
 
     /// Each reachable node's local copy of the map.
@@ -83,9 +116,22 @@ impl Admin {
 
     /// Queries all members concurrently, and returns the replies that arrive in time.
     fn ask_members(&self, request: NodesRequest) -> BoxFuture<'_, Vec<(NodeId, NodesReply)>> {
+        let members = self
+            .nodes
+            .iter()
+            .map(|(id, _)| *id)
+            .filter(|id| !self.is_former(id.0));
+        self.ask_each(request, members.collect())
+    }
+
+    fn ask_each(
+        &self,
+        request: NodesRequest,
+        nodes: Vec<NodeId>,
+    ) -> BoxFuture<'_, Vec<(NodeId, NodesReply)>> {
         Box::pin(async move {
             let request = &Request::Node(NodeRequest::Nodes(request));
-            let members = self.nodes.iter().filter(|(id, _)| !self.is_former(id.0));
+            let members = self.nodes.iter().filter(|(id, _)| nodes.contains(id));
             let queries = members.map(|(id, addr)| async move {
                 match self.ask_node(*id, addr, request, STATUS_TIMEOUT).await {
                     Ok(Ok(Reply::Nodes(reply))) => Some((*id, reply)),

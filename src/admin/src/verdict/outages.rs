@@ -23,7 +23,7 @@ pub struct Outage<'a> {
 impl Seen {
     /// Empty while every node holds every shard, because the planes then fail together.
     pub fn outages(&self) -> Vec<Outage<'_>> {
-        let Some(placed) = &self.placed else {
+        let Some(placed) = self.placed() else {
             return Vec::new();
         };
         let (unavailable, mut outages) = (self.unavailable(), BTreeMap::new());

@@ -1,19 +1,70 @@
 //! Per-shard availability. With a replication factor it goes by the map, so a shard without any reachable replica is still counted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use throng_core::safety::{Model, NodeHealth};
 use throng_output::collect::CollectTree as _;
 use throng_protocol::cluster::{ShardStatus, ShardsReport};
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::META_SHARD;
+use throng_protocol::model::Level;
+use throng_protocol::placement::{META_SHARD, NodeInfo, Plane, ShardInfo};
 
 use super::{REPLACE, Seen, no_answer};
 use crate::names;
 
-/// No single store has all shards, and only running nodes can be backed up.
-const RECOVER: &str = "If that data is lost, run `throng ctl backup --allow-missing` before you stop any node, then `throng ctl recover`";
-
 impl Seen {
+    /// The newest shard map, if it has a replication factor.
+    pub fn placed(&self) -> Option<&ShardsReport> {
+        self.declared
+            .as_ref()
+            .filter(|report| report.placement.replicas.is_some())
+    }
+
+    /// The model of the cluster.
+    pub fn model(&self) -> Model {
+        let report = self.declared.clone().unwrap_or_else(|| self.assumed_map());
+        let nodes = self.cores.iter().filter_map(|core| {
+            let node = NodeId(core.id);
+            Some((
+                node,
+                NodeHealth::of(&report, core.status.as_ref()?, self.directories.get(&node)),
+            ))
+        });
+        let overviews = self
+            .directories
+            .values()
+            .filter_map(|directory| directory.overview.as_ref());
+        Model {
+            nodes: nodes.collect_tree(),
+            level: overviews
+                .map(|overview| overview.level)
+                .max()
+                .and_then(Level::new),
+            report,
+        }
+    }
+
+    /// The map of a release that reports none, in which every node holds every shard. Planes do not matter for quorums.
+    fn assumed_map(&self) -> ShardsReport {
+        let voters: Vec<NodeId> = self.cores.iter().map(|core| NodeId(core.id)).collect();
+        let shards: BTreeSet<ShardId> = self
+            .replicas()
+            .map(|(_, replica)| replica.shard)
+            .chain([META_SHARD])
+            .collect_tree();
+        let mut report = ShardsReport::default();
+        report.map.nodes.extend(voters.iter().map(|&id| NodeInfo {
+            id,
+            address: String::new(),
+        }));
+        report.map.shards.extend(shards.into_iter().map(|id| ShardInfo {
+            id,
+            plane: Plane::Message,
+            voters: voters.clone(),
+        }));
+        report
+    }
+
     /// A copy without the replicas that are expected not to work: incoming, outgoing, and those of shards that are being formed.
     pub fn settled(&self) -> Self {
         self.filtered(|placed, node, replica| {
@@ -36,62 +87,57 @@ impl Seen {
 
     /// The shards without a leader.
     pub fn unavailable(&self) -> Vec<ShardId> {
-        let unled = self.leaders().into_iter().filter(|(_, is_led)| !is_led);
+        let unled = self
+            .leaders(&self.model())
+            .into_iter()
+            .filter(|(_, is_led)| !is_led);
         unled.map(|(shard, _)| shard).collect()
     }
 
-    /// How many more core nodes may fail, whichever they are, before a shard loses its quorum.
-    pub fn tolerated_failures(&self) -> usize {
-        let spare = self.leaders().into_keys().map(|shard| self.spare(shard));
-        spare.min().unwrap_or_default()
-    }
-
     /// All shards, and whether each has a leader.
-    pub(super) fn leaders(&self) -> BTreeMap<ShardId, bool> {
-        let mapped = self.placed.iter().flat_map(|placed| &placed.map.shards);
+    pub(super) fn leaders(&self, model: &Model) -> BTreeMap<ShardId, bool> {
+        let mapped = self.placed().into_iter().flat_map(|placed| &placed.map.shards);
         let mut leaders: BTreeMap<ShardId, bool> = mapped.map(|shard| (shard.id, false)).collect_tree();
         for (node, replica) in self.replicas() {
             // A learner has no election timeout, so it may still name a dead leader.
             let counts = |placed| may_vote(placed, replica.shard, node) && replica.failed.is_none();
-            if self.placed.as_ref().is_none_or(counts) {
+            if self.placed().is_none_or(counts) {
                 *leaders.entry(replica.shard).or_default() |= replica.leader.is_some();
             }
         }
-        if self.placed.is_some() {
+        if self.placed().is_some() {
             // Replicas name their leader for some seconds after its quorum is lost.
             for (shard, is_led) in &mut leaders {
-                let (working, missing) = self.voters(*shard);
-                *is_led &= working.len() > missing.len();
+                *is_led &= model.has_quorum(*shard);
             }
         }
         leaders
     }
 
     /// The unavailable shards with their nodes, and the effect of the silent nodes on the other shards.
-    pub(super) fn quorum_problems(&self, silent: &[&str]) -> Vec<String> {
-        let mut unavailable: BTreeMap<_, Vec<ShardId>> = BTreeMap::new();
-        for shard in self.unavailable() {
-            unavailable.entry(self.voters(shard)).or_default().push(shard);
-        }
-        let describe = |((working, missing), shards): (&(Vec<NodeId>, Vec<NodeId>), &Vec<ShardId>)| {
-            let (shards, nodes) = (names::shards(shards), names::nodes(missing));
-            match working.len() {
-                0 => format!("{shards}: no replica is available: start {nodes} with their data. {RECOVER}"),
-                count if count <= missing.len() => {
-                    format!("{shards}: no quorum: start {nodes} with their data. {RECOVER}")
-                }
+    pub(super) fn quorum_problems(&self, model: &Model, silent: &[&str]) -> Vec<String> {
+        let leaders = self.leaders(model);
+        let mut unavailable: BTreeMap<String, Vec<ShardId>> = BTreeMap::new();
+        for (&shard, _) in leaders.iter().filter(|(_, is_led)| !**is_led) {
+            let (voters, lost) = (model.voters(shard), model.lost_voters(shard));
+            let start = format!("start {} with their current data", names::nodes(&lost));
+            let problem = match lost.len() {
+                count if count == voters.len() => format!("no replica is available: {start}"),
+                1.. if !model.has_quorum(shard) => format!("no quorum: {start}"),
                 _ => format!(
-                    "{shards}: no leader: if this persists, check the logs of {}",
-                    names::nodes(working)
+                    "no leader: if this persists, check the logs of {}",
+                    names::nodes(voters)
                 ),
-            }
-        };
+            };
+            unavailable.entry(problem).or_default().push(shard);
+        }
+        let describe =
+            |(problem, shards): (&String, &Vec<ShardId>)| format!("{}: {problem}", names::shards(shards));
         let mut problems: Vec<String> = unavailable.iter().map(describe).collect();
         if !silent.is_empty() {
-            let at_risk = self
-                .leaders()
+            let at_risk = leaders
                 .into_iter()
-                .filter(|(shard, is_led)| *is_led && self.spare(*shard) == 0);
+                .filter(|(shard, is_led)| *is_led && model.spare(*shard) == 0);
             let at_risk: Vec<ShardId> = at_risk.map(|(shard, _)| shard).collect();
             let risk = match at_risk.is_empty() {
                 true => String::new(),
@@ -124,37 +170,13 @@ impl Seen {
     fn filtered(&self, keep: impl Fn(&ShardsReport, NodeId, &ShardStatus) -> bool) -> Self {
         let mut seen = self.clone();
         for core in &mut seen.cores {
-            if let (Some(placed), Some(status)) = (&self.placed, &mut core.status) {
+            if let (Some(placed), Some(status)) = (self.placed(), &mut core.status) {
                 status
                     .shards
                     .retain(|replica| keep(placed, NodeId(core.id), replica));
             }
         }
         seen
-    }
-
-    /// A shard's working and missing voters, ascending. During a move the earlier voters count until all incoming replicas work.
-    fn voters(&self, shard: ShardId) -> (Vec<NodeId>, Vec<NodeId>) {
-        let works = |node: &NodeId| {
-            self.replicas()
-                .any(|(on, replica)| on == *node && replica.shard == shard && replica.failed.is_none())
-        };
-        let placed = self.placed.as_ref().and_then(|placed| {
-            let wanted = &placed.map.shard(shard)?.voters;
-            let before = placed.placement.moving.get(&shard);
-            let before =
-                before.filter(|before| wanted.iter().any(|node| !before.contains(node) && !works(node)));
-            Some(before.unwrap_or(wanted).clone())
-        });
-        let mut voters = placed.unwrap_or_else(|| self.cores.iter().map(|core| NodeId(core.id)).collect());
-        voters.sort_unstable();
-        voters.into_iter().partition(works)
-    }
-
-    /// A shard's working voters beyond its majority.
-    fn spare(&self, shard: ShardId) -> usize {
-        let (working, missing) = self.voters(shard);
-        working.len().saturating_sub(missing.len() + 1) / 2
     }
 }
 
@@ -174,7 +196,6 @@ fn is_wanted(placed: &ShardsReport, shard: ShardId, node: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use throng_protocol::cluster::NodeStatus;
-    use throng_protocol::placement::ShardInfo;
 
     use super::*;
     use crate::about::About;
@@ -218,8 +239,8 @@ mod tests {
         };
         Seen {
             cores: (1..=6).map(core).collect(),
-            edges: Vec::new(),
-            placed: Some(placed),
+            declared: Some(placed),
+            ..Seen::default()
         }
     }
 
@@ -258,9 +279,9 @@ mod tests {
 
     #[test]
     fn the_weakest_shard_decides_how_many_nodes_may_fail() {
-        assert_eq!(seen(six_nodes(), &[]).tolerated_failures(), 1);
+        assert_eq!(seen(six_nodes(), &[]).model().tolerated_failures(), 1);
         let degraded = seen(six_nodes(), &[5]);
-        assert_eq!(degraded.tolerated_failures(), 0);
+        assert_eq!(degraded.model().tolerated_failures(), 0);
         assert!(degraded.verdict().problems[0].contains("can lose the quorum of shard 101."));
     }
 
@@ -273,6 +294,6 @@ mod tests {
     fn a_move_is_no_problem() {
         let seen = seen(moving(), &[]);
         assert!(seen.verdict().problems.is_empty());
-        assert_eq!(seen.tolerated_failures(), 1);
+        assert_eq!(seen.model().tolerated_failures(), 1);
     }
 }

@@ -216,7 +216,8 @@ fn no_map() -> Failure {
     Failure::new(
         "no core node with data is reachable",
         "the cluster",
-        "check the core nodes with `throng ctl status --cluster DIR`",
+        "check the core nodes with `throng ctl status --cluster DIR`. If a recovery has halted them by mistake, they need no backup: see \
+         docs/operate/identity.md",
     )
 }
 

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::{join, join_all};
 use throng_admin::{Admin, Silence};
+use throng_core::safety::{Model, NodeHealth};
 use throng_output::collect::CollectTree as _;
-use throng_protocol::cluster::{LogEnd, ShardsReport};
+use throng_protocol::cluster::LogEnd;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::Plane;
 
@@ -14,8 +15,8 @@ use super::await_applied;
 /// The replicas of the nodes that answered.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    /// The newest map that any of them has.
-    newest: ShardsReport,
+    /// Their health, and the newest map that any of them has.
+    model: Model,
     /// The last applied index of each of a node's shards.
     applied: BTreeMap<NodeId, BTreeMap<ShardId, u64>>,
     replicas: BTreeMap<ShardId, Vec<Replica>>,
@@ -46,8 +47,8 @@ impl Survey {
         let queries = nodes
             .iter()
             .map(|node| join(admin.status(*node), admin.stored_replicas(*node)));
-        let answers = join_all(queries).await;
-        let mut survey = Self::default();
+        let (answers, directories) = join(join_all(queries), admin.directories_of(&nodes)).await;
+        let (mut survey, mut statuses) = (Self::default(), Vec::new());
         for (node, answer) in nodes.into_iter().zip(answers) {
             let (status, (report, ends)) = match answer {
                 (Ok(status), Ok(stored)) => (status, stored),
@@ -57,8 +58,8 @@ impl Survey {
                 }
                 _ => continue,
             };
-            if report.map.version > survey.newest.map.version {
-                survey.newest = report;
+            if report.map.version > survey.model.report.map.version {
+                survey.model.report = report;
             }
             for (shard, end) in ends {
                 let status = status.shards.iter().find(|status| status.shard == shard);
@@ -71,6 +72,11 @@ impl Survey {
             }
             let applied = status.shards.iter().map(|status| (status.shard, status.applied));
             survey.applied.insert(node, applied.collect_tree());
+            statuses.push((node, status));
+        }
+        for (node, status) in statuses {
+            let health = NodeHealth::of(&survey.model.report, &status, directories.get(&node));
+            survey.model.nodes.insert(node, health);
         }
         survey
     }
@@ -82,7 +88,13 @@ impl Survey {
 
     /// Whether a node may lack shards by design.
     pub fn is_placed(&self) -> bool {
-        self.newest.placement.replicas.is_some()
+        self.model.report.placement.replicas.is_some()
+    }
+
+    /// Whether a shard has no quorum, so that no copy is known to have all its acked writes.
+    pub fn lacks_quorum(&self) -> bool {
+        let has_quorum = |shard| self.source(shard, &[]).is_some_and(|source| source.has_quorum);
+        !self.has_older && !self.model.shards().all(has_quorum)
     }
 
     /// A node whose store alone is a current backup. That is preferred, because its shards are of one moment.
@@ -93,13 +105,14 @@ impl Survey {
         if self.has_older {
             return Some(node);
         }
-        let map = &self.newest.map;
+        let map = &self.model.report.map;
         let is_everywhere = |shard| {
             self.replicas
                 .get(&shard)
                 .is_some_and(|all| all.len() >= map.nodes.len())
         };
         if self.is_placed()
+            || self.lacks_quorum()
             || map.shards.is_empty()
             || !map.shards.iter().all(|shard| is_everywhere(shard.id))
         {
@@ -118,15 +131,21 @@ impl Survey {
 
     /// The shards of a plane. Those being added count once they have data: the copied meta log may already put them into the map.
     pub fn shards(&self, plane: Plane) -> BTreeSet<ShardId> {
-        let mapped = self.newest.map.shards.iter().filter(|shard| shard.plane == plane);
-        let forming = self.newest.placement.forming.keys().copied();
+        let mapped = self
+            .model
+            .report
+            .map
+            .shards
+            .iter()
+            .filter(|shard| shard.plane == plane);
+        let forming = self.model.report.placement.forming.keys().copied();
         let forming = forming.filter(|shard| plane == Plane::Message && self.replicas.contains_key(shard));
         mapped.map(|shard| shard.id).chain(forming).collect_tree()
     }
 
     /// The shards of the map that have no [source](Self::source).
     pub fn lost(&self) -> Vec<ShardId> {
-        let shards = self.newest.map.shards.iter().map(|shard| shard.id);
+        let shards = self.model.report.map.shards.iter().map(|shard| shard.id);
         shards
             .filter(|shard| self.source(*shard, &[]).is_none())
             .collect()
@@ -159,12 +178,14 @@ impl Survey {
     /// Whether a node's replica is neither moving in nor left over from a move. Those may be behind by any amount.
     fn is_established(&self, shard: ShardId, node: NodeId) -> bool {
         let placed = self
-            .newest
+            .model
+            .report
             .map
             .shard(shard)
             .filter(|info| self.is_placed() && info.plane != Plane::Meta);
         placed.is_none_or(|info| {
-            self.newest
+            self.model
+                .report
                 .placement
                 .moving
                 .get(&shard)
@@ -173,22 +194,10 @@ impl Survey {
         })
     }
 
-    /// During a move either set of voters may be in force: a majority of both must answer, and a majority of one must have data.
     fn is_quorum(&self, shard: ShardId, replicas: &[&Replica]) -> bool {
-        let Some(after) = self.newest.map.shard(shard).map(|shard| &shard.voters) else {
-            // A shard that is being added has no acked writes.
-            return true;
-        };
-        let sets = [after, self.newest.placement.moving.get(&shard).unwrap_or(after)];
-        let has_data = |node| replicas.iter().any(|replica| replica.node == node);
-        sets.iter()
-            .all(|voters| is_majority(voters, |node| self.applied.contains_key(&node)))
-            && sets.iter().any(|voters| is_majority(voters, has_data))
+        let copies: Vec<NodeId> = replicas.iter().map(|replica| replica.node).collect();
+        self.model.is_read_quorum(shard, &copies)
     }
-}
-
-fn is_majority(voters: &[NodeId], counts: impl Fn(NodeId) -> bool) -> bool {
-    2 * voters.iter().filter(|node| counts(**node)).count() > voters.len()
 }
 
 #[cfg(test)]
@@ -201,11 +210,16 @@ mod tests {
     fn source(replicas: &[(u64, u64, u64, bool)]) -> Option<(u64, bool)> {
         let (mut survey, id) = (Survey::default(), ShardId(101));
         let (plane, voters) = (Plane::Message, [1, 2, 3].map(NodeId).to_vec());
-        survey.newest.map.shards.push(ShardInfo { id, plane, voters });
-        survey.newest.placement.replicas = Some(3);
+        survey
+            .model
+            .report
+            .map
+            .shards
+            .push(ShardInfo { id, plane, voters });
+        survey.model.report.placement.replicas = Some(3);
         for &(node, term, index, is_healthy) in replicas {
             let (node, end) = (NodeId(node), LogEnd { term, index });
-            survey.applied.insert(node, BTreeMap::new());
+            survey.model.nodes.insert(node, NodeHealth::default());
             survey.replicas.entry(id).or_default().push(Replica {
                 end,
                 is_healthy,

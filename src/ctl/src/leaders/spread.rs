@@ -40,7 +40,7 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
             "check that the core nodes run (`throng ctl status --cluster DIR`)",
         ));
     }
-    let moves = moves(&seen.shards, |shard| may_lead(&seen, shard));
+    let moves = moves(&seen.shards, |shard| may_lead(&admin, &seen, shard));
     let mut exit = Exit::Holds;
     let unled = seen.unled();
     if !unled.is_empty() {
@@ -65,11 +65,11 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// The nodes that may lead a shard: its most preferred voters among those that respond.
-fn may_lead(seen: &Leadership, shard: ShardId) -> Vec<NodeId> {
+/// The nodes that may lead a shard: its most preferred voters among those that respond and are not drained.
+fn may_lead(admin: &Admin, seen: &Leadership, shard: ShardId) -> Vec<NodeId> {
     let there: Vec<NodeId> = answers(&seen.reports)
         .map(|(node, _)| node)
-        .filter(|node| seen.votes(*node, shard))
+        .filter(|node| seen.votes(*node, shard) && !admin.is_drained(*node))
         .collect();
     let first = there.iter().filter_map(|node| seen.rank(*node)).min();
     there

@@ -65,6 +65,15 @@ impl Change {
                     "core-{node} is a member of pool {pool}, and holds no shard yet: add the pool's other nodes, then give a new pool a \
                      shard with `throng ctl shards add --message 1 --pool {pool}`"
                 ),
+                None if seen
+                    .placed
+                    .as_ref()
+                    .is_some_and(|placed| !placed::has_shards(placed, NodeId(node))) =>
+                {
+                    format!(
+                        "core-{node} is a member, but the plan gave it no shard: `throng ctl shards add` adds message shards"
+                    )
+                }
                 None => format!("core-{node} is a member and has its shards"),
             },
             Self::Add(_) => format!(

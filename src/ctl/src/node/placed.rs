@@ -1,4 +1,4 @@
-//! Per-shard checks and progress of `throng ctl node` in a cluster with a replication factor.
+//! Per-shard progress of `throng ctl node` in a cluster with a replication factor.
 
 use throng_admin::names;
 use throng_protocol::cluster::{ClusterNodes, NodeStanding, ShardsReport};
@@ -53,35 +53,14 @@ pub fn is_joining(placed: &ShardsReport, node: NodeId) -> bool {
 pub fn idle_in_pool(seen: &ClusterNodes, node: NodeId) -> Option<&PoolId> {
     let placed = seen.placed.as_ref()?;
     match placed.placement.roles.get(&node)? {
-        NodeRole::Pool(pool) if shards_of(placed, node).next().is_none() => Some(pool),
+        NodeRole::Pool(pool) if !has_shards(placed, node) => Some(pool),
         _ => None,
     }
 }
 
-/// Why a node may not be stopped, and the remedy. Other nodes may be down while each of its shards keeps a majority.
-pub fn drain_hindrance(seen: &ClusterNodes, placed: &ShardsReport, node: NodeId) -> Option<(String, String)> {
-    if placed.placement.is_changing() {
-        return Some((
-            "shards are being moved or added".to_owned(),
-            "wait for the change to complete: `throng ctl shards list` shows its progress".to_owned(),
-        ));
-    }
-    let answers = |other: &NodeId| {
-        seen.nodes
-            .iter()
-            .any(|known| known.node == *other && known.answers)
-    };
-    shards_of(placed, node).find_map(|shard| {
-        let others = shard.voters.iter().copied().filter(|other| *other != node);
-        let (running, silent): (Vec<NodeId>, Vec<NodeId>) = others.partition(answers);
-        let silent = names::nodes(&silent);
-        (running.len() * 2 <= shard.voters.len()).then(|| {
-            (
-                format!("shard {} would have no quorum: no answer from {silent}", shard.id),
-                format!("start or replace {silent} first"),
-            )
-        })
-    })
+/// Whether the map places any shard on a node.
+pub fn has_shards(placed: &ShardsReport, node: NodeId) -> bool {
+    shards_of(placed, node).next().is_some()
 }
 
 fn shards_of(placed: &ShardsReport, node: NodeId) -> impl Iterator<Item = &ShardInfo> {
@@ -95,7 +74,7 @@ fn shards_of(placed: &ShardsReport, node: NodeId) -> impl Iterator<Item = &Shard
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{moving, six_nodes};
+    use crate::fixtures::moving;
 
     /// Node 5 is down.
     fn standing(id: u64) -> NodeStanding {
@@ -107,20 +86,6 @@ mod tests {
             votes: 1,
             leads: 0,
         }
-    }
-
-    #[test]
-    fn a_dead_node_prevents_only_the_drain_of_nodes_that_share_a_shard() {
-        let seen = ClusterNodes {
-            version: 2,
-            shards: 3,
-            nodes: (1..=6).map(standing).collect(),
-            placed: None,
-        };
-        assert_eq!(drain_hindrance(&seen, &six_nodes(), NodeId(1)), None);
-        let (what, _) = drain_hindrance(&seen, &six_nodes(), NodeId(4)).unwrap();
-        assert_eq!(what, "shard 101 would have no quorum: no answer from core-5");
-        assert!(drain_hindrance(&seen, &moving(), NodeId(2)).is_some());
     }
 
     #[test]

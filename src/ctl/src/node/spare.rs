@@ -1,4 +1,4 @@
-//! The safety check of `throng ctl node drain`: the remaining core nodes must be healthy, and their replicas must advance.
+//! The safety check of `throng ctl node drain`: the node's shards must keep their quorums, and their other replicas must advance.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use throng_admin::Admin;
 use throng_admin::cluster_file::ClusterFile;
 use throng_admin::probe::look;
 use throng_admin::verdict::{Core, Seen};
-use throng_protocol::cluster::ShardStatus;
+use throng_protocol::cluster::{Hindrance, ShardStatus};
 use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::{Instant, sleep};
 
@@ -16,23 +16,33 @@ use super::change::PAUSE;
 /// How long the remaining replicas may take to apply the entries that were committed when the check began; it includes an election.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The problems that make it unsafe to stop `node`. Nodes report a stall only after some seconds, so this also watches their replicas
-/// reach the highest applied index of each shard.
-pub async fn problems(file: &ClusterFile, admin: &Admin, node: u64) -> Vec<String> {
-    let mut seen = look(file, admin).await.shared_with(NodeId(node));
-    let (targets, deadline) = (highest_applied(&seen), Instant::now() + CATCH_UP_TIMEOUT);
+/// Checks that `node` may be stopped. Nodes report a stall only after some seconds, so this also watches their replicas reach the
+/// highest applied index of each shard.
+pub async fn check(file: &ClusterFile, admin: &Admin, node: NodeId) -> Result<(), Hindrance> {
+    let refused = |problems: Vec<String>| Hindrance {
+        what: format!("the cluster cannot spare this node now: {}", problems.join("; ")),
+        next: "fix these problems first".to_owned(),
+    };
+    let mut watch = None;
     loop {
-        let problems = seen.core_problems(node);
+        let all = look(file, admin).await;
+        let seen = all.settled().shared_with(node);
+        let problems = seen.core_problems(node.0);
         if !problems.is_empty() {
-            return problems;
+            return Err(refused(problems));
         }
-        let others = seen.cores.iter().filter(|core| core.id != node);
-        let lagging: Vec<String> = others.filter_map(|core| lagging(core, &targets)).collect();
-        if lagging.is_empty() || Instant::now() >= deadline {
-            return lagging;
+        all.model().check_stop(&[node])?;
+        let (targets, deadline) =
+            watch.get_or_insert_with(|| (highest_applied(&seen), Instant::now() + CATCH_UP_TIMEOUT));
+        let others = seen.cores.iter().filter(|core| core.id != node.0);
+        let lagging: Vec<String> = others.filter_map(|core| lagging(core, targets)).collect();
+        if lagging.is_empty() {
+            return Ok(());
+        }
+        if Instant::now() >= *deadline {
+            return Err(refused(lagging));
         }
         sleep(PAUSE).await;
-        seen = look(file, admin).await.shared_with(NodeId(node));
     }
 }
 
@@ -106,11 +116,9 @@ mod tests {
     #[test]
     fn a_replica_lags_without_a_leader_or_one_entry_below_its_target() {
         let cores = vec![core(1, Some(1), 42), core(2, Some(1), 41)];
-        let edges = Vec::new();
         let targets = highest_applied(&Seen {
             cores,
-            edges,
-            placed: None,
+            ..Seen::default()
         });
         let problem = lagging(&core(2, Some(1), 41), &targets).expect("it lags");
         assert!(

@@ -1,17 +1,18 @@
 //! Formats placements and plans as text and JSON.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use throng_admin::names;
 use throng_admin::shard_change::factor;
+use throng_core::safety::Model;
 use throng_output::collect::CollectTree as _;
 use throng_output::tell;
 use throng_protocol::cluster::ShardsReport;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{Plane, ShardInfo};
+use throng_protocol::placement::ShardInfo;
 
-use crate::roles::{self, RoleFields};
+use crate::roles::RoleFields;
 
 /// A placement, with the steps of `plan`.
 pub fn json(report: &ShardsReport, plan: &ShardsReport) -> String {
@@ -102,9 +103,10 @@ pub fn plan(report: &ShardsReport) -> Vec<String> {
 
 /// The warnings about zones, roles and unavailable pools.
 pub fn warnings(report: &ShardsReport) -> Vec<String> {
-    zone_warning(report)
-        .into_iter()
-        .chain(roles::warnings(report))
+    let warnings = Model::of_plan(report).warnings();
+    warnings
+        .iter()
+        .map(ToString::to_string)
         .chain(stranded_warning(report))
         .collect()
 }
@@ -170,63 +172,12 @@ fn stranded_warning(report: &ShardsReport) -> Option<String> {
     })
 }
 
-fn zone_warning(report: &ShardsReport) -> Option<String> {
-    let replicas = report.placement.replicas? as usize;
-    // A node without a zone is a zone of its own.
-    let zones = |nodes: &[NodeId]| {
-        let zones = nodes
-            .iter()
-            .map(|node| report.placement.zones.get(node).ok_or(*node));
-        zones.collect_tree::<BTreeSet<_>>().len()
-    };
-    for shard in report
-        .map
-        .shards
-        .iter()
-        .filter(|shard| shard.plane != Plane::Meta)
-    {
-        let nodes = report.map.nodes.iter().map(|node| node.id);
-        let nodes: Vec<NodeId> = nodes
-            .filter(|node| report.placement.admits(*node, shard))
-            .collect();
-        let count = zones(&nodes);
-        // Too few nodes are a problem of roles, not of zones.
-        if count < replicas && nodes.len() >= replicas {
-            let scope = match report.placement.roles.is_empty() {
-                true => String::new(),
-                false => format!(
-                    " in {}",
-                    names::owner(shard.plane, report.placement.pools.get(&shard.id))
-                ),
-            };
-            return Some(format!(
-                "there are fewer zones ({count}) than replicas ({replicas}){scope}, so one zone holds several replicas of a shard: set \
-                 `zone` on the core nodes, and run `throng ctl shards balance`"
-            ));
-        }
-    }
-    let shares_zone = |shard: &&ShardInfo| zones(&shard.voters) < shard.voters.len().min(replicas);
-    let shards: Vec<ShardId> = report
-        .map
-        .shards
-        .iter()
-        .filter(shares_zone)
-        .map(|shard| shard.id)
-        .collect();
-    (!shards.is_empty()).then(|| {
-        format!(
-            "replicas of {} share a zone: `throng ctl shards balance` separates them",
-            names::shards(&shards)
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use throng_protocol::ids::Region;
 
     use super::*;
-    use crate::fixtures::{moving, pooled, six_nodes};
+    use crate::fixtures::{moving, pooled};
 
     #[test]
     fn a_plan_names_only_the_differences() {
@@ -253,22 +204,8 @@ mod tests {
     fn a_pool_needs_a_leader_and_enough_zones_of_its_own() {
         let mut report = pooled();
         report.placement.zones = [4, 5].map(|id| (NodeId(id), Region::new("a").unwrap())).into();
-        assert!(warnings(&report)[0].contains("fewer zones (2) than replicas (3) in pool gold"));
+        assert!(warnings(&report)[1].contains("fewer zones (2) than replicas (3) in pool gold"));
         report.voters.remove(&ShardId(101));
-        assert!(warnings(&report)[1].starts_with("no leader for pool shard 101"));
-    }
-
-    #[test]
-    fn replicas_that_share_a_zone_get_a_warning() {
-        let warning = |zones: &[&str]| {
-            let mut report = six_nodes();
-            let zones = zones.iter().map(|zone| Region::new(zone).unwrap());
-            report.placement.zones = (1..).map(NodeId).zip(zones).collect();
-            zone_warning(&report).unwrap_or_default()
-        };
-        assert_eq!(warning(&[]), "");
-        assert_eq!(warning(&["a", "b", "c", "a", "b", "c"]), "");
-        assert!(warning(&["a", "b", "a", "b", "a", "b"]).contains("fewer zones (2) than replicas (3)"));
-        assert!(warning(&["a", "b", "c", "a", "a", "c"]).contains("shard 101 share a zone"));
+        assert!(warnings(&report)[2].starts_with("no leader for pool shard 101"));
     }
 }

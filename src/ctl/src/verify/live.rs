@@ -251,8 +251,8 @@ fn divergence(report: &ShardReport) -> Option<String> {
              directory away, and start it on an empty one"
         )),
         _ => Some(format!(
-            "shard {shard}: the states of {nodes} differ at index {index}, and no majority agrees: back up each node, and continue \
-             from the right one with `throng ctl recover`"
+            "shard {shard}: the states of {nodes} differ at index {index}, and no majority agrees: stop all of them but the right \
+             one and keep their data; `throng ctl status` then names the recovery that fits"
         )),
     }
 }

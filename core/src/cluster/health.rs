@@ -1,0 +1,219 @@
+//! This node's view of the [model](crate::safety), from its map and its peers' heartbeats, and the drain that is checked against it.
+//!
+//! Drains need mutual exclusion without a coordinator. As in Dekker's algorithm, a node first raises a flag and then reads those of its
+//! peers, so of two concurrent drains at least one sees the other. The lower id waits for the higher one to withdraw.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{NodeOverview, NodeState, ShardsReport};
+use throng_protocol::ids::{NodeId, Region, ShardId};
+use throng_protocol::placement::META_SHARD;
+use throng_state::query;
+use tokio::time::{Instant, sleep};
+use tokio_util::task::TaskTracker;
+
+use crate::cluster::{Cluster, heartbeats};
+use crate::limits::FAR_BEHIND;
+use crate::safety::{Fault, Model, NodeHealth, Problem};
+use crate::shard::replica::Replica;
+
+/// How often a drain is checked, a heartbeat interval apart, while a concurrent one has yet to withdraw.
+const DRAIN_CHECKS_MAX: usize = 5;
+
+/// The part of a node heartbeat that concerns the sender's health. An older release sends none, and counts as healthy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Report {
+    health: NodeHealth,
+    zone: Option<Region>,
+}
+
+/// The inputs of the model that are not in the map.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    /// The last report of each member.
+    peers: Mutex<BTreeMap<NodeId, Report>>,
+    /// When this node learned of each unfinished move.
+    moves: Mutex<BTreeMap<ShardId, Instant>>,
+    /// Has a token for each drain that is being checked.
+    drains: TaskTracker,
+}
+
+impl Health {
+    pub(super) fn record(&self, node: NodeId, report: Option<Report>) {
+        let mut peers = self.peers.lock();
+        match report {
+            Some(report) => peers.insert(node, report),
+            None => peers.remove(&node),
+        };
+    }
+}
+
+/// Call once per heartbeat interval.
+pub(super) fn on_tick(cluster: &Cluster) {
+    let Some(state) = cluster.metadata.current() else {
+        return;
+    };
+    cluster.health.peers.lock().retain(|node, _| state.map.has(*node));
+    let mut moves = cluster.health.moves.lock();
+    moves.retain(|shard, _| state.placement.moving.contains_key(shard));
+    for shard in state.placement.moving.keys() {
+        moves.entry(*shard).or_insert_with(Instant::now);
+    }
+}
+
+/// This node's report.
+pub(super) fn report(cluster: &Cluster) -> Report {
+    let fault = |replica: &Replica| {
+        let lags = || !replica.handle().has_caught_up() || replica.handle().lag() > FAR_BEHIND;
+        Fault::of(&replica.status()).or_else(|| lags().then_some(Fault::Waiting))
+    };
+    let missing = cluster.missing_replicas().into_keys();
+    let mut faults: BTreeMap<_, _> = missing.map(|shard| (shard, Fault::NoData)).collect();
+    faults.extend(
+        cluster
+            .replicas()
+            .filter_map(|replica| Some((replica.shard(), fault(&replica)?))),
+    );
+    Report {
+        health: NodeHealth {
+            state: cluster.own_state(),
+            faults,
+        },
+        zone: cluster.zone(),
+    }
+}
+
+impl Cluster {
+    /// This node's failure domain.
+    pub fn zone(&self) -> Option<Region> {
+        let zone = self.settings().borrow().zone.clone();
+        zone.or_else(|| self.leaders.regions.get(&self.id()).cloned())
+    }
+
+    fn own_state(&self) -> NodeState {
+        // Read in the order in which a drain sets them, so that it is never missed between the two.
+        let is_draining = !self.health.drains.is_empty();
+        let states = [
+            (self.store_checks.found_stale.is_cancelled(), NodeState::Stale),
+            (self.shards.halted().is_some(), NodeState::Halted),
+            (self.metadata.current().is_none(), NodeState::Empty),
+            (self.abdicated.is_cancelled(), NodeState::Drained),
+            (is_draining, NodeState::Draining),
+        ];
+        states
+            .into_iter()
+            .find_map(|(holds, state)| holds.then_some(state))
+            .unwrap_or_default()
+    }
+
+    /// The state of this node, or the one in a peer's last heartbeat.
+    pub fn reported_state(&self, node: NodeId) -> NodeState {
+        if node == self.id() {
+            return self.own_state();
+        }
+        let peers = self.health.peers.lock();
+        peers
+            .get(&node)
+            .map_or(NodeState::Up, |report| report.health.state)
+    }
+
+    /// The model as of the last heartbeats; `None` without a map.
+    pub fn model(&self) -> Option<Model> {
+        let state = self.metadata.current()?;
+        let mut model = Model {
+            report: ShardsReport {
+                map: state.map.clone(),
+                placement: state.placement.clone(),
+                voters: BTreeMap::new(),
+            },
+            nodes: BTreeMap::new(),
+            level: Some(state.level),
+        };
+        let (own, mut reports) = (report(self), self.health.peers.lock().clone());
+        reports.insert(self.id(), own);
+        for node in model.members() {
+            let report = reports.remove(&node);
+            if let Some(Report { zone, .. }) = &report {
+                model.report.placement.zones.remove(&node);
+                model
+                    .report
+                    .placement
+                    .zones
+                    .extend(zone.clone().map(|zone| (node, zone)));
+            }
+            if node == self.id() || self.peers.is_alive(node, self.peer_timeout) {
+                model.nodes.insert(node, report.unwrap_or_default().health);
+            }
+        }
+        for replica in self
+            .replicas()
+            .filter(|replica| model.works(self.id(), replica.shard()))
+            .collect::<Vec<_>>()
+        {
+            // A replica that has left its group learns of no later voters.
+            let group = replica
+                .handle()
+                .members()
+                .filter(|group| !group.is_changing && !self.is_remote(group.shard));
+            model
+                .report
+                .voters
+                .extend(group.map(|group| (group.shard, group.voters)));
+        }
+        Some(model)
+    }
+
+    /// This node's state, and the ages of unfinished work.
+    pub fn overview(&self) -> NodeOverview {
+        let mut overview = NodeOverview::default();
+        (overview.state, overview.level) = (self.own_state(), self.level().number());
+        let moves = self.health.moves.lock().clone().into_iter();
+        overview.move_seconds = moves
+            .map(|(shard, since)| (shard, since.elapsed().as_secs()))
+            .collect();
+        let meta = self.shards.get(META_SHARD);
+        let jobs = meta
+            .and_then(|meta| meta.read(query::erasure_jobs).ok())
+            .unwrap_or_default();
+        let oldest_ms = jobs.iter().map(|job| job.requested_ms).min();
+        overview.erasures = jobs.len() as u64;
+        overview.oldest_erasure_seconds =
+            oldest_ms.map_or(0, |at_ms| self.now_ms().saturating_sub(at_ms) / 1_000);
+        overview
+    }
+}
+
+/// Stops this node from standing for election, unless a shard needs it for its quorum.
+pub(super) async fn abdicate_if_spare(cluster: &Cluster) -> Result<(), Problem> {
+    let (me, timing) = (cluster.id(), cluster.shards.context().timing);
+    let _flag = cluster.health.drains.token();
+    let mut checks = 0;
+    loop {
+        let exchanges = cluster.others().into_iter().map(|node| async move {
+            let time_limit = cluster.peers.timeout_for(node, timing.election_max);
+            (node, heartbeats::exchange(cluster, node, time_limit).await)
+        });
+        let responses = join_all(exchanges).await;
+        let mut model = cluster.model().unwrap_or_default();
+        // Only these responses are known to follow the flag. A recorded heartbeat may be older.
+        for (node, response) in responses {
+            model.nodes.remove(&node);
+            model
+                .nodes
+                .extend(response.map(|report| (node, report.unwrap_or_default().health)));
+        }
+        let Err(problem) = model.check_stop(&[me]) else {
+            cluster.abdicate();
+            return Ok(());
+        };
+        let is_rival = |node: &NodeId| *node != me && model.state(*node) == NodeState::Draining;
+        checks += 1;
+        if checks == DRAIN_CHECKS_MAX || model.members().into_iter().filter(is_rival).min() < Some(me) {
+            return Err(problem);
+        }
+        sleep(timing.heartbeat).await;
+    }
+}

@@ -1,0 +1,330 @@
+//! The model of placement, drains and health, from which all safety checks and all advice are derived. Pure.
+//!
+//! A core node fills it from its map and its peers' heartbeats, the meta leader from a survey, and `throng ctl` from the nodes' reports.
+//! This file has the quorum arithmetic, `advice` the remedies, and `warnings` the checks of zones and roles.
+
+mod advice;
+pub mod names;
+#[cfg(test)]
+mod tests;
+mod warnings;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{NodeDirectory, NodeState, NodeStatus, ShardStatus, ShardsReport};
+use throng_protocol::ids::{NodeId, Region, ShardId};
+use throng_protocol::model::Level;
+
+pub use advice::{Advice, Problem};
+
+/// Begins the wait reason of a replica that is being refilled, which lacks acked entries although it has a log.
+pub(crate) const REFILLING: &str = "this node started with an empty store and has no vote yet";
+
+/// A cluster as one observer sees it.
+#[derive(Debug, Clone, Default)]
+pub struct Model {
+    /// The map, with the zones and roles that the nodes declare, and the actual voters as far as they are known.
+    pub report: ShardsReport,
+    /// A node without an entry is down.
+    pub nodes: BTreeMap<NodeId, NodeHealth>,
+    /// The cluster version, if it is known.
+    pub level: Option<Level>,
+}
+
+/// The health of a core node that answers. Node heartbeats carry it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeHealth {
+    pub state: NodeState,
+    /// The replicas that do not work, so usually none.
+    pub faults: BTreeMap<ShardId, Fault>,
+}
+
+/// Why a replica counts toward no quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fault {
+    /// It runs with its data, but is stalled, catching up, or unsure of its vote.
+    Waiting,
+    /// It has stopped, as after a disk error.
+    Stopped,
+    /// It is missing, empty or being refilled.
+    NoData,
+}
+
+impl From<NodeState> for NodeHealth {
+    fn from(state: NodeState) -> Self {
+        Self {
+            state,
+            faults: BTreeMap::new(),
+        }
+    }
+}
+
+impl Fault {
+    /// `None` for a replica that works.
+    pub(crate) fn of(replica: &ShardStatus) -> Option<Self> {
+        replica.failed.as_ref()?;
+        Some(match replica.waits() {
+            None => Self::Stopped,
+            Some(reason) if replica.last_log == 0 || reason.starts_with(REFILLING) => Self::NoData,
+            Some(_) => Self::Waiting,
+        })
+    }
+}
+
+impl NodeHealth {
+    /// Reads a node's replies to an operator. A release without an overview does not distinguish stale from halted.
+    pub fn of(report: &ShardsReport, status: &NodeStatus, directory: Option<&NodeDirectory>) -> Self {
+        let state = match directory {
+            Some(NodeDirectory {
+                overview: Some(overview),
+                ..
+            }) => overview.state,
+            _ if status
+                .shards
+                .iter()
+                .all(|replica| replica.last_log == 0 && replica.waits().is_some()) =>
+            {
+                NodeState::Empty
+            }
+            Some(directory) if directory.version == 0 => NodeState::Halted,
+            Some(directory) if directory.is_drained => NodeState::Drained,
+            _ => NodeState::Up,
+        };
+        let faults = report.map.shards.iter().filter_map(|shard| {
+            let replica = status.shards.iter().find(|replica| replica.shard == shard.id);
+            Some((shard.id, replica.map_or(Some(Fault::NoData), Fault::of)?))
+        });
+        Self {
+            state,
+            faults: faults.collect(),
+        }
+    }
+}
+
+/// Whether more than half of `voters` pass.
+pub(crate) fn is_majority(voters: &[NodeId], counts: &dyn Fn(NodeId) -> bool) -> bool {
+    2 * voters.iter().filter(|node| counts(**node)).count() > voters.len()
+}
+
+impl Model {
+    /// A placement or a plan, with all nodes up.
+    pub fn of_plan(report: &ShardsReport) -> Self {
+        let nodes = report.map.nodes.iter();
+        Self {
+            nodes: nodes.map(|node| (node.id, NodeHealth::default())).collect(),
+            report: report.clone(),
+            level: None,
+        }
+    }
+
+    pub fn state(&self, node: NodeId) -> NodeState {
+        self.nodes
+            .get(&node)
+            .map_or(NodeState::Down, |health| health.state)
+    }
+
+    /// The nodes of the map, ascending.
+    pub fn members(&self) -> Vec<NodeId> {
+        self.report.map.nodes.iter().map(|node| node.id).collect()
+    }
+
+    /// The members of each named zone.
+    pub fn zones(&self) -> BTreeMap<&Region, Vec<NodeId>> {
+        let mut zones: BTreeMap<&Region, Vec<NodeId>> = BTreeMap::new();
+        for node in self.members() {
+            if let Some(zone) = self.report.placement.zones.get(&node) {
+                zones.entry(zone).or_default().push(node);
+            }
+        }
+        zones
+    }
+
+    /// Whether a node takes part in Raft. A drained one does until it is stopped.
+    pub fn runs(&self, node: NodeId) -> bool {
+        matches!(
+            self.state(node),
+            NodeState::Up | NodeState::Draining | NodeState::Drained
+        )
+    }
+
+    /// Whether a node has been cleared to stop, or is about to be.
+    pub fn is_drained(&self, node: NodeId) -> bool {
+        matches!(self.state(node), NodeState::Draining | NodeState::Drained)
+    }
+
+    fn fault(&self, node: NodeId, shard: ShardId) -> Option<Fault> {
+        self.nodes.get(&node)?.faults.get(&shard).copied()
+    }
+
+    /// Whether a replica counts toward its shard's quorum now.
+    pub fn works(&self, node: NodeId, shard: ShardId) -> bool {
+        self.runs(node) && self.fault(node, shard).is_none()
+    }
+
+    /// The shards of the map.
+    pub fn shards(&self) -> impl Iterator<Item = ShardId> {
+        self.report.map.shards.iter().map(|shard| shard.id)
+    }
+
+    /// The voters that the map wants, or the founders of a new shard.
+    fn wanted(&self, shard: ShardId) -> &[NodeId] {
+        let mapped = self.report.map.shard(shard).map(|info| &info.voters);
+        let wanted = mapped.or(self.report.placement.forming.get(&shard));
+        wanted.map_or(&[], Vec::as_slice)
+    }
+
+    /// A shard's actual voters. If they are unknown during a move, the earlier ones count until all incoming replicas work.
+    pub fn voters(&self, shard: ShardId) -> &[NodeId] {
+        let wanted = self.wanted(shard);
+        let awaits = |before: &&Vec<NodeId>| {
+            wanted
+                .iter()
+                .any(|node| !before.contains(node) && !self.works(*node, shard))
+        };
+        let before = self.report.placement.moving.get(&shard).filter(awaits);
+        self.report
+            .voters
+            .get(&shard)
+            .or(before)
+            .map_or(wanted, Vec::as_slice)
+    }
+
+    pub fn has_quorum(&self, shard: ShardId) -> bool {
+        is_majority(self.voters(shard), &|node| self.works(node, shard))
+    }
+
+    /// A shard's sets of voters now and after its move, each with the voters that can be relied on. An incoming replica can, because it
+    /// gets its vote only once it has caught up. A drained one cannot.
+    fn configurations(&self, shard: ShardId) -> [(&[NodeId], Vec<NodeId>); 2] {
+        let now = self.voters(shard);
+        let stays = |node: &NodeId| {
+            let arrives = !now.contains(node) && self.fault(*node, shard) != Some(Fault::Stopped);
+            self.state(*node) == NodeState::Up && (arrives || self.works(*node, shard))
+        };
+        [now, self.wanted(shard)].map(|voters| (voters, voters.iter().copied().filter(stays).collect()))
+    }
+
+    /// Checks that every shard of these nodes keeps a quorum without them and without the drained nodes.
+    pub fn check_stop(&self, nodes: &[NodeId]) -> Result<(), Problem> {
+        for shard in self.shards().chain(self.report.placement.forming.keys().copied()) {
+            for (voters, staying) in self.configurations(shard) {
+                if !voters.iter().any(|node| nodes.contains(node))
+                    || is_majority(voters, &|node| staying.contains(&node) && !nodes.contains(&node))
+                {
+                    continue;
+                }
+                let missing = voters
+                    .iter()
+                    .filter(|node| !staying.contains(node) && !nodes.contains(node));
+                let missing: Vec<NodeId> = missing.copied().collect();
+                let cause = match missing.is_empty() {
+                    true => format!("its only voters are {}", names::nodes(voters)),
+                    false => self.describe(&missing),
+                };
+                return Err(Problem {
+                    what: format!("shard {shard} would have no quorum: {cause}"),
+                    next: self.bring_back(&missing),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether these nodes may fail together now.
+    pub fn may_fail(&self, nodes: &[NodeId]) -> bool {
+        self.check_stop(nodes).is_ok()
+    }
+
+    /// How many more of a shard's voters may fail, whichever they are.
+    pub fn spare(&self, shard: ShardId) -> usize {
+        let spare =
+            |(voters, staying): (&[NodeId], Vec<NodeId>)| staying.len().saturating_sub(voters.len() / 2 + 1);
+        self.configurations(shard)
+            .map(spare)
+            .into_iter()
+            .min()
+            .unwrap_or_default()
+    }
+
+    /// How many more core nodes may fail, whichever they are, before a shard loses its quorum.
+    pub fn tolerated_failures(&self) -> usize {
+        self.shards()
+            .map(|shard| self.spare(shard))
+            .min()
+            .unwrap_or_default()
+    }
+
+    /// Those of `nodes` that a change must not rely on.
+    pub(crate) fn unavailable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let is_fit = |node: &NodeId| self.nodes.get(node) == Some(&NodeHealth::default());
+        nodes.iter().copied().filter(|node| !is_fit(node)).collect()
+    }
+
+    /// Checks that a change can rely on all of `nodes`. `purpose` completes "cannot".
+    pub(crate) fn check_available(&self, nodes: &[NodeId], purpose: &str) -> Result<(), Problem> {
+        match self.unavailable(nodes).as_slice() {
+            [] => Ok(()),
+            missing => Err(Problem {
+                what: format!(
+                    "{} cannot {purpose} now ({})",
+                    names::nodes(missing),
+                    self.describe(missing)
+                ),
+                next: self.bring_back(missing),
+            }),
+        }
+    }
+
+    /// Checks that a change can rely on a majority of `voters`.
+    pub(crate) fn check_majority(&self, voters: &[NodeId]) -> Result<(), Problem> {
+        let missing = self.unavailable(voters);
+        if is_majority(voters, &|node| !missing.contains(&node)) {
+            return Ok(());
+        }
+        self.check_available(voters, "vote").map_err(|problem| Problem {
+            what: format!(
+                "{}, so {} would have no majority",
+                problem.what,
+                names::nodes(voters)
+            ),
+            ..problem
+        })
+    }
+
+    /// Whether the most advanced of these copies of a shard has every acked write. During a move either set of voters may be in force:
+    /// a majority of both must run, and a majority of one must have a copy. That of a halted node may be arbitrarily old.
+    pub fn is_read_quorum(&self, shard: ShardId, copies: &[NodeId]) -> bool {
+        let Some(after) = self.report.map.shard(shard).map(|shard| &shard.voters) else {
+            // A shard that is being added has no acked writes.
+            return true;
+        };
+        let sets = [after, self.report.placement.moving.get(&shard).unwrap_or(after)];
+        let is_current = |node| {
+            copies.contains(&node)
+                && self.runs(node)
+                && matches!(self.fault(node, shard), None | Some(Fault::Stopped))
+        };
+        sets.iter()
+            .all(|voters| is_majority(voters, &|node| self.runs(node)))
+            && sets.iter().any(|voters| is_majority(voters, &is_current))
+    }
+
+    /// The state of nodes that cannot be relied on, as a clause for each.
+    fn describe(&self, nodes: &[NodeId]) -> String {
+        let clause = |node: NodeId| {
+            let state = match self.state(node) {
+                NodeState::Up => "has replicas that wait or have stopped",
+                NodeState::Draining => "is being drained",
+                NodeState::Drained => "is drained",
+                NodeState::Down => "does not answer",
+                NodeState::Halted => "has halted",
+                NodeState::Stale => "has a stale store",
+                NodeState::Empty => "has no data",
+            };
+            format!("core-{node} {state}")
+        };
+        let nodes: BTreeSet<NodeId> = nodes.iter().copied().collect();
+        nodes.into_iter().map(clause).collect::<Vec<_>>().join(", ")
+    }
+}

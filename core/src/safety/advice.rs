@@ -1,0 +1,254 @@
+//! The remedies that depend on placement, and the choice among them.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use throng_protocol::cluster::{Hindrance, NodeState};
+use throng_protocol::ids::{NodeId, PoolId, ShardId};
+use throng_protocol::model::Level;
+use throng_protocol::placement::{ClusterMap, META_SHARD};
+
+use super::{Fault, Model, is_majority, names};
+
+/// An operator's next step. `core/src/cluster/membership/advice_tests.rs` follows each kind, or names the test that does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Advice {
+    /// Start nodes that are down.
+    Start(Vec<NodeId>),
+    /// Wait for nodes that run but have a problem.
+    AwaitReady(Vec<NodeId>),
+    /// Restart drained nodes.
+    EndDrain(Vec<NodeId>),
+    /// Grow the cluster, or a pool, to this many nodes.
+    AddNodes { total: u32, pool: Option<PoolId> },
+    /// Give a pool its first shard.
+    AddShard(PoolId),
+    /// Balance the shards, with a replication factor if none is set.
+    Balance { replicas: Option<u32> },
+    /// Correct the zones of the nodes, and balance if the cluster has a replication factor.
+    SetZones { then_balance: bool },
+    /// Recover single shards online.
+    RecoverShards {
+        shards: Vec<ShardId>,
+        lost: Vec<NodeId>,
+        needs_backup: bool,
+    },
+    /// Recover a cluster whose shards are spread, from a gathered backup.
+    BackUpAndRestore { is_partial: bool },
+    /// Recover a cluster from the store of one node, which has every shard.
+    RecoverNode(Option<NodeId>),
+    /// The observer's map is missing or may be outdated, so `ctl status` must choose the recovery.
+    AskStatus,
+}
+
+/// A failed check or a warning, with its remedy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    pub what: String,
+    pub next: Advice,
+}
+
+impl From<Problem> for Hindrance {
+    fn from(Problem { what, next }: Problem) -> Self {
+        let next = next.to_string();
+        Self { what, next }
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.what, self.next)
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Start(nodes) => write!(
+                f,
+                "start {}, or replace a node that is lost for good with `throng ctl node replace`",
+                names::nodes(nodes)
+            ),
+            Self::AwaitReady(nodes) => write!(
+                f,
+                "fix or wait for {}: `throng ctl status` gives the reason",
+                names::nodes(nodes)
+            ),
+            Self::EndDrain(nodes) => write!(
+                f,
+                "restart {}, which ends the drain, and wait for `ready` at /readyz",
+                names::nodes(nodes)
+            ),
+            Self::AddNodes { total, pool } => {
+                let owner = pool
+                    .as_ref()
+                    .map_or_else(|| "the cluster".to_owned(), |pool| format!("pool {pool}"));
+                write!(f, "give {owner} {total} nodes with `throng ctl node add`")
+            }
+            Self::AddShard(pool) => write!(
+                f,
+                "run `throng ctl shards add --message 1 --pool {pool}`, or remove its nodes"
+            ),
+            Self::Balance { replicas } => {
+                let flag = replicas
+                    .map(|count| format!(" --replicas {count}"))
+                    .unwrap_or_default();
+                write!(
+                    f,
+                    "with all nodes up and none drained, run `throng ctl shards balance{flag}`"
+                )
+            }
+            Self::SetZones { then_balance } => {
+                f.write_str("spread the core nodes evenly over three or more zones, and set `zone` on each")?;
+                f.write_str(if *then_balance {
+                    ", then run `throng ctl shards balance`"
+                } else {
+                    ""
+                })
+            }
+            Self::RecoverShards {
+                shards,
+                lost,
+                needs_backup,
+            } => f.write_str(&recover_shards(shards, lost, *needs_backup)),
+            Self::BackUpAndRestore { is_partial } => f.write_str(&back_up_and_restore(*is_partial)),
+            Self::RecoverNode(node) => {
+                let node = node.map_or_else(
+                    || "the one with the newest data".to_owned(),
+                    |node| format!("core node {node}"),
+                );
+                write!(
+                    f,
+                    "stop all core nodes and run `throng ctl recover` on {node} (docs/operate/backup.md#recover-from-a-lost-quorum)"
+                )
+            }
+            Self::AskStatus => f.write_str(
+                "run `throng ctl status` before you stop any node: it names the recovery that fits",
+            ),
+        }
+    }
+}
+
+fn recover_shards(shards: &[ShardId], lost: &[NodeId], needs_backup: bool) -> String {
+    let shards: Vec<String> = shards.iter().map(ToString::to_string).collect();
+    let ids: Vec<String> = lost.iter().map(ToString::to_string).collect();
+    format!(
+        "make sure that {} are stopped, keep the other nodes running, and run `throng ctl recover --shard {} --lost {}{}` \
+         (docs/operate/backup.md#recover-a-lost-shard)",
+        names::nodes(lost),
+        shards.join(","),
+        ids.join(","),
+        if needs_backup { " --from BACKUP" } else { "" }
+    )
+}
+
+fn back_up_and_restore(is_partial: bool) -> String {
+    let (allow, fill) = match is_partial {
+        true => (" --allow-missing", " --fill-from OLDER_BACKUP"),
+        false => ("", ""),
+    };
+    format!(
+        "run `throng ctl backup{allow} DEST` before you stop any node; then stop all core nodes, move their stores aside, and run \
+         `throng ctl recover --copy DEST{fill}` (docs/operate/backup.md#recover-from-a-lost-quorum)"
+    )
+}
+
+impl Advice {
+    /// The recovery for an observer that knows at most the map, and perhaps the node with the newest data.
+    pub(crate) fn for_map(map: Option<&ClusterMap>, survivor: Option<NodeId>) -> Self {
+        let is_whole = |map: &ClusterMap| {
+            map.shards
+                .iter()
+                .all(|shard| shard.voters.len() == map.nodes.len())
+        };
+        match map.is_some_and(is_whole) {
+            true => Self::RecoverNode(survivor),
+            false => Self::AskStatus,
+        }
+    }
+}
+
+impl Model {
+    /// The first step towards relying on these nodes again. Without any, the shard has too few voters. A drain ends last, because the
+    /// restart needs the other nodes.
+    pub(super) fn bring_back(&self, nodes: &[NodeId]) -> Advice {
+        let those = |is: &dyn Fn(NodeId) -> bool| -> Option<Vec<NodeId>> {
+            Some(nodes.iter().copied().filter(|node| is(*node)).collect())
+                .filter(|nodes: &Vec<NodeId>| !nodes.is_empty())
+        };
+        those(&|node| self.state(node) == NodeState::Down)
+            .map(Advice::Start)
+            .or_else(|| those(&|node| !self.is_drained(node)).map(Advice::AwaitReady))
+            .or_else(|| those(&|_| true).map(Advice::EndDrain))
+            .unwrap_or(Advice::AddNodes { total: 3, pool: None })
+    }
+
+    /// Whether a replica would count toward a quorum as soon as its shard had one.
+    fn survives(&self, node: NodeId, shard: ShardId) -> bool {
+        self.runs(node) && matches!(self.fault(node, shard), None | Some(Fault::Waiting))
+    }
+
+    /// The voters of a shard whose replica is unreachable or unusable.
+    pub fn lost_voters(&self, shard: ShardId) -> Vec<NodeId> {
+        let voters = self.voters(shard).iter().copied();
+        voters.filter(|node| !self.survives(*node, shard)).collect()
+    }
+
+    /// The shards whose surviving replicas are no majority, apart from those on `stopped`.
+    fn lost_shards(&self, stopped: &BTreeSet<NodeId>) -> Vec<ShardId> {
+        let is_lost = |shard: &ShardId| {
+            !is_majority(self.voters(*shard), &|node| {
+                self.survives(node, *shard) && !stopped.contains(&node)
+            })
+        };
+        self.shards().filter(is_lost).collect()
+    }
+
+    /// The smallest recovery that ends the outage if the missing replicas never return. `None` if the surviving replicas suffice, or
+    /// if no node with data answers.
+    pub fn recovery(&self) -> Option<Problem> {
+        let shards = self.lost_shards(&BTreeSet::new());
+        let has_data = |node: &NodeId| !matches!(self.state(*node), NodeState::Down | NodeState::Empty);
+        if shards.is_empty() || !self.members().iter().any(has_data) {
+            return None;
+        }
+        let mut lost: BTreeSet<NodeId> = shards.iter().flat_map(|shard| self.lost_voters(*shard)).collect();
+        let lacks = |is_source: &dyn Fn(NodeId, ShardId) -> bool| {
+            shards
+                .iter()
+                .any(|shard| !self.voters(*shard).iter().any(|node| is_source(*node, *shard)))
+        };
+        // The lost nodes must be stopped for an online recovery, which must not cost another shard its quorum.
+        let is_online = self.level >= Some(Level::FOURTH)
+            && !shards.contains(&META_SHARD)
+            && self.lost_shards(&lost) == shards;
+        let mut newest = self.members();
+        newest.retain(|node| has_data(node) && self.state(*node) != NodeState::Stale);
+        let is_whole = self.report.placement.moving.is_empty();
+        let next = match Advice::for_map(
+            Some(&self.report.map),
+            newest.first().copied().filter(|_| newest.len() == 1),
+        ) {
+            _ if is_online => Advice::RecoverShards {
+                needs_backup: lacks(&|node, shard| self.survives(node, shard) && !lost.contains(&node)),
+                lost: lost.iter().copied().collect(),
+                shards: shards.clone(),
+            },
+            Advice::RecoverNode(node) if is_whole => Advice::RecoverNode(node),
+            _ => Advice::BackUpAndRestore {
+                is_partial: lacks(&|node, shard| {
+                    has_data(&node) && self.fault(node, shard) != Some(Fault::NoData)
+                }),
+            },
+        };
+        lost.retain(|node| self.state(*node) != NodeState::Halted);
+        let what = match lost.is_empty() {
+            true => "if the nodes cannot be repaired".to_owned(),
+            false => format!(
+                "if the current data of {} is lost for good",
+                names::nodes(&Vec::from_iter(lost))
+            ),
+        };
+        Some(Problem { what, next })
+    }
+}
