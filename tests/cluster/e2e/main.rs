@@ -1,6 +1,7 @@
 //! End-to-end tests of the binary, with real processes, disks and kills.
 
 mod access;
+mod advice;
 mod apps;
 mod back_end;
 mod backup;
