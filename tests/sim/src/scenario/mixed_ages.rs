@@ -132,17 +132,25 @@ fn round(stage: &mut Stage, workload: &Workload, moments: &[Moment]) -> Result<(
         others(&recovered) == others(&settled),
         || format!("ages {ages:?}"),
     );
+    let senders = workload.senders.difference(&kept).copied().collect();
+    check_removal(stage, senders, &check)
+}
 
-    stage.call(remove_everybody(env.clone()))??;
+/// Removes all users by name, checks that nothing of them is left, and stops the node.
+fn check_removal(
+    stage: &mut Stage,
+    senders: Vec<UserNumber>,
+    check: &dyn Fn(&'static str, Vec<String>),
+) -> Result<()> {
+    stage.call(remove_everybody(stage.env.clone()))??;
     let emptied = settle(stage)?;
-    env.check(
+    check(
         "every member can be erased",
-        emptied.members().count() == 0,
-        || format!("ages {ages:?}"),
+        emptied.members().map(|member| member.to_string()).collect(),
     );
     check("every device can be erased", emptied.grep("token-of"));
     check("every draft can be erased", emptied.grep("draft of"));
-    for number in workload.senders.difference(&kept) {
+    for number in senders {
         check(
             "every text can be erased",
             emptied.grep(&format!("text of {number}.")),
