@@ -43,6 +43,8 @@ mod presence;
 mod profile;
 pub mod push;
 mod rate_limits;
+#[doc(hidden)]
+pub mod recovery;
 mod reply;
 mod request;
 mod settings;

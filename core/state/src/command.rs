@@ -56,6 +56,9 @@ pub enum Command {
     Erase(crate::erasure::Step),
     /// To a management or message shard: events and webhooks.
     Events(EventsCommand),
+    /// To any shard but meta: a step of the reconciliation after a shard was recovered.
+    #[doc(hidden)]
+    Recovery(Box<crate::recovery::Step>),
 }
 
 impl Command {
@@ -83,6 +86,7 @@ impl Command {
                 Spec::internal(level.unwrap_or(Level::NEWEST))
             }
             Self::Digest | Self::Erase(_) => Spec::internal(Level::THIRD),
+            Self::Recovery(_) => Spec::internal(Level::FOURTH),
         }
     }
 

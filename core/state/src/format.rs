@@ -179,6 +179,8 @@ records! {
     EventsTrimmedRecord: THIRD 1;
     ClosedLogRecord: THIRD 1;
     WebhookRecord: THIRD 1;
+    RecoveriesRecord: FOURTH 1;
+    RecoveryRecord: FOURTH 1;
 }
 
 #[cfg(test)]

@@ -28,6 +28,7 @@
 //! | 0x1b | meta       | position u64                 | `ErasureNoticeRecord`   | notices of erasures for edges |
 //! | 0x1c | meta       |                              | `PlacementRecord`       | the replication factor, zones and moves |
 //! | 0x1d | meta       | nothing, or shard u32, node u64 | `GenerationRecord`   | the floor of all generations of replicas, or the last on a node |
+//! | 0x1e | meta       |                              | `RecoveriesRecord`      | the last recovery of each shard |
 //! | 0x20 | management |                              | `NumberStockRecord`     | leased numbers not issued yet |
 //! | 0x21 | management | app, user                    | `UserRecord`            | the user directory |
 //! | 0x22 | management | app, group                   | `GroupRecord`           | groups |
@@ -116,6 +117,7 @@
 //! | 0xb2 | message    | channel u64                  | `ClosedLogRecord`       | names of deleted channels whose events wait |
 //! | 0xb3 | management | app, name                    | `WebhookRecord`         | webhooks |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
+//! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
 mod deletion;
@@ -131,6 +133,7 @@ mod notifications;
 mod profile;
 mod push;
 mod rate_limits;
+mod recovery;
 mod session;
 
 use bytes::Bytes;
@@ -156,6 +159,7 @@ pub use notifications::*;
 pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
+pub(crate) use recovery::*;
 pub use session::*;
 
 /// The kinds of records that are counted in reports for operators.

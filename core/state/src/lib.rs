@@ -25,6 +25,8 @@ mod purge;
 pub mod query;
 pub mod rebuild;
 pub mod record;
+#[doc(hidden)]
+pub mod recovery;
 pub mod reply;
 mod session;
 #[doc(hidden)]
@@ -112,6 +114,9 @@ pub fn apply_within(
         }
         (Plane::Management | Plane::Message | Plane::Session, Command::Erase(step)) => {
             erasure::apply(view, index, bounds, plane, step, &mut effects)
+        }
+        (Plane::Management | Plane::Message | Plane::Session, Command::Recovery(step)) => {
+            recovery::apply(view, index, plane, step, &mut effects)
         }
         (_, Command::Events(command)) if events::is_valid_on(plane, command) => {
             let at = message::At {

@@ -25,6 +25,7 @@ pub(crate) mod notifications;
 pub(crate) mod presence;
 mod profile;
 mod push;
+pub(crate) mod recovery;
 mod removal;
 pub(crate) mod role;
 mod roster;

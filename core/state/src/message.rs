@@ -18,6 +18,7 @@ pub(crate) mod mention_history;
 pub(crate) mod open;
 pub(crate) mod page;
 mod quote;
+pub(crate) mod recovery;
 pub(crate) mod retention;
 pub(crate) mod rights;
 mod roster;

@@ -11,6 +11,7 @@ mod lease;
 mod placement;
 mod push;
 mod rate_limits;
+mod recovery;
 mod settings;
 
 use crate::View;
@@ -27,6 +28,7 @@ pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects:
         MetaCommand::NextGeneration { shard, node } => {
             placement::next_generation(view, *shard, *node, effects)
         }
+        MetaCommand::Recovery(step) => recovery::apply(view, step, effects),
         MetaCommand::PutApp { app, keys } => app::put_app(view, app, keys, effects),
         MetaCommand::ChangeApp { app, change } => app_change::apply(view, index, app, change, effects),
         MetaCommand::SetAppSettings { app, update } => settings::set(view, app, *update, effects),

@@ -24,6 +24,7 @@ pub(crate) use share::{Quota, acknowledge_shares, reserve_for};
 
 use crate::codec::DecodeError;
 use crate::devices::ownership::TokenMessage;
+use crate::devices::ownership::TokenStep;
 use crate::effect::Effects;
 use crate::format::Stored as _;
 use crate::limits::{OUTBOX_ACKED_MAX, OUTBOX_PENDING_MAX};
@@ -31,6 +32,7 @@ use crate::outcome::{Outcome, Stop};
 use crate::record::{
     InboxRecord, MentionRecord, OutboxRecord, OutboxShareRecord, OutgoingRecord, corrupt, read,
 };
+use crate::recovery::Resync;
 use crate::{ApplyError, Effect, Outgoing, Reply, View, keys};
 
 /// The payload of an outbox record: a message from one shard to another.
@@ -196,6 +198,9 @@ pub enum Delivery {
     Tokens(Vec<TokenMessage>),
     /// To each message shard with channels of a capped group, from cluster version 3 on.
     Roster(RosterUpdate),
+    /// To a message or session shard, after it or the sender was recovered. From cluster version 4 on.
+    #[doc(hidden)]
+    Resync(Box<Resync>),
 }
 
 impl Delivery {
@@ -218,7 +223,11 @@ impl Delivery {
             | Self::Delete { .. }
             | Self::Unquotes { .. }
             | Self::DeleteGroup { .. } => Level::FIRST,
+            Self::Tokens(messages) if messages.iter().any(|message| message.step == TokenStep::Check) => {
+                Level::FOURTH
+            }
             Self::Tokens(_) | Self::Roster(_) => Level::THIRD,
+            Self::Resync(_) => Level::FOURTH,
         }
     }
 
@@ -258,7 +267,8 @@ impl Delivery {
             | Self::Unquotes { .. }
             | Self::Mention { .. }
             | Self::Unmention { .. }
-            | Self::Tokens(_) => None,
+            | Self::Tokens(_)
+            | Self::Resync(_) => None,
         }
     }
 

@@ -437,6 +437,7 @@ impl Rebuild {
             }
             keys::GROUP | keys::GONE_GROUP => self.group(key, value, put)?,
             keys::PLACEMENT => put.delete(key),
+            keys::RECOVERIES | keys::RECOVERY => put.delete(key),
             keys::GENERATION => put.put(
                 key,
                 &GenerationRecord {
@@ -513,6 +514,8 @@ impl Rebuild {
             Delivery::DeleteGroup { version, .. } => *version = self.version,
             // The session shard has released these names, so no erasure would remove the mentions.
             Delivery::Mention { app, users, .. } => users.retain(|user| !self.repairs.is_erased(app, user)),
+            // The state that it carries is superseded.
+            Delivery::Resync(resync) => **resync = crate::recovery::Resync::Done { tick: 0 },
             // An update for a lost log would block the outbox. Its channel no longer exists, so send a deletion, which is idempotent.
             Delivery::Access {
                 app,

@@ -17,6 +17,7 @@ mod notifications;
 mod profile;
 mod push;
 mod rate_limits;
+mod recovery;
 mod session;
 
 use bytes::Bytes;
@@ -46,6 +47,7 @@ pub use notifications::*;
 pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
+pub use recovery::*;
 pub use session::*;
 
 use crate::command::ClusterKey;

@@ -149,6 +149,9 @@ pub enum Reply {
     Generation(u64),
     /// To `Webhook`: the webhook afterwards, if it exists.
     Webhook(Option<Box<throng_protocol::cluster::events::Webhook>>),
+    /// To a scan of a recovery: the cursor of the next step; `None` at the end.
+    #[doc(hidden)]
+    Scanned(Option<Bytes>),
 }
 
 impl Reply {

@@ -36,6 +36,14 @@ pub(crate) fn apply(
             number,
             delivery: Delivery::Tokens(messages),
         } => devices::ownership::deliver(view, *source, *number, messages, effects),
+        SessionCommand::Deliver {
+            source,
+            number,
+            delivery: Delivery::Resync(resync),
+        } => {
+            crate::recovery::receive(view, *source, *number, resync, effects)?;
+            Ok(outbox::mark_applied(*source, *number, effects))
+        }
         SessionCommand::Device(command) => devices::apply(view, index, command, effects),
         SessionCommand::OutboxAcked { target, through } => {
             outbox::acknowledge(view, *target, *through, effects)

@@ -107,6 +107,10 @@ pub enum ErasureNotice {
     },
     /// Entries were rewritten in place, so hot rings may hold outdated frames.
     Scrubbed,
+    /// A recovered management shard may have lost the directory entries of the user numbers `from..to`, so their names must be resolved
+    /// again. From cluster version 4 on.
+    #[doc(hidden)]
+    Unregistered { shard: ShardId, from: u64, to: u64 },
 }
 
 /// A page of notices.

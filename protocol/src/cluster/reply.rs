@@ -315,4 +315,7 @@ pub enum Reply {
         /// The `after` of the next page, if there may be one.
         next: Option<crate::model::ids::UserId>,
     },
+    /// Reply to `Recovery`.
+    #[doc(hidden)]
+    Recovery(Box<super::recovery::RecoveryReply>),
 }

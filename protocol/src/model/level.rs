@@ -127,6 +127,8 @@ gates! {
     erases_initial_extensions: FOURTH;
     /// Whether a mention that an edit restores does not notify again.
     notifies_mentions_once: FOURTH;
+    /// Whether a shard that has lost its quorum can be recovered while the others serve.
+    recovers_shards: FOURTH;
 }
 
 impl fmt::Display for Level {

@@ -115,6 +115,9 @@ pub enum MetaCommand {
         /// The replica's node.
         node: throng_protocol::ids::NodeId,
     },
+    /// Records the recovery of shards, or its progress. Reply: `Done`.
+    #[doc(hidden)]
+    Recovery(Box<crate::recovery::MetaStep>),
 }
 
 impl MetaCommand {
@@ -131,6 +134,7 @@ impl MetaCommand {
             | Self::ChangeApp { .. }
             | Self::PutPlacement { .. }
             | Self::NextGeneration { .. } => Spec::internal(Level::THIRD),
+            Self::Recovery(_) => Spec::internal(Level::FOURTH),
             Self::SetAppSettings { app, .. }
             | Self::ChangeRateLimits { app, .. }
             | Self::ChangePush { app, .. } => Spec::app(Level::THIRD, app),

@@ -23,7 +23,7 @@ throng_protocol::declared_variants! {
     JobCommand: Begin, Advance;
     RosterChange: Cap, Uncap, Put, Revoke, Touch;
     Task: Mark, Leave, Flush, Release, Scrub;
-    TokenStep: Claim, Grant, Revoke, Release;
+    TokenStep: Claim, Grant, Revoke, Release, Check;
 }
 
 /// The declaration of one command.

@@ -10,8 +10,9 @@
 //! | `Grant` | the user's shard | activates the device |
 //! | `Revoke` | the user's shard | removes the device |
 //! | `Release` | the registry | follows every removal of a device; grants the queued claim, if there is one |
+//! | `Check` | the registry | after a shard recovery: grants a free or agreed claim, and revokes both claims of a disputed token |
 //!
-//! Only a `Claim` is refused when its outbox is full. Each claim causes at most one message of every other kind, which bounds those.
+//! Only a `Claim` or a `Check` is refused when its outbox is full. Each claim causes at most one message of every other kind, which bounds those.
 
 use serde::{Deserialize, Serialize};
 use throng_planted::planted;
@@ -24,7 +25,7 @@ use crate::erasure::Batch;
 use crate::limits::OUTBOX_PENDING_MAX;
 use crate::outbox::{self, Delivery};
 use crate::outcome::{Outcome, Stop};
-use crate::record::{Claimant, TokenClaim, TokenOwnerRecord, read};
+use crate::record::{Claimant, DeviceRecord, Record as _, TokenClaim, TokenOwnerRecord, read};
 use crate::{Reply, View, keys, query};
 
 /// A message about one claim, between a user's shard and a registry.
@@ -51,6 +52,9 @@ pub enum TokenStep {
     Revoke,
     /// The device was removed.
     Release,
+    /// A device confirms its claim, after its shard or the registry was recovered. From cluster version 4 on.
+    #[doc(hidden)]
+    Check,
 }
 
 /// Requests a token for a new device.
@@ -84,7 +88,8 @@ pub(crate) fn deliver(
         match message.step {
             TokenStep::Claim => on_claim(&mut batch, message.digest, claimant)?,
             TokenStep::Release => on_release(&mut batch, message.digest, claimant)?,
-            TokenStep::Grant | TokenStep::Revoke => on_decision(&mut batch, message)?,
+            TokenStep::Check => on_check(&mut batch, message.digest, claimant)?,
+            TokenStep::Grant | TokenStep::Revoke => on_decision(&mut batch, source, message)?,
         }
         batch.run(|_, effects| Ok(outbox::mark_applied(source, number, effects)))?;
     }
@@ -103,6 +108,43 @@ fn on_claim(batch: &mut Batch<'_>, digest: TokenDigest, claimant: Claimant) -> O
     }
     (owner.revoked, owner.next) = (true, Some(claimant));
     batch.put(&key, &owner)
+}
+
+/// Repeats the messages about a device or a token's owner that a recovery of this shard or of `peer` may have lost.
+pub(crate) fn resend(batch: &mut Batch<'_>, peer: ShardId, key: &[u8], value: &[u8]) -> Outcome<()> {
+    if let Some(digest) = keys::token_of(key) {
+        let owner = TokenOwnerRecord::decode(key, value)?;
+        if owner.revoked && owner.holder.shard == peer {
+            send_to_claimant(batch, TokenStep::Revoke, digest, owner.holder)?;
+        }
+    } else if let Some((user, _)) = keys::device_of(key)
+        && let Some(claim) = DeviceRecord::decode(key, value)?.claim
+        && claim.registry == peer
+    {
+        send_to_registry(batch, TokenStep::Check, user, claim)?;
+    }
+    Ok(())
+}
+
+/// Either side of a dispute may be the outdated one, and a wrong guess would show one user's messages to another.
+fn on_check(batch: &mut Batch<'_>, digest: TokenDigest, claimant: Claimant) -> Outcome<()> {
+    let key = keys::token_owner(digest);
+    match read::<TokenOwnerRecord>(batch, &key)? {
+        None => grant(batch, digest, claimant),
+        Some(owner) if owner == TokenOwnerRecord::held_by(claimant) => grant(batch, digest, claimant),
+        Some(owner) if owner.next == Some(claimant) => Ok(()),
+        Some(owner) => {
+            send_to_claimant(batch, TokenStep::Revoke, digest, claimant)?;
+            send_to_claimant(batch, TokenStep::Revoke, digest, owner.holder)?;
+            batch.put(
+                &key,
+                &TokenOwnerRecord {
+                    revoked: true,
+                    ..owner
+                },
+            )
+        }
+    }
 }
 
 fn on_release(batch: &mut Batch<'_>, digest: TokenDigest, claimant: Claimant) -> Outcome<()> {
@@ -126,7 +168,7 @@ fn grant(batch: &mut Batch<'_>, digest: TokenDigest, claimant: Claimant) -> Outc
 }
 
 /// Applies a grant or a revocation. If the device is gone, its release is already in the outbox.
-fn on_decision(batch: &mut Batch<'_>, message: &TokenMessage) -> Outcome<()> {
+fn on_decision(batch: &mut Batch<'_>, registry: ShardId, message: &TokenMessage) -> Outcome<()> {
     for (name, mut record) in query::devices(batch, message.user)? {
         let Some(claim) = record.claim.as_mut().filter(|claim| claim.index == message.index) else {
             continue;
@@ -136,6 +178,11 @@ fn on_decision(batch: &mut Batch<'_>, message: &TokenMessage) -> Outcome<()> {
         }
         claim.granted = true;
         return batch.put(&keys::device(message.user, &name), &record);
+    }
+    // A shard recovery may have lost that release.
+    if message.step == TokenStep::Revoke && batch.get(&keys::recovery())?.is_some() {
+        let step = TokenStep::Release;
+        return send(batch, registry, TokenMessage { step, ..*message });
     }
     Ok(())
 }
@@ -173,6 +220,7 @@ fn send_to_claimant(
 fn send(batch: &mut Batch<'_>, target: ShardId, message: TokenMessage) -> Outcome<()> {
     let pending_max = match message.step {
         TokenStep::Claim => OUTBOX_PENDING_MAX,
+        TokenStep::Check => crate::recovery::PENDING_MAX,
         TokenStep::Grant | TokenStep::Revoke | TokenStep::Release => u64::MAX,
     };
     batch.run(|view, effects| {

@@ -563,7 +563,12 @@ impl Access<'_> {
 
     /// Deletes a channel. Its name is free at once, and its shard purges the log incrementally. If no channel has this name and number, the
     /// command is taken for a retry, and succeeds without effects.
-    fn delete_channel(&self, name: &ChannelId, number: ChannelNumber, effects: &mut Effects) -> Outcome {
+    pub(super) fn delete_channel(
+        &self,
+        name: &ChannelId,
+        number: ChannelNumber,
+        effects: &mut Effects,
+    ) -> Outcome {
         let mut group = self.group_record()?;
         let key = keys::channel(self.app, self.group, name);
         let channel = read::<ChannelRecord>(self.view, &key)?;

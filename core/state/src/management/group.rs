@@ -53,6 +53,8 @@ pub(super) fn create_group(
         });
     }
     let before = group_deletion::take_tombstone(view, app, group, effects)?;
+    // A recovered shard may have lost a group of this name.
+    let before = super::recovery::after_lost_groups(view, before)?;
     let (version, fenced, epoch) = match before {
         None => (FIRST_VERSION, 0, FIRST_EPOCH),
         Some(gone) => (one_more(&key, gone.version)?, gone.version, gone.epoch),

@@ -16,7 +16,7 @@ use crate::record::{GroupRecord, MemberRecord, read};
 use crate::{ApplyError, Effect, ListChange, View, keys};
 
 /// The members of a capped group, ascending by number.
-fn members(view: &dyn View, of: GroupRef<'_>) -> Result<Vec<RosterMember>, ApplyError> {
+pub(super) fn members(view: &dyn View, of: GroupRef<'_>) -> Result<Vec<RosterMember>, ApplyError> {
     let numbers = numbers(view, of)?.into_iter();
     numbers
         .filter_map(|number| member(view, of, number).transpose())

@@ -9,6 +9,7 @@ use crate::effect::Effects;
 use crate::erasure::Batch;
 use crate::outbox::{self, Delivery};
 use crate::outcome::{Outcome, Stop};
+use crate::{keys, recovery};
 
 /// Applies one outbox record of another shard. Its sequence number is committed with its effects, so a duplicate has none.
 pub(super) fn deliver(
@@ -18,7 +19,21 @@ pub(super) fn deliver(
     delivery: &Delivery,
     effects: &mut Effects,
 ) -> Outcome {
+    if let Delivery::Resync(resync) = delivery {
+        recovery::receive(at.view, source, number, resync, effects)?;
+        super::recovery::apply(at, resync, effects)?;
+        return Ok(outbox::mark_applied(source, number, effects));
+    }
     outbox::require_next(at.view, source, number)?;
+    // A change of a channel whose opening was lost must not block the records that restore the channel.
+    if let Delivery::Archive { channel, .. }
+    | Delivery::Access { channel, .. }
+    | Delivery::Retain { channel, .. } = delivery
+        && at.view.get(&keys::log(*channel))?.is_none()
+        && recovery::awaits_state(at.view, source)?
+    {
+        return Ok(outbox::mark_applied(source, number, effects));
+    }
     match Impact::of(at.view, delivery)? {
         None => apply_delivery(at, delivery, effects)?,
         Some(impact) => {
@@ -33,7 +48,7 @@ pub(super) fn deliver(
 /// The effects of a delivery that are the same for both kinds of group.
 fn apply_delivery(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Outcome<()> {
     match delivery {
-        Delivery::Roster(_) => {}
+        Delivery::Roster(_) | Delivery::Resync(_) => {}
         Delivery::OpenChannel {
             info,
             epoch,

@@ -40,7 +40,7 @@ pub(super) fn apply(view: &dyn View, index: u64, command: &JobCommand, effects: 
 }
 
 /// The salt. The first erasure derives it from the cluster key, and it stays when that key changes.
-fn salt(view: &dyn View, effects: &mut Effects) -> Outcome<[u8; 16]> {
+pub(super) fn salt(view: &dyn View, effects: &mut Effects) -> Outcome<[u8; 16]> {
     if let Some(erasures) = read::<ErasuresRecord>(view, &keys::erasures())? {
         return Ok(erasures.salt);
     }
@@ -159,7 +159,7 @@ fn advance(
 }
 
 /// Appends notices to the log, and drops the oldest beyond its bound.
-fn publish(view: &dyn View, notices: Vec<ErasureNotice>, effects: &mut Effects) -> Outcome<()> {
+pub(super) fn publish(view: &dyn View, notices: Vec<ErasureNotice>, effects: &mut Effects) -> Outcome<()> {
     let mut erasures: ErasuresRecord = read_present(view, &keys::erasures())?;
     for notice in notices {
         erasures.notices = erasures.notices.saturating_add(1);

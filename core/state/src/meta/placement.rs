@@ -47,7 +47,10 @@ pub(super) fn next_generation(
     };
     let key = keys::generation(shard, node);
     let before = read::<GenerationRecord>(view, &key)?;
-    let last = before.map_or(floor, |record| record.last).saturating_add(1);
+    let recovery = crate::recovery::recoveries(view)?.remove(&shard);
+    let last = before.map_or(floor, |record| record.last);
+    let last = last.max(recovery.map_or(0, |recovery| recovery.generation));
+    let last = last.saturating_add(1);
     effects.put(key, &GenerationRecord { last });
     Ok(Reply::Generation(last))
 }

@@ -71,6 +71,12 @@ impl Incarnation {
         keys.last().map(|key| Self(key.id)).filter(|last| last.0 > FIRST)
     }
 
+    /// The counters of a shard that was recovered at a tick.
+    #[doc(hidden)]
+    pub fn at(tick: u32) -> Self {
+        Self(tick)
+    }
+
     /// The tick, which is also the lowest epoch of the incarnation.
     pub fn number(self) -> u32 {
         self.0
@@ -82,7 +88,7 @@ impl Incarnation {
     }
 
     /// The channel counter before the first channel.
-    pub(super) fn channel_counter(self) -> u64 {
+    pub(crate) fn channel_counter(self) -> u64 {
         u64::from(self.0) << CHANNEL_BITS
     }
 

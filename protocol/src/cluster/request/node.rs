@@ -69,6 +69,9 @@ pub enum NodeRequest {
     },
     /// How long this node accepts a grant. Edges and admins only.
     GrantLifetime,
+    /// Recovers shards that have lost their quorum.
+    #[doc(hidden)]
+    Recovery(Box<crate::cluster::recovery::RecoveryRequest>),
 }
 
 impl From<NodeRequest> for Request {

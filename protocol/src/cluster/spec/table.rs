@@ -11,6 +11,7 @@ use crate::cluster::inbox::InboxRequest;
 use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
 use crate::cluster::push::{PushRequest, RecipientsRequest};
+use crate::cluster::recovery::RecoveryRequest;
 use crate::cluster::{
     AppsRequest, By, CappedRequest, Change, ChannelRequest, DeviceOperation, DeviceRequest, ErasureRequest,
     FenceRequest, GroupRequest, InventoryRequest, LimitsRequest, MetaRequest, NodeRequest, NodesRequest,
@@ -217,7 +218,7 @@ impl UserRequest {
 
 impl NodeRequest {
     fn spec(&self) -> Spec<'_> {
-        use {NodesRequest as N, UpgradeRequest as U};
+        use {NodesRequest as N, RecoveryRequest as R, UpgradeRequest as U};
         let row = Spec::control;
         match self {
             Self::Status => row(1, ADMIN),
@@ -237,6 +238,11 @@ impl NodeRequest {
             Self::Nodes(N::Drain | N::Survey | N::Change { .. }) => row(9, ADMIN),
             Self::Nodes(N::Directory | N::Placement | N::Shards { .. }) => row(11, ADMIN),
             Self::Nodes(N::NextGeneration { .. } | N::MayForm(_) | N::MayDelete { .. }) => row(11, CORE),
+            Self::Recovery(request) => match **request {
+                R::Recover(_) | R::Upload(_) => row(12, ADMIN),
+                R::Status => row(12, NOT_EDGE).leaf(),
+                R::Replicas | R::Advance { .. } | R::Query { .. } => row(12, CORE).leaf(),
+            },
         }
     }
 }

@@ -1,0 +1,358 @@
+//! Shard recovery on a management shard, which decides the channels and their access lists.
+//!
+//! A message shard that is ahead of a recovered one prevails in three things: a channel stays deleted, it stays private, because its log
+//! may hold private messages, and it keeps its retention, because an older and shorter one would remove messages.
+
+use std::collections::BTreeMap;
+
+use throng_protocol::cluster::Affected;
+use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupRef, ShardId, UserId, UserNumber};
+use throng_protocol::model::{CHANNELS_PER_GROUP_MAX, Fence, FenceKind};
+
+use super::access::Access;
+use super::{group_deletion, roster};
+use crate::erasure::{Batch, is_erased};
+use crate::outbox::{Delivery, RosterChange, RosterUpdate, everybody};
+use crate::outcome::Outcome;
+use crate::rebuild::incarnation::{Incarnation, start_ms};
+use crate::record::{
+    ChannelRecord, GoneGroupRecord, GroupRecord, ListedRecord, LogRecord, NumberStockRecord, Record as _,
+    RecoveryRecord, UserRecord, one_more, read,
+};
+use crate::recovery::{self, Held, Reference, Resync, send};
+use crate::{ApplyError, View, keys};
+
+/// The tombstone from which a new group continues: above every group that a recovery of this shard may have lost.
+pub(super) fn after_lost_groups(
+    view: &dyn View,
+    gone: Option<GoneGroupRecord>,
+) -> Result<Option<GoneGroupRecord>, ApplyError> {
+    let tick = recovery::progress(view)?.tick;
+    let (version, epoch) = (Incarnation::at(tick).first_counter(), Epoch(tick));
+    Ok(match gone {
+        _ if tick == 0 => gone,
+        Some(gone) => Some(GoneGroupRecord {
+            version: gone.version.max(version),
+            epoch: gone.epoch.max(epoch),
+        }),
+        None => Some(GoneGroupRecord { version, epoch }),
+    })
+}
+
+/// Gives up the leased user numbers, which lost commands may have issued, and moves past the ids of lost lease requests.
+pub(crate) fn drop_number_stock(batch: &mut Batch<'_>, record: &mut RecoveryRecord) -> Outcome<()> {
+    if record.lost_users_from.is_some() {
+        return Ok(());
+    }
+    let old = read::<NumberStockRecord>(batch, &keys::number_stock())?;
+    let end = old.as_ref().map_or(0, |old| old.end);
+    record.lost_users_from = Some(old.and_then(|old| Some(old.ranges.first()?.start)).unwrap_or(end));
+    let (ranges, added) = (Vec::new(), Incarnation::at(record.tick).first_counter());
+    batch.put(&keys::number_stock(), &NumberStockRecord { ranges, end, added })
+}
+
+/// Moves a group to a version and an epoch that no lost command can have issued.
+pub(crate) fn advance_group(batch: &mut Batch<'_>, tick: u32, key: &[u8], value: &[u8]) -> Outcome<()> {
+    let (mut group, version) = (
+        GroupRecord::decode(key, value)?,
+        Incarnation::at(tick).first_counter(),
+    );
+    if group.version >= version {
+        return Ok(());
+    }
+    (group.version, group.fenced, group.epoch) = (version, version, group.epoch.max(Epoch(tick)));
+    batch.put(key, &group)
+}
+
+/// Restores the directory entries of users that other shards know. Returns those whose names have passed to other users.
+pub(crate) fn adopt(
+    batch: &mut Batch<'_>,
+    users: &[(AppId, UserId, UserNumber)],
+) -> Outcome<Vec<UserNumber>> {
+    let mut nameless = Vec::new();
+    for (app, user, number) in users {
+        let key = keys::user(app, user);
+        match read::<UserRecord>(batch, &key)? {
+            Some(known) if known.number != *number => nameless.push(*number),
+            None if !is_erased(batch, *number)? => batch.put(&key, &UserRecord { number: *number })?,
+            _ => {}
+        }
+    }
+    Ok(nameless)
+}
+
+/// Removes from a message shard the records that management lacks, and takes over those in which the message shard prevails.
+pub(crate) fn compare(
+    batch: &mut Batch<'_>,
+    own: &RecoveryRecord,
+    (peer, peer_tick): (ShardId, u32),
+    references: &[Reference],
+) -> Outcome<()> {
+    let may_be_behind = own.sent.get(&peer).copied().unwrap_or_default() < own.tick;
+    let mut logs = Logs::default();
+    for Reference { app, group, held } in references {
+        let of = GroupRef { app, group };
+        let record = read::<GroupRecord>(batch, &keys::group(app, group))?;
+        let (app, group) = (app.clone(), group.clone());
+        match (held, record) {
+            (Held::Log(log), record) => {
+                let channel = read::<ChannelRecord>(batch, &keys::channel(&app, &group, &log.info.channel))?;
+                if let Some(known) = record.zip(channel.filter(|channel| channel.info == log.info)) {
+                    prevail(batch, known, log, own.tick, may_be_behind && own.tick > peer_tick)?;
+                } else {
+                    let (channel, version) = (log.info.number, 0);
+                    send(
+                        batch,
+                        peer,
+                        Delivery::Delete {
+                            app,
+                            group,
+                            channel,
+                            version,
+                        },
+                    )?;
+                    void_unknown_group(batch, peer, of)?;
+                }
+            }
+            (Held::Group, _) => void_unknown_group(batch, peer, of)?,
+            (&Held::Listed(channel, number), _)
+                if batch.get(&keys::listed(&app, &group, channel, number))?.is_none() =>
+            {
+                // The floor that follows takes the place of the fence.
+                let (kind, user) = (FenceKind::Access, everybody(&app)?);
+                let (fence, at_ms) = (
+                    Fence {
+                        version: 0,
+                        number,
+                        kind,
+                    },
+                    0,
+                );
+                send(
+                    batch,
+                    peer,
+                    Delivery::PutOut {
+                        app,
+                        group,
+                        channel,
+                        fence,
+                        user,
+                        at_ms,
+                    },
+                )?;
+            }
+            (Held::Deleted(number), Some(record)) if may_be_behind => {
+                if let Some(channel) = logs.of(batch, of)?.remove(number) {
+                    delete_channel(batch, &channel, record.epoch)?;
+                }
+            }
+            (Held::Listed(..) | Held::Deleted(_), _) => {}
+        }
+    }
+    Ok(())
+}
+
+fn prevail(
+    batch: &mut Batch<'_>,
+    (mut group, mut channel): (GroupRecord, ChannelRecord),
+    log: &LogRecord,
+    tick: u32,
+    keeps_retention: bool,
+) -> Outcome<()> {
+    let (info, before, access) = (&log.info, channel.clone(), &mut channel.access);
+    if access.private == 0 && log.private > access.changed {
+        (access.private, access.changed, access.closed_ms) =
+            (log.private, log.private, start_ms(tick.into()));
+        access.opened_before_ms = std::mem::take(&mut access.opened_ms);
+        group.private += 1;
+        batch.put(&keys::group(&info.app, &info.group), &group)?;
+    }
+    if keeps_retention && channel.decided < Incarnation::at(tick).first_counter() {
+        channel.retention = log.retention;
+    }
+    match channel == before {
+        true => Ok(()),
+        false => batch.put(&keys::channel(&info.app, &info.group, &info.channel), &channel),
+    }
+}
+
+/// Repeats a lost deletion. The group's epoch is above the log's already, and must not outrun the clock.
+fn delete_channel(batch: &mut Batch<'_>, channel: &ChannelRecord, epoch: Epoch) -> Outcome<()> {
+    let (info, at_ms) = (&channel.info, 0);
+    let (app, group) = (&info.app, &info.group);
+    batch.run(|view, effects| {
+        let access = Access {
+            view,
+            app,
+            group,
+            at_ms,
+        };
+        access.delete_channel(&info.channel, info.number, effects)
+    })?;
+    let key = keys::group(app, group);
+    let record = crate::record::read_present::<GroupRecord>(batch, &key)?;
+    batch.put(&key, &GroupRecord { epoch, ..record })
+}
+
+/// Voids the grants and removes the roster of a group that gets no floor from [`resend_group`].
+fn void_unknown_group(
+    batch: &mut Batch<'_>,
+    peer: ShardId,
+    GroupRef { app, group }: GroupRef<'_>,
+) -> Outcome<()> {
+    let version = match read::<GroupRecord>(batch, &keys::group(app, group))? {
+        Some(_) if batch.get(&keys::group_shard(app, group, peer))?.is_some() => None,
+        Some(record) => Some(record.version),
+        None => {
+            after_lost_groups(batch, read(batch, &keys::gone_group(app, group))?)?.map(|gone| gone.version)
+        }
+    };
+    let (app, group, channels) = (app.clone(), group.clone(), Vec::new());
+    version.map_or(Ok(()), |version| {
+        send(
+            batch,
+            peer,
+            Delivery::DeleteGroup {
+                app,
+                group,
+                channels,
+                version,
+            },
+        )
+    })
+}
+
+/// The channels of the last group that a step has looked up by number.
+#[derive(Default)]
+pub(crate) struct Logs {
+    group: Option<keys::Key>,
+    channels: BTreeMap<ChannelNumber, ChannelRecord>,
+}
+
+impl Logs {
+    fn of(
+        &mut self,
+        view: &dyn View,
+        of: GroupRef<'_>,
+    ) -> Outcome<&mut BTreeMap<ChannelNumber, ChannelRecord>> {
+        let key = Some(keys::group(of.app, of.group));
+        if self.group != key {
+            (self.group, self.channels) = (key, BTreeMap::new());
+            let (from, to) = keys::channels(of.app, of.group);
+            for (key, value) in view.scan(&from, &to, CHANNELS_PER_GROUP_MAX as usize)? {
+                let channel = ChannelRecord::decode(&key, &value)?;
+                self.channels.insert(channel.info.number, channel);
+            }
+        }
+        Ok(&mut self.channels)
+    }
+
+    /// Sends a channel or an entry of its access list, if the log is on `peer`.
+    pub(crate) fn resend(
+        &mut self,
+        batch: &mut Batch<'_>,
+        peer: ShardId,
+        tick: u32,
+        key: &[u8],
+        value: &[u8],
+    ) -> Outcome<()> {
+        // The records of a deleted group may still await the purge.
+        let Some((app, group)) = keys::group_of(key) else {
+            return Ok(());
+        };
+        let group_key = keys::group(&app, &group);
+        let Some(mut record) = read::<GroupRecord>(batch, &group_key)? else {
+            return Ok(());
+        };
+        if let Some((channel, user)) = keys::list_entry(key).filter(|_| keys::table(key) == keys::LISTED) {
+            let known = self
+                .of(
+                    batch,
+                    GroupRef {
+                        app: &app,
+                        group: &group,
+                    },
+                )?
+                .get(&channel);
+            if known.is_none_or(|known| known.info.shard != peer) {
+                return Ok(());
+            }
+            let (members, version) = (
+                vec![(user, ListedRecord::decode(key, value)?.since)],
+                record.version,
+            );
+            return send(
+                batch,
+                peer,
+                Delivery::LetIn {
+                    app,
+                    group,
+                    channel,
+                    members,
+                    version,
+                },
+            );
+        }
+        let channel = ChannelRecord::decode(key, value)?;
+        if channel.info.shard != peer {
+            return Ok(());
+        }
+        // A later channel of the same name must continue above the log's new epoch.
+        if record.epoch < Epoch(tick) {
+            record.epoch = Epoch(tick);
+            batch.put(&group_key, &record)?;
+        }
+        let log = LogRecord {
+            epoch: record.epoch,
+            archived: channel.archived,
+            retention: channel.retention,
+            private: channel.access.private,
+            badges: channel.access.badges(),
+            info: channel.info,
+            capped: false,
+            swept_index: 0,
+        };
+        send(batch, peer, Resync::Channel(log).into())
+    }
+}
+
+/// Sends the floor and the roster of a group, if the key names `peer` as one of its shards. The floor covers every lost fence.
+pub(crate) fn resend_group(batch: &mut Batch<'_>, peer: ShardId, key: &[u8]) -> Outcome<()> {
+    let Some((app, group)) = keys::group_of(key).filter(|_| keys::group_shard_of(key) == Some(peer)) else {
+        return Ok(());
+    };
+    let (of, group_key) = (
+        GroupRef {
+            app: &app,
+            group: &group,
+        },
+        keys::group(&app, &group),
+    );
+    let Some(mut record) = read::<GroupRecord>(batch, &group_key)? else {
+        return Ok(());
+    };
+    let version = one_more(&group_key, record.version)?;
+    record.version = version;
+    batch.run(|_, effects| {
+        effects.put(&group_key, &record);
+        effects.affects(of.app, of.group, Affected::All { version });
+        Ok(())
+    })?;
+    let change = match record.kind.is_capped() {
+        true => RosterChange::Cap {
+            members: roster::members(batch, of)?,
+            channels: group_deletion::channels_by_shard(batch, of.app, of.group)?
+                .remove(&peer)
+                .unwrap_or_default(),
+        },
+        false => RosterChange::Uncap,
+    };
+    let update = RosterUpdate {
+        app: app.clone(),
+        group: group.clone(),
+        version,
+        change,
+    };
+    send(batch, peer, Delivery::Roster(update))?;
+    send(batch, peer, Resync::Floor { app, group, version }.into())
+}
