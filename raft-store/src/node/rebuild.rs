@@ -7,6 +7,8 @@
 //!
 //! Step 3 is one transaction. Until it commits the groups keep their old members, so an interrupted recovery is simply run again.
 
+mod shard;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use throng_state::rebuild::dangling::Dangling;
 use throng_state::rebuild::incarnation::{Incarnation, SKEW_MS_MAX};
 use throng_state::rebuild::{Rebuild, Recovery, Remains};
 
+pub use self::shard::ShardBackup;
 use crate::backup::inspect::{self, At};
 use crate::log::lineages::Lineages;
 use crate::log::{decode_meta, load_meta, put_meta};
@@ -272,11 +275,11 @@ async fn apply_log(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<E
 }
 
 /// Iterates over all records of a shard's state, in batches.
-fn state_batches(
-    store: &NodeStore,
+fn state_batches<'a>(
+    store: &'a NodeStore,
     shard: ShardId,
     applied: &Applied,
-) -> impl Iterator<Item = io::Result<Vec<(Bytes, Bytes)>>> {
+) -> impl Iterator<Item = io::Result<Vec<(Bytes, Bytes)>>> + use<'a> {
     let mut from = keys::generation(shard, applied.generation);
     let to = keys::generation_end(shard, applied.generation);
     std::iter::from_fn(move || {
