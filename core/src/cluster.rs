@@ -16,6 +16,7 @@ pub(crate) mod membership;
 pub(crate) mod peers;
 mod planner;
 pub(crate) mod rate_limits;
+pub(crate) mod recovery;
 pub(crate) mod rtt;
 pub(crate) mod stale;
 pub(crate) mod traffic;
@@ -67,6 +68,7 @@ pub(crate) struct Cluster {
     pub skew: ClockSkew,
     pub rtt: RttMonitor,
     pub store_checks: StoreChecks,
+    pub recovery_guard: recovery::Guard,
     /// The operator's leader preferences.
     pub leaders: Leaders,
     pub levels: Levels,
@@ -130,6 +132,7 @@ impl Cluster {
         replica: &Arc<Replica>,
         unstarted: Option<GroupParts>,
     ) -> Vec<BoxFuture<'static, ()>> {
+        recovery::hold_replicas(self);
         // A replica that starts late inherits the node's restrictions.
         if self.abdicated.is_cancelled() || self.skew.offset_ms() != 0 {
             replica.handle().stand_for_election(false);
@@ -147,7 +150,10 @@ impl Cluster {
     /// The shards that this node leads with a quorum and can serve.
     pub fn leads(&self) -> Vec<ShardId> {
         let serves = |replica: &Arc<Replica>| {
-            replica.leader() == Some(self.id()) && replica.failure().is_none() && !replica.is_transfer_only()
+            replica.leader() == Some(self.id())
+                && replica.failure().is_none()
+                && !replica.is_transfer_only()
+                && replica.recovery_wait().is_none()
         };
         self.replicas()
             .filter(serves)
@@ -287,7 +293,19 @@ impl Cluster {
 
     /// This node's replica of a shard; without one, a redirect to a node that has one.
     pub fn replica(&self, shard: ShardId) -> Result<Arc<Replica>, Refusal> {
-        if let Some(replica) = self.shards.get(shard) {
+        let replica = self.replica_even_if_closed(shard)?;
+        match replica.is_closed() {
+            true => Err(refused(
+                Code::Unavailable,
+                format!("shard {shard} is being recovered"),
+            )),
+            false => Ok(replica),
+        }
+    }
+
+    /// [`Self::replica`] for the requests by which a recovered shard is reconciled.
+    pub fn replica_even_if_closed(&self, shard: ShardId) -> Result<Arc<Replica>, Refusal> {
+        if let Some(replica) = self.shards.get(shard).filter(|replica| !replica.is_held()) {
             return Ok(replica);
         }
         if let Some(reason) = self.shards.damaged().get(&shard) {

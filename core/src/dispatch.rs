@@ -45,6 +45,7 @@ mod preferences;
 mod profiles;
 pub(crate) mod push;
 mod rate_limits;
+pub(crate) mod recovery;
 mod signal;
 mod typing;
 mod unread;

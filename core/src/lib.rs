@@ -72,7 +72,7 @@ pub use settings::{
     StorageSettings, Timings,
 };
 pub use shard::replica::Progress;
-pub use throng_raft_store::rebuild::RecoverOptions;
+pub use throng_raft_store::rebuild::{RecoverOptions, ShardBackup};
 pub use throng_raft_store::{
     BackupFolder, ClosedStore, CopyReader, Damage, Holding, OpenError, is_store, verify,
 };

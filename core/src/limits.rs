@@ -508,3 +508,17 @@ pub const TOP_SCOPES_MAX: usize = 4_096;
 /// The shortest time from a management proposal to its reply (commit wait). Joins and gains of access are dated in milliseconds, and a
 /// message of the same millisecond counts as earlier. On a fast disk, one sent after the reply would be neither unread nor pushed.
 pub const MANAGEMENT_COMMIT_WAIT: Duration = Duration::from_millis(1);
+
+/// How long a node may receive no node heartbeat before it must confirm again that none of its shards was recovered without it. It is
+/// far above a heartbeat interval, and below the time in which an operator can declare a node lost.
+pub const RECOVERY_ISOLATION: Duration = Duration::from_secs(3);
+
+/// How long a recovered shard stays closed for a peer that makes no progress. It is longer than an election. The peer is reconciled
+/// when it returns.
+pub const RECOVERY_PATIENCE: Duration = Duration::from_secs(8);
+
+/// The pause before a step of a shard recovery is retried.
+pub const RECOVERY_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The users or references per command of a shard recovery. Each may add a few outbox records.
+pub const RECOVERY_BATCH_MAX: usize = 64;

@@ -61,10 +61,13 @@ pub(crate) trait ShardEnv: Send + Sync + 'static {
     /// The cluster's shards of a plane, ascending, whether this node holds them or not.
     fn shards_of(&self, plane: Plane) -> Result<Vec<ShardId>, Refusal>;
 
+    /// Whether a shard was ever recovered, so that it may have lost acknowledged records.
+    fn is_recovered(&self, shard: ShardId) -> bool;
+
     /// Further tasks that start and stop with a replica. `unstarted` is present if the replica's store is new: one of the tasks must
     /// then determine its member id and start its Raft group.
     fn replica_tasks(
-        &self,
+        self: &Arc<Self>,
         replica: &Arc<Replica>,
         unstarted: Option<GroupParts>,
     ) -> Vec<BoxFuture<'static, ()>>;

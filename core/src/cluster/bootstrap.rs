@@ -91,6 +91,7 @@ fn refresh(cluster: &Cluster, meta: &Replica) -> bool {
     cluster.peers.follow(&state.map);
     if cluster.metadata.set(state) {
         tracing::debug!("the cluster map or keys have changed");
+        super::recovery::hold_replicas(cluster);
     }
     true
 }

@@ -27,6 +27,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use crate::cluster::Cluster;
 use crate::cluster::health::{self, Report};
 use crate::cluster::rate_limits::Debits;
+use crate::cluster::recovery;
 use crate::cluster::stale::{self, StoreCheck};
 use crate::limits::{DEBITS_MISSED_HEARTBEATS, HEARTBEATS_PENDING_MAX};
 use crate::raft::NODE_HEARTBEAT_LANE;
@@ -43,6 +44,9 @@ struct Heartbeat {
     debits: Debits,
     #[serde(with = "Since::<4>")]
     health: Option<Report>,
+    /// The tick of the last shard recovery that the sender knows, or 0; `None` while it has no map.
+    #[serde(with = "Since::<4>")]
+    last_recovery: Option<u32>,
 }
 
 /// The node heartbeats that this node has received.
@@ -130,6 +134,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
         }
         stale::on_tick(&cluster);
         health::on_tick(&cluster);
+        recovery::hold_replicas(&cluster);
         distribute_debits(&cluster);
         let due = turn.is_multiple_of(timing.beats_per_heartbeat());
         let led: Vec<_> = cluster
@@ -202,7 +207,7 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
     let led = cluster.replicas().filter_map(|replica| {
         let leadership = replica.handle().leadership();
         // Claim a shard only with a quorum: followers cannot detect its loss themselves.
-        let leads = is_member && leadership.leads && replica.handle().has_leader();
+        let leads = is_member && !replica.is_held() && leadership.leads && replica.handle().has_leader();
         leads.then_some((replica.shard(), leadership.term))
     });
     distribute_debits(cluster);
@@ -211,6 +216,7 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
         stores: stale::check_for(cluster, to),
         debits: cluster.rate_limits.debits.take(to),
         health: Some(health::report(cluster)),
+        last_recovery: cluster.metadata.current().map(|state| state.last_recovery()),
     }
 }
 
@@ -230,6 +236,9 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) -> 
         return None;
     };
     cluster.heartbeats.received.fetch_add(1, Ordering::Relaxed);
+    // No shard is recovered while a node of an older release takes part.
+    let older = (!cluster::level_of_wire(version).recovers_shards()).then_some(0);
+    recovery::on_heartbeat(cluster, from, heartbeat.last_recovery.or(older));
     stale::receive(cluster, from, version, heartbeat.stores);
     cluster
         .heartbeats
@@ -259,6 +268,7 @@ mod tests {
             stores: StoreCheck::default(),
             debits: Debits::new(),
             health: Some(Report::default()),
+            last_recovery: Some(7),
         };
         assert_eq!(cluster::encode_at(&heartbeat, 10), [1, 101, 3].as_slice());
     }

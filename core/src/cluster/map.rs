@@ -3,10 +3,13 @@
 //! It is read from the local replica of the meta shard, again after every apply. It may lag the leader briefly, so no
 //! linearizable decision depends on it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use throng_protocol::cluster::ClusterIdentity;
+use throng_protocol::cluster::recovery::ShardRecovery;
 use throng_protocol::ids::NodeId;
+use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, Placement};
 use throng_state::command::ClusterKey;
@@ -24,6 +27,8 @@ pub(crate) struct ClusterState {
     pub keys: Vec<ClusterKey>,
     /// The cluster version of the meta shard, which the other shards follow.
     pub level: Level,
+    /// The last recovery of each shard that has had one.
+    pub recoveries: BTreeMap<ShardId, ShardRecovery>,
 }
 
 impl ClusterState {
@@ -37,13 +42,37 @@ impl ClusterState {
             placement: query::placement(view)?,
             keys: query::cluster_keys(view)?,
             level: query::level(view)?,
+            recoveries: throng_state::recovery::recoveries(view)?,
         }))
     }
 
     /// The cluster id and the incarnation that the keys give.
     pub fn identity(&self) -> Option<ClusterIdentity> {
+        self.identity_since(0)
+    }
+
+    /// The identity for cursors: a shard recovery at `tick` counts as an incarnation.
+    pub fn identity_since(&self, tick: u32) -> Option<ClusterIdentity> {
         let (first, last) = (self.keys.first()?, self.keys.last()?);
-        Some(ClusterIdentity::derive(&first.secret, last.id, &last.secret))
+        Some(ClusterIdentity::derive(
+            &first.secret,
+            last.id.max(tick),
+            &last.secret,
+        ))
+    }
+
+    /// The tick of a shard's last recovery; 0 if it has had none.
+    pub fn recovered_at(&self, shard: ShardId) -> u32 {
+        self.recoveries.get(&shard).map_or(0, |recovery| recovery.tick)
+    }
+
+    /// The tick of the last recovery of any shard; 0 if there was none.
+    pub fn last_recovery(&self) -> u32 {
+        self.recoveries
+            .values()
+            .map(|recovery| recovery.tick)
+            .max()
+            .unwrap_or_default()
     }
 
     /// The newest key, which seals new grants.
@@ -86,7 +115,7 @@ impl ClusterWatch {
     }
 
     /// The voters of a shard according to the map; empty if the shard is unknown.
-    pub fn voters(&self, shard: throng_protocol::ids::ShardId) -> Vec<NodeId> {
+    pub fn voters(&self, shard: ShardId) -> Vec<NodeId> {
         let state = self.current();
         let info = state.as_ref().and_then(|state| state.map.shard(shard));
         info.map(|info| info.voters.clone()).unwrap_or_default()

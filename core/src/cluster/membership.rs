@@ -97,7 +97,7 @@ pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
 }
 
 /// The metadata by a linearizable read; refused unless this node leads the meta shard.
-async fn confirmed_state(cluster: &Cluster) -> Result<ClusterState, Refusal> {
+pub(crate) async fn confirmed_state(cluster: &Cluster) -> Result<ClusterState, Refusal> {
     let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;
     let state = meta.read(ClusterState::read)?;
@@ -268,7 +268,7 @@ async fn change_members(
 }
 
 /// Commits a new map. Returns false if another map was committed after the map that this one is based on was read.
-async fn commit(cluster: &Cluster, command: MetaCommand) -> Result<bool, Refusal> {
+pub(super) async fn commit(cluster: &Cluster, command: MetaCommand) -> Result<bool, Refusal> {
     match cluster.replica(META_SHARD)?.propose(Command::Meta(command)).await {
         Ok(StateReply::Done) => Ok(true),
         Ok(other) => Err(unexpected(&other)),

@@ -33,6 +33,7 @@ pub(crate) struct Context {
     pub push_engine: EngineSlot,
     /// Serialises the commands of a recovered cluster whose counters are close to the clock.
     pub counter_pacing: tokio::sync::Mutex<()>,
+    pub uploads: super::recovery::Uploads,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,
     /// The backups being gathered, which keep erasure jobs from finishing.
@@ -55,11 +56,24 @@ impl ShardEnv for Context {
         Ok(self.cluster.state()?.map.shard_ids(plane).collect())
     }
 
+    fn is_recovered(&self, shard: ShardId) -> bool {
+        self.cluster
+            .state()
+            .is_ok_and(|state| state.recoveries.contains_key(&shard))
+    }
+
     fn replica_tasks(
-        &self,
+        self: &Arc<Self>,
         replica: &Arc<Replica>,
         unstarted: Option<GroupParts>,
     ) -> Vec<BoxFuture<'static, ()>> {
-        self.cluster.replica_tasks(replica, unstarted)
+        let mut tasks = self.cluster.replica_tasks(replica, unstarted);
+        if replica.plane() != Plane::Meta {
+            tasks.push(Box::pin(super::recovery::reconcile::run(
+                Arc::clone(self),
+                Arc::clone(replica),
+            )));
+        }
+        tasks
     }
 }

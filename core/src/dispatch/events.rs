@@ -87,13 +87,16 @@ pub(crate) fn led_webhooks(ctx: &Context) -> Vec<(AppId, Webhook)> {
 
 fn overview(ctx: &Context) -> Result<EventsOverview, Refusal> {
     let state = ctx.cluster.state()?;
-    let identity = state
-        .identity()
-        .ok_or_else(|| refused(Code::Unavailable, "the cluster has no identity yet"))?;
+    // Cursors are bound to the incarnation, so a recovery of a shard that has events counts as one, and causes a gap notice.
     let shards = [Plane::Management, Plane::Message].map(|plane| state.map.shard_ids(plane));
+    let shards: Vec<ShardId> = shards.into_iter().flatten().collect();
+    let recovered = shards.iter().map(|shard| state.recovered_at(*shard)).max();
+    let identity = state
+        .identity_since(recovered.unwrap_or_default())
+        .ok_or_else(|| refused(Code::Unavailable, "the cluster has no identity yet"))?;
     Ok(EventsOverview {
         identity,
-        shards: shards.into_iter().flatten().collect(),
+        shards,
         now_ms: ctx.cluster.now_ms(),
         retention_ms: ctx.cluster.settings().borrow().events.retention_ms(),
     })

@@ -91,8 +91,14 @@ async fn read(
             "the node does not know its cluster identity yet",
         ));
     };
+    // A recovered shard reuses inbox versions, so earlier cursors must be refused.
+    let (mut origin, tick) = (
+        identity.inbox_origin(),
+        replica.read(throng_state::recovery::progress)?.tick,
+    );
+    origin.incarnation = (u32::from_be_bytes(origin.incarnation) ^ tick).to_be_bytes();
     Ok(InboxPage {
-        origin: identity.inbox_origin(),
+        origin,
         ..replica.read(|view| query::inbox_page(view, user, range))?
     })
 }

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use throng_protocol::cluster::FIRST_INCARNATION;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId};
@@ -31,9 +32,12 @@ const CREATION_SLACK_TICKS: u64 = 8;
 /// Must be held until the command has been applied.
 pub(super) type Permit<'a> = Option<MutexGuard<'a, ()>>;
 
-/// The incarnation of this cluster; `None` if it was never recovered.
+/// The incarnation of this cluster; `None` if neither it nor any of its shards was ever recovered.
 pub(super) fn current(ctx: &Context) -> Result<Option<Incarnation>, Refusal> {
-    Ok(Incarnation::of(&ctx.cluster.state()?.keys))
+    let state = ctx.cluster.state()?;
+    // The first incarnation lifts no epoch: a shard recovery advances the groups themselves.
+    let first = (!state.recoveries.is_empty()).then(|| Incarnation::at(FIRST_INCARNATION));
+    Ok(Incarnation::of(&state.keys).or(first))
 }
 
 /// Waits until a group may take its next epoch, by the deletion of the group or of one of its channels.

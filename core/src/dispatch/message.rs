@@ -250,7 +250,7 @@ pub(super) async fn deliver(
     number: u64,
     delivery: &Bytes,
 ) -> Answer {
-    let replica = ctx.cluster.replica(shard)?;
+    let replica = ctx.cluster.replica_even_if_closed(shard)?;
     // Shards rise independently. Logging the record at a lower level than the source's would drop its newer fields.
     let level = replica.level()?;
     let behind = || {

@@ -35,6 +35,7 @@ pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
         NodeRequest::Leads => Ok(Reply::Leads(ctx.cluster.leads())),
         NodeRequest::Leaders { hand_over } => Ok(Reply::Leaders(leaders::answer(ctx, hand_over).await)),
         NodeRequest::Upgrade(request) => upgrade::execute(ctx, request).await,
+        NodeRequest::Recovery(request) => super::recovery::execute(ctx, *request).await,
         NodeRequest::Nodes(request) => membership::answer(&ctx.cluster, request).await,
     }
 }

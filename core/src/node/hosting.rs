@@ -1,29 +1,32 @@
 //! Reconciles this node's replicas with the map: starts those that it gets, and deletes those that it has lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use throng_protocol::cluster::recovery::{RecoveryStage, ShardRecovery};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::{META_SHARD, Plane, SHARDS_PER_PLANE_MAX, ShardInfo};
 use tokio::time::sleep;
 
 use crate::cluster::map::ClusterState;
 use crate::cluster::membership::may_delete;
+use crate::cluster::recovery::is_obsolete;
 use crate::dispatch::Context;
+use crate::dispatch::recovery::{has_source, is_planned};
 use crate::limits::RECONCILE_PAUSE;
 use crate::shard::StartError;
 
 /// Follows the map until dropped.
 pub(super) async fn run(ctx: Arc<Context>) {
     let cluster = &ctx.cluster;
-    let mut metadata = cluster.metadata.subscribe();
+    let (mut metadata, mut obsolete) = (cluster.metadata.subscribe(), BTreeSet::new());
     loop {
         let state = metadata.borrow_and_update().clone();
         // A removed node keeps its data, because the change may be cancelled.
         let state = state.filter(|state| state.map.has(cluster.id()) && cluster.shards.halted().is_none());
         let is_done = match state {
-            Some(state) => step(&ctx, &state).await.unwrap_or_else(|error| {
+            Some(state) => step(&ctx, &state, &mut obsolete).await.unwrap_or_else(|error| {
                 tracing::error!(%error, "a replica that has moved away cannot be deleted");
                 // The store has failed, and accepts no further writes.
                 true
@@ -38,8 +41,15 @@ pub(super) async fn run(ctx: Arc<Context>) {
 }
 
 /// Returns whether this node has exactly its replicas.
-async fn step(ctx: &Arc<Context>, state: &ClusterState) -> io::Result<bool> {
+async fn step(
+    ctx: &Arc<Context>,
+    state: &ClusterState,
+    obsolete: &mut BTreeSet<ShardId>,
+) -> io::Result<bool> {
     let (me, host) = (ctx.cluster.id(), &ctx.cluster.shards);
+    for recovery in state.recoveries.values() {
+        follow_recovery(ctx, state, recovery, obsolete).await?;
+    }
     let forming = state.placement.forming.iter().map(|(id, voters)| ShardInfo {
         id: *id,
         plane: Plane::Message,
@@ -49,11 +59,12 @@ async fn step(ctx: &Arc<Context>, state: &ClusterState) -> io::Result<bool> {
     let known: BTreeMap<ShardId, ShardInfo> = known.map(|info| (info.id, info)).collect();
     let (own, others): (Vec<_>, Vec<_>) = known
         .values()
+        .filter(|info| !obsolete.contains(&info.id))
         .partition(|info| info.id == META_SHARD || info.voters.contains(&me));
     for info in own {
         start(ctx, info).await;
     }
-    let mut is_done = true;
+    let mut is_done = obsolete.is_empty();
     for info in others {
         is_done &= release(ctx, info).await?;
     }
@@ -71,6 +82,61 @@ async fn step(ctx: &Arc<Context>, state: &ClusterState) -> io::Result<bool> {
         }
     }
     Ok(is_done)
+}
+
+/// Stops a replica from before its shard's recovery, and turns it into the new group or deletes it. Until then the shard is in `obsolete`.
+async fn follow_recovery(
+    ctx: &Context,
+    state: &ClusterState,
+    recovery: &ShardRecovery,
+    obsolete: &mut BTreeSet<ShardId>,
+) -> io::Result<()> {
+    let (me, host, shard) = (ctx.cluster.id(), &ctx.cluster.shards, recovery.shard);
+    let Some(info) = state.map.shard(shard) else {
+        return Ok(());
+    };
+    let is_source = recovery.node == me && recovery.stage == RecoveryStage::Planned;
+    let replica = host.get(shard);
+    let is_old = replica
+        .as_ref()
+        .is_some_and(|replica| is_obsolete(state, replica));
+    if is_old && !is_source {
+        tracing::warn!(%shard, "the shard was recovered without this node's replica, which is refused and will be deleted");
+    }
+    if is_old || is_source && replica.is_none_or(|replica| replica.handle().member().is_none()) {
+        host.stop(shard).await;
+        obsolete.insert(shard);
+    }
+    if !obsolete.contains(&shard) {
+        return Ok(());
+    }
+    // The old data stays for as long as the recovery could have to start over.
+    let is_replaced = match recovery.stage {
+        RecoveryStage::Planned => false,
+        RecoveryStage::Started => info.voters.contains(&me),
+        RecoveryStage::Serving => true,
+    };
+    if is_replaced {
+        host.discard(shard, info.plane).await?;
+        obsolete.remove(&shard);
+    } else if is_source
+        && !host.damaged().contains_key(&shard)
+        && has_source(ctx, recovery)?
+        && is_planned(ctx, recovery).await
+    {
+        match host
+            .store()
+            .force_new_group(&state.map, info.plane, recovery)
+            .await
+        {
+            Ok(()) => drop(obsolete.remove(&shard)),
+            Err(error) => {
+                tracing::error!(%shard, %error, "the shard cannot be recovered from this node's replica");
+                host.mark_damaged(shard, error.to_string());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Starts a replica unless it is running, suspended or damaged.

@@ -30,6 +30,7 @@ use crate::cluster::levels::{self, Levels};
 use crate::cluster::map::{ClusterState, ClusterWatch};
 use crate::cluster::peers::Peers;
 use crate::cluster::rate_limits::{self, RateLimits};
+use crate::cluster::recovery;
 use crate::cluster::rtt::RttMonitor;
 use crate::cluster::stale::{self, StoreChecks};
 use crate::cluster::{Cluster, bootstrap, leader_placement, membership};
@@ -98,6 +99,7 @@ pub(super) async fn start(
         skew: ClockSkew::default(),
         rtt: RttMonitor::new(config.shard_timing()),
         store_checks: StoreChecks::default(),
+        recovery_guard: recovery::Guard::default(),
         leaders: config.leaders.clone(),
         levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
         rate_limits: RateLimits::new(shards.context().counters.rate_limits.clone()),
@@ -129,6 +131,7 @@ fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context 
         attempts: Attempts::default(),
         push_engine: EngineSlot::default(),
         counter_pacing: tokio::sync::Mutex::default(),
+        uploads: Default::default(),
         cluster,
         feeds,
         presence: Presence::default(),
@@ -147,6 +150,7 @@ impl CoreNode {
         observe: Option<TcpListener>,
     ) {
         stale::on_start(&self.cluster);
+        recovery::hold_replicas(&self.cluster);
         let cluster = || Arc::clone(&self.cluster);
         let traffic = Arc::default();
         let listener = Listener {

@@ -16,6 +16,7 @@ use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
 use throng_state::command::{Command, ManagementCommand, MessageCommand, SessionCommand};
 use throng_state::query::{self, Pending};
+use throng_state::recovery::Resync;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -184,6 +185,13 @@ async fn send(context: &ShardContext, env: &impl ShardEnv, route: Route, mut pen
         let (request, count) = route.request(pending);
         context.counters.outbox_round_trips.inc();
         let answer = env.call_leader(route.target, &Request::Node(request)).await;
+        if matches!(answer, Ok(Reply::DeliverFrom { .. })) && through == 0 && env.is_recovered(route.target) {
+            // The target has lost acknowledged records. This takes the number of the last of them, so the retry is accepted.
+            let (number, delivery) = (first.number - 1, Resync::Restart.into());
+            let (restart, _) = route.request(&[Pending { number, delivery }]);
+            let _ = env.call_leader(route.target, &Request::Node(restart)).await;
+            break;
+        }
         let accepted = accepted(route, first.number, count, answer).min(count);
         let (sent, rest) = pending.split_at(accepted);
         through = sent.last().map_or(through, Pending::through);

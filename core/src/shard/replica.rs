@@ -90,6 +90,10 @@ pub(crate) struct Replica {
     failing: Notify,
     /// Whether the host stopped the replica on purpose.
     retired: AtomicBool,
+    /// See [`Self::is_held`].
+    held: AtomicBool,
+    /// Caches that the shard is open. A replica that was open never closes: a recovery starts a new one.
+    open: AtomicBool,
 }
 
 impl Replica {
@@ -115,6 +119,8 @@ impl Replica {
             failed: OnceLock::new(),
             failing: Notify::new(),
             retired: AtomicBool::new(false),
+            held: AtomicBool::new(false),
+            open: AtomicBool::new(false),
         }
     }
 
@@ -160,6 +166,29 @@ impl Replica {
     /// Whether this replica may lead only to replicate its log to another, because this node's clock is skewed.
     pub fn is_transfer_only(&self) -> bool {
         self.is_transfer_only.load(Ordering::Relaxed)
+    }
+
+    /// Whether the replica may be from before a recovery of its shard, and so must neither serve nor take part in Raft.
+    pub fn is_held(&self) -> bool {
+        self.held.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_held(&self, held: bool) {
+        self.held.store(held, Ordering::Relaxed);
+    }
+
+    /// Whether the shard was recovered, and serves no clients until it is reconciled with the others.
+    pub fn is_closed(&self) -> bool {
+        if self.open.load(Ordering::Relaxed) {
+            return false;
+        }
+        // An empty replica may yet install the snapshot of a closed shard.
+        let has_data = self.applied() > 0;
+        let is_closed = self
+            .read(throng_state::recovery::progress)
+            .is_ok_and(|record| record.is_closed);
+        self.open.store(has_data && !is_closed, Ordering::Relaxed);
+        is_closed
     }
 
     /// Refuses if the replica has failed, or if it may lead only to transfer its log.
@@ -337,8 +366,21 @@ impl Replica {
             failed: self
                 .failure()
                 .or_else(|| self.handle.wait_reason().map(|what| ShardStatus::waiting(&what)))
-                .or_else(|| self.stall().map(ShardStatus::waiting)),
+                .or_else(|| self.stall().map(ShardStatus::waiting))
+                .or_else(|| self.recovery_wait().map(ShardStatus::waiting)),
         }
+    }
+
+    /// The reason why the replica serves no requests, if that is a shard recovery or the check for one.
+    pub fn recovery_wait(&self) -> Option<&'static str> {
+        if self.is_held() {
+            return Some(
+                "the replica may predate a recovery of its shard, and waits for a majority of the meta shard's voters or for all \
+                 of its own: start them, or check the network",
+            );
+        }
+        self.is_closed()
+            .then_some("the shard was recovered, and is being reconciled with the other shards")
     }
 
     /// The symptom and the remedy, if the replica runs but does not advance.

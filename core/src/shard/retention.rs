@@ -34,7 +34,8 @@ async fn lead(context: &ShardContext, replica: &Replica) {
         // One timestamp for the whole pass, so that it terminates: entries that expire meanwhile wait for the next.
         let now_ms = start.unix_ms;
         // Each sweep visits all due channels and removes a bounded number of entries, so repeat it until none is left.
-        while start.is_recent(context) && sweep(context, replica, now_ms).await {}
+        // A recovered shard may have an outdated, shorter retention until it opens.
+        while !replica.is_closed() && start.is_recent(context) && sweep(context, replica, now_ms).await {}
     }
 }
 

@@ -225,6 +225,11 @@ impl Directory {
         self.users.retain_values(|number| !erased.contains(number));
     }
 
+    /// Forgets the names whose numbers a shard recovery may have lost.
+    pub fn forget_numbers(&self, lost: std::ops::Range<u64>) {
+        self.users.retain_values(|number| !lost.contains(&number.0));
+    }
+
     /// The most likely epoch of a channel's log.
     pub fn epoch(&self, channel: ChannelNumber) -> Epoch {
         self.epochs.get(&channel).unwrap_or(FIRST_EPOCH)

@@ -32,6 +32,10 @@ pub(crate) async fn follow(clock: Clock, upstream: &Upstream, caches: &Caches, l
                 if let ErasureNotice::Revoked { number, .. } = notice {
                     recent.insert(*number, Instant::now());
                 }
+                if let ErasureNotice::Unregistered { shard, from, to } = *notice {
+                    caches.directory.forget_numbers(from..to);
+                    live.presence.end_unregistered(shard, &(from..to));
+                }
             }
             if page.notices.contains(&ErasureNotice::Scrubbed) {
                 live.channels.clear_rings();

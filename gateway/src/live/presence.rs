@@ -21,6 +21,7 @@ use super::lists::Watch;
 use super::member::Member;
 use crate::cache::directory::Identity;
 use crate::clock::Clock;
+use crate::live::lists::Revocation;
 use crate::upstream::Upstream;
 use lane::Lane;
 use online::Online;
@@ -91,6 +92,23 @@ impl Presence {
         self.online()
             .iter()
             .for_each(|online| online.end_sessions(erased));
+    }
+
+    /// Closes the sessions of the users whose numbers a recovered directory shard may have lost. Their clients log in again.
+    pub fn end_unregistered(&self, directory: ShardId, lost: &std::ops::Range<u64>) {
+        let Some(map) = self.upstream.current_map() else {
+            return;
+        };
+        for member in self.online().iter().flat_map(|online| online.members()) {
+            let Identity { app, user, number } = &member.who;
+            let is_there = || {
+                map.shard_of(PlacementKey::Directory(app, user))
+                    .is_some_and(|shard| shard.id == directory)
+            };
+            if lost.contains(&number.0) && is_there() {
+                member.watch.revoke(Revocation::Unregistered);
+            }
+        }
     }
 
     /// The watches of all sessions.

@@ -188,7 +188,7 @@ impl Connection {
                 Notification::ListChanged(channels) => self.session.rows_changed(ListChanged { channels }),
                 Notification::News(frames) => self.session.list_news(frames),
                 Notification::Profiles => self.profiles_changed(),
-                Notification::Revoked(revocation) => self.session.close(Code::TokenInvalid, revocation.text()),
+                Notification::Revoked(revocation) => self.session.close(revocation.code(), revocation.text()),
             },
             Ok(()) = self.drain.changed() => self.draining(),
             // Add jitter, or all clients would react or reconnect at once.
@@ -410,7 +410,7 @@ impl Connection {
                 () = at(self.drain_notice_at) => self.send_drain_notice(),
                 () = self.flood.flooded() => self.flooded(),
                 () = revoked(&mut self.key) => self.key_removed(),
-                revocation = revocation(watch) => self.session.close(Code::TokenInvalid, revocation.text()),
+                revocation = revocation(watch) => self.session.close(revocation.code(), revocation.text()),
                 _ = self.link.closed() => return Err(End::Gone),
             }
             self.events()?;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::message::ChannelName;
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};
@@ -106,14 +107,25 @@ pub(crate) enum Notification {
 pub(crate) enum Revocation {
     Erased,
     SignedOut,
+    /// The token is still valid, but a shard recovery may have lost the user's number.
+    Unregistered,
 }
 
 impl Revocation {
+    /// The code with which the session is closed.
+    pub fn code(self) -> Code {
+        match self {
+            Self::Erased | Self::SignedOut => Code::TokenInvalid,
+            Self::Unregistered => Code::Unavailable,
+        }
+    }
+
     /// The error message for the client.
     pub fn text(self) -> &'static str {
         match self {
             Self::Erased => "the user was erased",
             Self::SignedOut => "the user was signed out after the token was issued; sign in again",
+            Self::Unregistered => "the user directory was recovered; reconnect",
         }
     }
 }

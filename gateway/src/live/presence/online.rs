@@ -190,8 +190,12 @@ impl Online {
 
     /// The watches of all sessions.
     pub fn watches(&self) -> Vec<Arc<Watch>> {
-        let members = upgrade(self.users.lock().all());
-        watches(&members)
+        watches(&self.members())
+    }
+
+    /// All sessions.
+    pub fn members(&self) -> Vec<Arc<Member>> {
+        upgrade(self.users.lock().all())
     }
 
     /// The watches of some users' sessions.

@@ -1,0 +1,442 @@
+//! The meta leader's part in a shard recovery: the safety checks, and the choice of the source and of the new voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use throng_protocol::cluster::recovery::{
+    RecoverShards, RecoveryReply, RecoveryRequest, RecoveryStage, ReplicaReport, ShardCopy, ShardRecovery,
+};
+use throng_protocol::cluster::{Hindrance, NodeRequest, NodesRequest, Refusal, Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{META_SHARD, Plane, ShardInfo};
+use throng_state::command::MetaCommand;
+use throng_state::rebuild::incarnation::{self, Incarnation};
+use throng_state::recovery::MetaStep;
+
+use crate::cluster::Cluster;
+use crate::cluster::map::ClusterState;
+use crate::cluster::membership::{commit, confirmed_state};
+use crate::limits::CALL_ATTEMPT_TIMEOUT;
+use crate::refusal::refused;
+
+/// The reply of a node.
+#[derive(Debug, Clone, Default)]
+struct Node {
+    replicas: Vec<ReplicaReport>,
+    is_available: bool,
+}
+
+/// The cluster, with the nodes that have replied.
+#[derive(Debug)]
+struct Survey {
+    state: ClusterState,
+    nodes: BTreeMap<NodeId, Node>,
+}
+
+/// The recoveries of a request.
+#[derive(Debug, Default)]
+struct Plan {
+    /// Those that an earlier request has recorded.
+    recorded: Vec<ShardRecovery>,
+    new: Vec<ShardRecovery>,
+    warnings: Vec<String>,
+}
+
+/// Records the recoveries of a request if their preconditions hold.
+pub(crate) async fn recover(cluster: &Cluster, request: &RecoverShards) -> Result<RecoveryReply, Refusal> {
+    confirmed_state(cluster).await?;
+    // The lost nodes come first, so that the leases of the leaders that relied on them have expired by the survey.
+    let look = Request::Node(NodeRequest::Nodes(NodesRequest::Look));
+    let answers = join_all(request.lost.iter().map(|node| call(cluster, *node, &look))).await;
+    let running = request.lost.iter().zip(answers);
+    let running = running.filter(|(node, answer)| answer.is_some() || **node == cluster.id());
+    let running: Vec<NodeId> = running.map(|(node, _)| *node).collect();
+    if !running.is_empty() {
+        return Ok(RecoveryReply::Hindered(hindrance(
+            format!("a node that is named as lost answers: {}", named(&running)),
+            "if it has its data, it is not lost: correct --lost. If it is empty or has halted, stop it until the recovery has ended",
+        )));
+    }
+    let mut survey = survey(cluster, &request.lost).await?;
+    let whole = Incarnation::of(&survey.state.keys).map_or(1, Incarnation::number);
+    let now = u32::try_from(incarnation::tick(cluster.now_ms())).unwrap_or(u32::MAX);
+    // A recovery of the whole cluster may have used the epoch after its own.
+    let tick = now
+        .max(survey.state.last_recovery())
+        .max(whole + 1)
+        .saturating_add(1);
+    let Plan {
+        mut recorded,
+        new,
+        warnings,
+    } = match survey.plan(request, tick) {
+        Ok(plan) => plan,
+        Err(hindrance) => return Ok(RecoveryReply::Hindered(hindrance)),
+    };
+    let ClusterState {
+        mut map, placement, ..
+    } = survey.state;
+    let moving = placement.moving.keys().copied().collect();
+    if !request.dry_run && !new.is_empty() {
+        map.version += 1;
+        let (placement, planned) = (Box::new(placement), new.clone());
+        let step = MetaStep::Begin {
+            map,
+            placement,
+            planned,
+        };
+        if !commit(cluster, MetaCommand::Recovery(Box::new(step))).await? {
+            return Err(refused(
+                Code::Unavailable,
+                "the cluster map changed during the survey",
+            ));
+        }
+        for ShardRecovery {
+            shard,
+            node,
+            source,
+            lost,
+            ..
+        } in &new
+        {
+            tracing::warn!(%shard, %node, index = source.end.index, lost = named(lost), "an operator recovers a shard that has lost its quorum");
+        }
+    }
+    recorded.extend(new);
+    throng_protocol::sort::sort_by_key(&mut recorded, |recovery| recovery.shard);
+    Ok(RecoveryReply::Recoveries {
+        recoveries: recorded,
+        moving,
+        warnings,
+    })
+}
+
+async fn call(cluster: &Cluster, node: NodeId, request: &Request) -> Option<Result<Reply, Refusal>> {
+    let time_limit = cluster.peers.timeout_for(node, CALL_ATTEMPT_TIMEOUT);
+    cluster.peers.request(node, request, time_limit).await.ok()
+}
+
+async fn survey(cluster: &Cluster, lost: &BTreeSet<NodeId>) -> Result<Survey, Refusal> {
+    let state = confirmed_state(cluster).await?;
+    let request = &Request::from(RecoveryRequest::Replicas);
+    let nodes = state
+        .map
+        .nodes
+        .iter()
+        .map(|node| node.id)
+        .filter(|node| !lost.contains(node));
+    let replies = nodes.map(|node| async move {
+        let reply = match node == cluster.id() {
+            true => super::report(cluster).ok()?,
+            false => match call(cluster, node, request).await? {
+                Ok(Reply::Recovery(reply)) => *reply,
+                _ => return None,
+            },
+        };
+        match reply {
+            RecoveryReply::Replicas {
+                replicas,
+                is_available,
+            } => Some((
+                node,
+                Node {
+                    replicas,
+                    is_available,
+                },
+            )),
+            _ => None,
+        }
+    });
+    let nodes = join_all(replies).await.into_iter().flatten().collect();
+    Ok(Survey { state, nodes })
+}
+
+impl Survey {
+    /// Plans the recoveries, and changes the map and the placement accordingly.
+    fn plan(&mut self, request: &RecoverShards, tick: u32) -> Result<Plan, Hindrance> {
+        self.check_request(request)?;
+        let (mut plan, mut finished) = (Plan::default(), Vec::new());
+        let is_named = |shard: &ShardInfo| {
+            request
+                .shards
+                .as_ref()
+                .is_none_or(|named| named.contains(&shard.id))
+        };
+        for info in self.state.map.shards.clone() {
+            if info.id == META_SHARD || !is_named(&info) {
+                continue;
+            }
+            let last = self.state.recoveries.get(&info.id).cloned();
+            match last {
+                Some(last) if self.continues(&last, request) => plan.recorded.push(last),
+                _ if !self.has_quorum(info.id) => {
+                    plan.new
+                        .push(self.plan_shard(&info, request, tick, &mut plan.warnings)?)
+                }
+                Some(last)
+                    if last.lost == request.lost
+                        && last.lost.iter().all(|node| !info.voters.contains(node)) =>
+                {
+                    finished.push(last);
+                }
+                _ if request.shards.is_some() => return Err(has_quorum(&format!("shard {}", info.id))),
+                _ => {}
+            }
+        }
+        // A repeated request reports the shards of the first, and not those of an earlier loss of the same nodes.
+        let ticks = plan
+            .recorded
+            .iter()
+            .chain(&plan.new)
+            .map(|recovery| recovery.tick);
+        let first = ticks.min().unwrap_or(self.state.last_recovery());
+        finished.retain(|last| request.shards.is_some() || last.tick >= first);
+        plan.recorded.extend(finished);
+        if plan.recorded.is_empty() && plan.new.is_empty() {
+            return Err(has_quorum("every shard"));
+        }
+        self.check_management(&plan)?;
+        Ok(plan)
+    }
+
+    fn check_request(&self, request: &RecoverShards) -> Result<(), Hindrance> {
+        let ClusterState { map, level, .. } = &self.state;
+        if !level.recovers_shards() {
+            return Err(hindrance(
+                format!("recovering a shard needs cluster version 4, and this cluster is at {level}"),
+                "recover the whole cluster instead (docs/operate/backup.md#merge-backups-of-different-ages)",
+            ));
+        }
+        let replicas = || self.nodes.values().flat_map(|node| &node.replicas);
+        let is_known =
+            |node: &&NodeId| map.has(**node) || replicas().any(|replica| replica.voters.contains(node));
+        if let Some(node) = request.lost.iter().find(|node| !is_known(node)) {
+            let what = format!("core-{node} is not a member of the cluster");
+            return Err(hindrance(
+                what,
+                "correct --lost: `throng ctl node list` shows the nodes",
+            ));
+        }
+        match request
+            .shards
+            .iter()
+            .flatten()
+            .find(|shard| **shard == META_SHARD || map.shard(**shard).is_none())
+        {
+            Some(&META_SHARD) => Err(has_quorum("the meta shard")),
+            Some(shard) => Err(hindrance(
+                format!("the cluster has no shard {shard}"),
+                "correct --shard: `throng ctl shards list` shows the shards",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// A message shard opens only after every management shard has sent it the current access rights.
+    fn check_management(&self, plan: &Plan) -> Result<(), Hindrance> {
+        let (map, all) = (&self.state.map, || plan.recorded.iter().chain(&plan.new));
+        let is_message = |shard| map.shard(shard).is_some_and(|info| info.plane == Plane::Message);
+        let mut down = map.shard_ids(Plane::Management);
+        let down =
+            down.find(|shard| !self.has_quorum(*shard) && all().all(|recovery| recovery.shard != *shard));
+        match down.filter(|_| plan.new.iter().any(|recovery| is_message(recovery.shard))) {
+            Some(shard) => Err(hindrance(
+                format!(
+                    "a message shard takes its access rights from management, and management shard {shard} has no quorum"
+                ),
+                format!("start its nodes, or add {shard} to --shard"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The replicas of a shard that have data, the most advanced first.
+    fn replicas(&self, shard: ShardId) -> Vec<(NodeId, &ReplicaReport)> {
+        let all = self
+            .nodes
+            .iter()
+            .flat_map(|(id, node)| node.replicas.iter().map(|replica| (*id, replica)));
+        let mut found: Vec<_> = all.filter(|(_, replica)| replica.copy.shard == shard).collect();
+        throng_protocol::sort::sort_by_key(&mut found, |(_, replica)| std::cmp::Reverse(replica.copy.end));
+        found
+    }
+
+    /// Whether the running replicas can elect a leader. In a joint configuration only a leader proves that.
+    fn has_quorum(&self, shard: ShardId) -> bool {
+        let mut replicas = self.replicas(shard);
+        replicas.retain(|(_, replica)| replica.failure.is_none() && !replica.voters.is_empty());
+        let Some((_, newest)) = replicas.first() else {
+            return false;
+        };
+        let voting = replicas.iter().filter(|(node, _)| newest.voters.contains(node));
+        replicas.iter().any(|(_, replica)| replica.leads)
+            || !newest.is_joint && voting.count() * 2 > newest.voters.len()
+    }
+
+    /// Whether an unfinished recovery can still complete with the nodes and the backup of a request.
+    fn continues(&self, last: &ShardRecovery, request: &RecoverShards) -> bool {
+        let replicas = self.replicas(last.shard);
+        let own = replicas.iter().find(|(node, _)| *node == last.node);
+        let has_source = match own {
+            Some((_, own)) if own.copy.end >= last.source.end => own.failure.is_none(),
+            _ => last.is_from_backup && request.backup.contains(&last.source),
+        };
+        match last.stage {
+            RecoveryStage::Planned => self.nodes.contains_key(&last.node) && has_source,
+            RecoveryStage::Started => self.has_quorum(last.shard),
+            RecoveryStage::Serving => false,
+        }
+    }
+
+    /// Refuses while a node that is not named as lost may have newer data than the replicas that can be used.
+    fn check_replicas(&self, info: &ShardInfo, lost: &BTreeSet<NodeId>) -> Result<(), Hindrance> {
+        let (shard, replicas) = (info.id, self.replicas(info.id));
+        let before = self.state.placement.moving.get(&shard).into_iter().flatten();
+        let newest = replicas
+            .first()
+            .into_iter()
+            .flat_map(|(_, replica)| &replica.voters);
+        let voters = info.voters.iter().chain(before).chain(newest).copied();
+        let silent: BTreeSet<NodeId> = voters
+            .filter(|node| !lost.contains(node) && !self.nodes.contains_key(node))
+            .collect();
+        if !silent.is_empty() {
+            return Err(hindrance(
+                format!(
+                    "shard {shard} has a replica that does not answer and is not named as lost: {}",
+                    named(&silent)
+                ),
+                "start that node, or add it to --lost if its data is gone for good",
+            ));
+        }
+        match replicas
+            .iter()
+            .find_map(|(node, replica)| Some((node, replica.failure.as_ref()?)))
+        {
+            Some((node, failure)) => Err(hindrance(
+                format!("the replica of shard {shard} on core-{node} has stopped: {failure}"),
+                "fix that node, or stop it and add it to --lost",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn plan_shard(
+        &mut self,
+        info: &ShardInfo,
+        request: &RecoverShards,
+        tick: u32,
+        warnings: &mut Vec<String>,
+    ) -> Result<ShardRecovery, Hindrance> {
+        let shard = info.id;
+        self.check_replicas(info, &request.lost)?;
+        let survivor: Option<(NodeId, ShardCopy)> = self
+            .replicas(shard)
+            .first()
+            .map(|(node, replica)| (*node, replica.copy));
+        let backup = request.backup.iter().find(|copy| copy.shard == shard);
+        let backup = backup.filter(|backup| survivor.is_none_or(|(_, copy)| copy.end < backup.end));
+        let Some(source) = backup.copied().or(survivor.map(|(_, copy)| copy)) else {
+            return Err(hindrance(
+                format!("shard {shard} has no surviving replica, and no backup of it was given"),
+                "pass a backup that has it with --from, or name only the other shards with --shard",
+            ));
+        };
+        let first = survivor.filter(|_| backup.is_none()).map(|(node, _)| node);
+        let nodes = self.choose_voters(info, first, warnings);
+        let Some(&node) = nodes.first() else {
+            let what = format!("no running core node may hold shard {shard}");
+            return Err(hindrance(
+                what,
+                "start a node of its plane or pool that is not named as lost",
+            ));
+        };
+        for wanted in self
+            .state
+            .map
+            .shards
+            .iter_mut()
+            .filter(|wanted| wanted.id == shard)
+        {
+            wanted.voters.clone_from(&nodes);
+        }
+        self.state.placement.moving.insert(shard, vec![node]);
+        Ok(ShardRecovery {
+            shard,
+            tick,
+            generation: 0,
+            node,
+            nodes,
+            lost: request.lost.clone(),
+            source,
+            is_from_backup: backup.is_some(),
+            stage: RecoveryStage::Planned,
+        })
+    }
+
+    /// The new voters, `first` first: available nodes in other zones, with the fewest replicas.
+    fn choose_voters(
+        &self,
+        info: &ShardInfo,
+        first: Option<NodeId>,
+        warnings: &mut Vec<String>,
+    ) -> Vec<NodeId> {
+        let ClusterState { map, placement, .. } = &self.state;
+        let wanted = placement
+            .replicas
+            .map_or(info.voters.len(), |replicas| replicas as usize);
+        let shares_zone = |node: NodeId, others: &[NodeId]| {
+            let zone = placement.zones.get(&node);
+            zone.is_some() && others.iter().any(|other| placement.zones.get(other) == zone)
+        };
+        let load = |node| {
+            map.shards
+                .iter()
+                .filter(|shard| shard.plane == info.plane && shard.voters.contains(&node))
+                .count()
+        };
+        let mut voters = Vec::from_iter(first);
+        while voters.len() < wanted {
+            let free = self.nodes.iter().filter(|(id, node)| {
+                node.is_available && !voters.contains(id) && placement.admits(**id, info)
+            });
+            let best = free
+                .map(|(id, _)| *id)
+                .min_by_key(|id| (shares_zone(*id, &voters), load(*id)));
+            let Some(best) = best else { break };
+            voters.push(best);
+        }
+        let remedy = "once the lost nodes are back or replaced, run `throng ctl shards balance`";
+        if voters.len() < wanted {
+            warnings.push(format!(
+                "shard {} gets only {} of {wanted} replicas: {remedy}",
+                info.id,
+                voters.len()
+            ));
+        } else if (0..wanted).any(|at| shares_zone(voters[at], &voters[..at])) {
+            warnings.push(format!(
+                "shard {} gets several replicas in one zone: {remedy}",
+                info.id
+            ));
+        }
+        voters
+    }
+}
+
+fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
+    let (what, next) = (what.into(), next.into());
+    Hindrance { what, next }
+}
+
+fn has_quorum(subject: &str) -> Hindrance {
+    hindrance(
+        format!("{subject} has a quorum without the lost nodes, and needs no recovery"),
+        "start the lost nodes on empty data directories, or run `throng ctl node replace`",
+    )
+}
+
+fn named<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
+    let names: Vec<String> = nodes.into_iter().map(|node| format!("core-{node}")).collect();
+    names.join(", ")
+}

@@ -1,0 +1,119 @@
+//! Runs the finished erasures again whose steps a recovered shard may have lost. The coordinator repeats the unfinished ones.
+//!
+//! The meta shard keeps no name of an erased user, only its digest. The names are therefore taken from the recovered data, and an
+//! erasure for which it has none runs under the anonymous name.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use throng_protocol::cluster::erased_user;
+use throng_protocol::ids::{AppId, UserNumber};
+use throng_protocol::placement::{META_SHARD, Plane};
+use throng_state::erasure::{self, Subject, Task, is_erased};
+use throng_state::rebuild::incarnation::SKEW_MS_MAX;
+use throng_state::record::ErasureRecord;
+use throng_state::recovery::{self, Step};
+use throng_state::{Command, Reply};
+use tokio::task::yield_now;
+use tokio::time::sleep;
+
+use super::reconcile::{Done, Leader};
+use crate::limits::{ERASURE_BATCH_MAX, ERASURE_PAUSE};
+use crate::refusal::unexpected;
+
+pub(super) async fn run_again(leader: &Leader<'_>) -> Done {
+    let tasks: &[Task] = match leader.replica.plane() {
+        Plane::Management => &[Task::Mark, Task::Leave, Task::Release, Task::Scrub],
+        Plane::Session => &[Task::Mark, Task::Release, Task::Scrub],
+        Plane::Message | Plane::Meta => &[Task::Mark, Task::Scrub],
+    };
+    let subjects = subjects(leader, &recent(leader).await?).await?;
+    for subjects in subjects.chunks(ERASURE_BATCH_MAX) {
+        for &task in tasks {
+            let mut next = Some(Bytes::new());
+            while let Some(cursor) = next {
+                let (subjects, proposed_ms) = (subjects.to_vec(), leader.ctx.cluster.now_ms());
+                let step = erasure::Step {
+                    task,
+                    subjects,
+                    cursor,
+                    proposed_ms,
+                };
+                next = match leader.propose(Command::Erase(step)).await? {
+                    Reply::Erased { next } => next,
+                    other => return Err(unexpected(&other)),
+                };
+                sleep(ERASURE_PAUSE).await;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The erasures that were unfinished at the time of the recovered data. That is at least the request of any erasure that it knows.
+async fn recent(leader: &Leader<'_>) -> Done<BTreeMap<UserNumber, ErasureRecord>> {
+    let (meta, replica) = (leader.ctx.cluster.replica(META_SHARD)?, leader.replica);
+    let (mut all, mut until_ms) = (BTreeMap::new(), replica.read(recovery::time_ms)?);
+    let mut next = Some(Bytes::new());
+    while let Some(cursor) = next {
+        let page = meta.read(|view| recovery::erasures(view, &cursor))?;
+        for record in page.items {
+            if replica.read(|view| is_erased(view, record.number))? {
+                until_ms = until_ms.max(record.requested_ms);
+            }
+            all.insert(record.number, record);
+        }
+        next = page.next;
+        yield_now().await;
+    }
+    leader
+        .step(Step::ErasedUntil(until_ms.saturating_sub(SKEW_MS_MAX)))
+        .await?;
+    let until_ms = leader.record()?.erased_until_ms.unwrap_or_default();
+    all.retain(|_, record| record.finished_ms == 0 || record.finished_ms >= until_ms);
+    Ok(all)
+}
+
+/// The users of those erasures that are finished, and the earlier users of the same names.
+async fn subjects(leader: &Leader<'_>, erasures: &BTreeMap<UserNumber, ErasureRecord>) -> Done<Vec<Subject>> {
+    let meta = leader.ctx.cluster.replica(META_SHARD)?;
+    let (mut found, mut next) = (BTreeMap::new(), (!erasures.is_empty()).then(Bytes::new));
+    while let Some(cursor) = next {
+        let page = leader.replica.read(|view| recovery::names(view, &cursor))?;
+        for (app, user, number) in page.items {
+            let last = meta.read(|view| recovery::erased_number(view, &app, &user))?;
+            let Some(last) = last.and_then(|last| erasures.get(&last)) else {
+                continue;
+            };
+            let (number, messages) = (number.unwrap_or(last.number), last.messages);
+            if number < last.number || number == last.number && last.finished_ms > 0 {
+                found.insert(
+                    number,
+                    Subject {
+                        app,
+                        user,
+                        number,
+                        messages,
+                    },
+                );
+            }
+        }
+        next = page.next;
+        yield_now().await;
+    }
+    let (user, finished) = (
+        erased_user(),
+        erasures.values().filter(|record| record.finished_ms > 0),
+    );
+    let app = AppId::new(user.as_str()).expect("invariant: names of apps and of users have the same limits");
+    for &ErasureRecord { number, messages, .. } in finished {
+        let (app, user) = (app.clone(), user.clone());
+        found.entry(number).or_insert(Subject {
+            app,
+            user,
+            number,
+            messages,
+        });
+    }
+    Ok(found.into_values().collect())
+}
