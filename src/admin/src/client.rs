@@ -8,6 +8,7 @@ mod identity;
 mod limits;
 mod nodes;
 mod push;
+mod recovery;
 mod shards;
 mod upgrade;
 

@@ -59,7 +59,7 @@ pub enum CtlCommand {
     Fetch(fetch::FetchArgs),
     /// Check the integrity of a backup or of a stopped node's data, or compare the replicas of a running cluster
     Verify(verify::VerifyArgs),
-    /// Disaster recovery: create a single-node cluster from a backup or from a surviving core node
+    /// Recover shards that have lost their quorum (--shard), or the whole cluster from a backup or a surviving core node
     Recover(nodes::RecoverArgs),
     /// Remove a member from a group, which ends their sending and receiving
     Kick(members::MemberArgs),

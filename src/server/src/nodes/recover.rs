@@ -1,6 +1,8 @@
 //! `throng ctl recover`: disaster recovery. After the loss of a quorum, it makes a single-node cluster from a surviving store or from
 //! a backup.
 
+mod shards;
+
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -47,9 +49,10 @@ const PLANES: [Plane; 4] = [Plane::Meta, Plane::Management, Plane::Message, Plan
 
 /// The arguments of `throng ctl recover`.
 #[derive(Debug, Clone, clap::Args)]
+#[command(mut_arg("config", |config| config.required(false).required_unless_present_any(shards::FLAGS)))]
 pub struct RecoverArgs {
     #[command(flatten)]
-    node: NodeArgs,
+    node: Option<NodeArgs>,
     /// Restore this backup, made by `throng ctl backup`; the node must have no store
     #[arg(long, value_name = "DIR")]
     copy: Option<PathBuf>,
@@ -75,6 +78,8 @@ pub struct RecoverArgs {
     /// Print the result as JSON, and the report on stderr
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    shards: Option<shards::ShardArgs>,
 }
 
 impl RecoverArgs {
@@ -131,13 +136,19 @@ pub(crate) fn refuse_interrupted_recovery(data: &Path) -> Result<(), Failure> {
     ))
 }
 
-/// Recovers a single-node cluster, or with `--dry-run` only reports the available data.
-pub fn run(args: RecoverArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
-    Box::pin(run_recovery(args))
+/// Recovers shards or a single-node cluster, or with `--dry-run` only reports the available data.
+pub fn run(mut args: RecoverArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
+    match (args.shards.take(), args.node.take()) {
+        (Some(shards), _) => Box::pin(async move { shards::run(&shards, args.dry_run).await }),
+        (None, node) => {
+            let node = node.expect("invariant: --config is required without --shard");
+            Box::pin(run_recovery(args, node))
+        }
+    }
 }
 
-async fn run_recovery(args: RecoverArgs) -> Result<Exit, Failure> {
-    let file = args.node.core_file()?;
+async fn run_recovery(args: RecoverArgs, node: NodeArgs) -> Result<Exit, Failure> {
+    let file = node.core_file()?;
     let me = own(&file)?.clone();
     let ports = Ports::of_core(&me).await?;
     let data = file.folder();

@@ -1,0 +1,313 @@
+//! `throng ctl recover --shard`: recovers the shards of a running cluster that have lost their quorum for good.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::json;
+use throng_admin::Admin;
+use throng_admin::shard_change::PAUSE;
+use throng_admin::{names, when};
+use throng_core::ShardBackup;
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::cluster::recovery::{
+    RecoverShards, RecoveryReply, RecoveryRequest, RecoveryStage, ShardRecovery,
+};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{Plane, SHARDS_PER_PLANE_MAX};
+use tokio::time::{Instant, sleep};
+
+use crate::store_check::whole_store;
+
+/// The flags that select this form of the command.
+pub(super) const FLAGS: [&str; 5] = ["cluster", "shard", "lost", "from", "json"];
+
+/// How long the command waits for the last replicas of shards that serve already, and how often it repeats its progress.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Clone, clap::Args)]
+#[group(
+    requires_all = ["cluster", "shard", "lost"],
+    conflicts_with_all = ["NodeArgs", "copy", "fill_from", "allow_empty_shards", "others_are_lost", "new_cluster", "trust_clock"],
+)]
+#[command(next_help_heading = "Recovering shards of a running cluster")]
+pub(super) struct ShardArgs {
+    /// Directory that contains cluster.json
+    #[arg(long, value_name = "DIR", required = false)]
+    cluster: PathBuf,
+    /// The shards to recover, separated by commas, or `all` for every shard that has no quorum without the lost nodes
+    #[arg(long, value_name = "SHARDS", value_delimiter = ',', value_parser = shard)]
+    shard: Vec<Selected>,
+    /// The core nodes whose data is gone for good, separated by commas, as `2` or `core-2`; they must be stopped
+    #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = node)]
+    lost: Vec<NodeId>,
+    /// A backup of this cluster, for the shards that have no surviving replica or only an older one
+    #[arg(long, value_name = "BACKUP")]
+    from: Option<PathBuf>,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// A shard, or `None` for all.
+#[derive(Debug, Clone, Copy)]
+struct Selected(Option<ShardId>);
+
+fn shard(text: &str) -> Result<Selected, &'static str> {
+    match text.parse() {
+        _ if text == "all" => Ok(Selected(None)),
+        Ok(id) => Ok(Selected(Some(ShardId(id)))),
+        Err(_) => Err("expected a shard id, such as 101, or `all`"),
+    }
+}
+
+fn node(text: &str) -> Result<NodeId, &'static str> {
+    let id = text.strip_prefix("core-").unwrap_or(text).parse();
+    id.map(NodeId)
+        .map_err(|_| "expected a core node, such as 2 or core-2")
+}
+
+pub(super) async fn run(args: &ShardArgs, dry_run: bool) -> Result<Exit, Failure> {
+    let (admin, lost) = (
+        Admin::open(&args.cluster).await?,
+        BTreeSet::from_iter(args.lost.iter().copied()),
+    );
+    let running = admin.answering(&lost).await;
+    if !running.is_empty() {
+        return Err(Failure::usage(
+            format!("a node that is named as lost answers: {}", names::nodes(&running)),
+            "the cluster",
+            "if it has its data, it is not lost: correct --lost. If it is empty or has halted, stop it until the recovery has ended",
+        ));
+    }
+    admin.recovery(RecoveryRequest::Status).await.map_err(|failure| Failure {
+        next: format!(
+            "{}. If a majority of the meta shard's voters is lost too, or the cluster is below version 4, recover the whole cluster \
+             (docs/operate/backup.md#recover-from-a-lost-quorum)",
+            failure.next
+        ),
+        ..failure
+    })?;
+    let backup = args
+        .from
+        .as_deref()
+        .map(|dir| open(&admin, dir).map(|backup| (dir, backup)))
+        .transpose()?;
+    let copies = backup
+        .as_ref()
+        .map(|(dir, backup)| backup.0.shard_copies().map_err(|error| unreadable(dir, &error)));
+    let request = RecoverShards {
+        shards: args.shard.iter().map(|shard| shard.0).collect(),
+        backup: copies.transpose()?.unwrap_or_default(),
+        lost,
+        dry_run,
+    };
+    let (recoveries, _, mut warnings) = ask(&admin, RecoveryRequest::Recover(request)).await?;
+    let undone = undone(&recoveries);
+    if !args.json {
+        recoveries
+            .iter()
+            .map(describe)
+            .chain(undone.iter().map(|line| format!("may be lost: {line}")))
+            .for_each(tell::say);
+    }
+    if !dry_run {
+        for recovery in recoveries.iter().filter(|recovery| recovery.is_from_backup) {
+            upload(&admin, recovery, backup.as_ref()).await?;
+        }
+        warnings.extend(wait(&admin, &recoveries).await?);
+    }
+    warnings
+        .iter()
+        .for_each(|warning| tell::note(format_args!("warning: {warning}")));
+    tell::say(match (args.json, dry_run) {
+        (true, _) => {
+            let shards: Vec<_> = recoveries.iter().map(to_json).collect();
+            let lost: BTreeSet<u64> = args.lost.iter().map(|node| node.0).collect();
+            json!({ "dry_run": dry_run, "lost": lost, "shards": shards, "undone": undone, "warnings": warnings }).to_string()
+        }
+        (false, true) => "dry run: the recovery is possible; nothing was changed".to_owned(),
+        (false, false) => format!(
+            "the recovered shards serve. Next: start {} on empty data directories, or run `throng ctl node replace`; then run \
+             `throng ctl shards balance`, and take a backup",
+            names::nodes(&args.lost)
+        ),
+    });
+    Ok(Exit::Holds)
+}
+
+/// Verifies a backup, and that it is of this cluster.
+fn open(admin: &Admin, dir: &Path) -> Result<ShardBackup, Failure> {
+    whole_store(dir).map_err(|failure| Failure {
+        next: "pass a backup of `throng ctl backup` with --from".to_owned(),
+        ..failure
+    })?;
+    let backup = ShardBackup::open(dir).map_err(|error| unreadable(dir, &error))?;
+    let identity = backup.identity().map_err(|error| unreadable(dir, &error))?;
+    match identity.zip(admin.identity()) {
+        Some((of_backup, own)) if of_backup.id() == own.id() => Ok(backup),
+        _ => Err(Failure::usage(
+            "the backup is of another cluster",
+            dir.display().to_string(),
+            "correct --from or --cluster",
+        )),
+    }
+}
+
+fn unreadable(dir: &Path, error: &io::Error) -> Failure {
+    Failure::io("reading the backup", dir, error)
+}
+
+/// The recoveries, the moving shards and the warnings of a reply.
+async fn ask(
+    admin: &Admin,
+    request: RecoveryRequest,
+) -> Result<(Vec<ShardRecovery>, Vec<ShardId>, Vec<String>), Failure> {
+    match admin.recovery(request).await? {
+        RecoveryReply::Recoveries {
+            recoveries,
+            moving,
+            warnings,
+        } => Ok((recoveries, moving, warnings)),
+        RecoveryReply::Hindered(hindrance) => {
+            Err(Failure::usage(hindrance.what, "the cluster", hindrance.next))
+        }
+        other => Err(Failure::new(
+            format!("unexpected reply: {other:?}"),
+            "the cluster",
+            "use the release that the cluster runs",
+        )),
+    }
+}
+
+/// Sends a shard of the backup to the node that recovers it, unless that node has it already.
+async fn upload(
+    admin: &Admin,
+    recovery: &ShardRecovery,
+    backup: Option<&(&Path, ShardBackup)>,
+) -> Result<(), Failure> {
+    let Some((dir, backup)) = backup.filter(|_| recovery.stage == RecoveryStage::Planned) else {
+        return Ok(());
+    };
+    tell::note(format_args!(
+        "uploading shard {} to core-{}",
+        recovery.shard, recovery.node
+    ));
+    let id = when::now_ms() << u16::BITS ^ u64::from(std::process::id());
+    for part in backup
+        .parts(recovery, id)
+        .map_err(|error| unreadable(dir, &error))?
+    {
+        admin
+            .upload(recovery.node, part.map_err(|error| unreadable(dir, &error))?)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Waits until the shards serve, and for a while longer until they have all replicas. Returns a warning if some have not.
+async fn wait(admin: &Admin, planned: &[ShardRecovery]) -> Result<Option<String>, Failure> {
+    let (mut reported, mut since) = (Vec::new(), Instant::now());
+    loop {
+        let (mut now, mut moving, _) =
+            ask(admin, RecoveryRequest::Status)
+                .await
+                .map_err(|failure| Failure {
+                    next: format!(
+                        "{}; the recovery is recorded, and continues by itself",
+                        failure.next
+                    ),
+                    ..failure
+                })?;
+        let is_planned = |shard: ShardId| planned.iter().any(|planned| planned.shard == shard);
+        now.retain(|now| is_planned(now.shard) && now.stage < RecoveryStage::Serving);
+        moving.retain(|shard| is_planned(*shard));
+        let closed: Vec<ShardId> = now.iter().map(|now| now.shard).collect();
+        let is_late = since.elapsed() > PATIENCE;
+        if closed.is_empty() && (moving.is_empty() || is_late && reported.is_empty()) {
+            let text = format!(
+                "replicas of {} are still being filled: see `throng ctl shards list`",
+                names::shards(&moving)
+            );
+            return Ok((!moving.is_empty()).then_some(text));
+        }
+        if closed != reported || is_late {
+            let advice = if is_late {
+                ": `throng ctl status` names the nodes and shards that hold it up"
+            } else {
+                ""
+            };
+            if !closed.is_empty() {
+                tell::note(format_args!("waiting for {}{advice}", names::shards(&closed)));
+            }
+            (reported, since) = (closed, Instant::now());
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+fn plane(shard: ShardId) -> Plane {
+    match shard.0.saturating_sub(1) / SHARDS_PER_PLANE_MAX {
+        0 => Plane::Management,
+        1 => Plane::Message,
+        _ => Plane::Session,
+    }
+}
+
+fn describe(recovery: &ShardRecovery) -> String {
+    let ShardRecovery {
+        shard, node, source, ..
+    } = recovery;
+    let from = match recovery.is_from_backup {
+        true => "the backup".to_owned(),
+        false => format!("its replica on core-{node}"),
+    };
+    let time = (source.time_ms > 0).then(|| format!(" ({} or a little later)", when::moment(source.time_ms)));
+    format!(
+        "{} shard {shard} continues from {from} at log index {}{}, on {}",
+        names::plane(plane(*shard)),
+        source.end.index,
+        time.unwrap_or_default(),
+        names::nodes(&recovery.nodes)
+    )
+}
+
+fn to_json(recovery: &ShardRecovery) -> serde_json::Value {
+    json!({
+        "shard": recovery.shard.0,
+        "plane": names::plane(plane(recovery.shard)),
+        "source": if recovery.is_from_backup { "backup" } else { "replica" },
+        "node": recovery.node.0,
+        "applied": recovery.source.end.index,
+        "nodes": recovery.nodes.iter().map(|node| node.0).collect::<Vec<_>>(),
+    })
+}
+
+/// The kinds of change that the recoveries undo if only the lost nodes had them.
+fn undone(recoveries: &[ShardRecovery]) -> Vec<String> {
+    let kinds = [
+        (
+            Plane::Management,
+            "later kicks, mutes, blocks, changes of roles and access lists, and deletions of groups (repeat them); later members, \
+             profiles, settings and webhooks; later groups and channels, with their messages; pending pushes",
+        ),
+        (
+            Plane::Message,
+            "later messages, edits, recalls and deletions of messages (repeat them). The channels get a new epoch, so their message \
+             ids change and they count as unread",
+        ),
+        (
+            Plane::Session,
+            "later sign-outs (repeat them); later read positions, drafts, mentions, notification settings and devices. Inbox cursors \
+             are refused",
+        ),
+    ];
+    let of_plane = |(of, text): (Plane, &str)| {
+        let shards = recoveries.iter().map(|recovery| recovery.shard);
+        let shards: Vec<ShardId> = shards.filter(|shard| plane(*shard) == of).collect();
+        (!shards.is_empty()).then(|| format!("on {}: {text}", names::shards(&shards)))
+    };
+    kinds.into_iter().filter_map(of_plane).collect()
+}
