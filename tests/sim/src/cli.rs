@@ -26,7 +26,7 @@ const LISTS_EVERY: u64 = 10;
 const HOT_EVERY: u64 = 3;
 /// The scenario `inbox` runs in one block out of this many.
 const INBOX_EVERY: u64 = 3;
-/// The scenario `scale_out` runs in one block out of this many.
+/// The scenarios `scale_out` and `shard_loss` run in one block out of this many.
 const SCALE_OUT_EVERY: u64 = 5;
 /// The scenarios `planes` and `grant_expiry` run in one block out of this many.
 const PLANES_EVERY: u64 = 6;
@@ -222,6 +222,7 @@ fn checked(seed: u64) -> Report {
         (16, block) if (block + 1).is_multiple_of(HOT_EVERY) => Some(scenario::hot::SCENARIO),
         (15, block) if (block + 1).is_multiple_of(LISTS_EVERY) => Some(scenario::lists::SCENARIO),
         (17, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::scale_out::SCENARIO),
+        (19, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::shard_loss::SCENARIO),
         (18, block) if (block + 1).is_multiple_of(EVENTS_EVERY) => Some(scenario::events::SCENARIO),
         (19, _) => Some(scenario::mixed_ages::SCENARIO),
         (1 | 2, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::SCENARIO),

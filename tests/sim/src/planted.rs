@@ -68,6 +68,7 @@ pub const MISTAKES: &[Mistake] = &[
     drilled("list_names_private", "access", "rights"),
     mistake("live_list_names_private", "access"),
     drilled("loss_of_access_unheard", "access", "lost_access"),
+    mistake("lost_replicas_form_quorum", "shard_loss"),
     mistake("mention_kept_after_recall", "lists"),
     mistake("mention_outlives_edit", "mentions"),
     mistake("mention_outlives_message", "mentions"),

@@ -114,6 +114,11 @@ fn shards_of_different_ages_are_consistent_after_a_recovery() {
 }
 
 #[test]
+fn lost_shards_are_recovered_while_the_others_serve() {
+    passes("shard_loss");
+}
+
+#[test]
 fn each_plane_fails_without_stopping_the_others() {
     passes("planes");
 }
