@@ -15,6 +15,7 @@ mod profiles;
 mod push;
 mod push_options;
 mod rate_limits;
+mod recovery;
 mod replies;
 mod requests;
 mod sample;
@@ -61,6 +62,7 @@ fn samples(version: u16) -> Samples {
     push::add(&mut samples);
     rate_limits::add(&mut samples);
     shards::add(&mut samples);
+    recovery::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

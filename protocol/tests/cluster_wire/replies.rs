@@ -168,6 +168,7 @@ fn node() -> Vec<Reply> {
         super::capped::direct(),
         Reply::Blocks(vec![(NUMBER, user())]),
         Reply::GrantLifetime { seconds: 3_600 },
+        recovery::RecoveryReply::Done.into(),
         Reply::Inbox(Box::new(super::inbox::watermark())),
         Reply::Removed {
             removed: 2,

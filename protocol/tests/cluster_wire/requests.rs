@@ -615,6 +615,7 @@ fn node() -> Vec<NodeRequest> {
         },
         NodeRequest::RecordBackup,
         NodeRequest::GrantLifetime,
+        NodeRequest::Recovery(Box::new(recovery::RecoveryRequest::Status)),
         NodeRequest::DeliverBatch {
             shard: SHARD,
             source: ShardId(1),

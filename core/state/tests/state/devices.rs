@@ -65,7 +65,7 @@ impl Sessions {
     /// The first unacknowledged records from one shard to another, as the sender merges them.
     pub fn next_delivery(&self, from: usize, to: usize, limit: usize) -> Option<Pending> {
         let pending = query::outbox_pending(&self.shards[from], SHARDS[to], 0, limit).expect("readable");
-        query::coalesce(pending).pop()
+        query::coalesce(pending).into_iter().next()
     }
 
     pub fn deliver(&mut self, from: usize, to: usize, pending: &Pending) {
@@ -96,7 +96,7 @@ impl Sessions {
     }
 
     /// All devices as `user/name`, with `?` after a pending one.
-    fn names(&self) -> Vec<String> {
+    pub fn names(&self) -> Vec<String> {
         let mark = |device: &DeviceState| if device.active { "" } else { "?" };
         let name = |device: &DeviceState| format!("{}/{}{}", device.user.0, device.name, mark(device));
         let mut names: Vec<String> = self.devices().iter().map(name).collect();

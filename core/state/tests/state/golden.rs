@@ -16,6 +16,7 @@ mod profiles;
 mod push;
 mod rate_limits;
 mod records;
+mod recovery;
 mod specs;
 mod values;
 

@@ -57,6 +57,7 @@ mod qualities;
 mod quotes;
 mod rate_limits;
 mod rebuild;
+mod recovery;
 mod removals;
 mod replay;
 mod retention;

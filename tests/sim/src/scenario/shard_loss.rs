@@ -123,8 +123,11 @@ impl World {
             .skip(1)
             .for_each(|node| self.stage.crash_core(place(*node)));
         self.expect_refusal(&request, "answers")?;
-        self.stage.crash_core(place(first));
         request.lost.remove(&first);
+        if !from_backup {
+            self.expect_refusal(&request, "has a quorum")?;
+        }
+        self.stage.crash_core(place(first));
         self.expect_refusal(&request, "is not named as lost")?;
         request.lost.insert(first);
         let recovered = self.recover(&request, &backup)?;

@@ -44,6 +44,7 @@ fn name(command: &Command) -> String {
         Command::Events(command) => super::events::name(command).to_owned(),
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
+        Command::Recovery(step) => super::recovery::name(step),
         Command::Erase(step) => format!("erase {:?}", step.task).to_lowercase(),
     }
 }
@@ -66,6 +67,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::PutMap { .. } => "put map",
         MetaCommand::PutPlacement { .. } => "put placement",
         MetaCommand::NextGeneration { .. } => "next generation",
+        MetaCommand::Recovery(step) => super::recovery::meta_name(step),
         MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::SetAppSettings { .. } => "set app settings",
         MetaCommand::ChangeRateLimits { .. } => "change rate limits",
@@ -171,6 +173,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::profiles::commands());
     let commands = commands.chain(super::push::commands());
     let commands = commands.chain(super::events::commands());
+    let commands = commands.chain(super::recovery::commands());
     let commands = commands.chain([super::rate_limits::command()]);
     commands.map(|command| (name(&command), command)).collect()
 }

@@ -27,6 +27,7 @@ fn name(delivery: &Delivery) -> &'static str {
         Delivery::Unquotes { .. } => "unquotes",
         Delivery::DeleteGroup { .. } => "delete group",
         Delivery::Tokens(_) => "tokens",
+        Delivery::Resync(resync) => super::recovery::resync_name(resync),
         Delivery::Roster(update) => super::capped::roster_name(&update.change),
     }
 }
@@ -35,6 +36,7 @@ pub fn all() -> Vec<(&'static str, Delivery)> {
     let deliveries = about_rights().into_iter().chain(about_messages());
     let deliveries = deliveries.chain([super::devices::delivery()]);
     let deliveries = deliveries.chain(super::capped::deliveries());
+    let deliveries = deliveries.chain(super::recovery::deliveries());
     deliveries.map(|delivery| (name(&delivery), delivery)).collect()
 }
 

@@ -78,6 +78,7 @@ fn samples() -> Vec<Sample> {
     all.extend(super::devices::records());
     all.extend(super::diffusion::records());
     all.extend(super::erasure::records());
+    all.extend(super::recovery::records());
     all.extend(super::notifications::records());
     all.extend(super::inbox::records());
     all.extend(super::profiles::records());
