@@ -75,7 +75,7 @@ pub struct RecoverArgs {
     /// Accept this machine's clock although it is behind the data, or more than 5 years ahead of it
     #[arg(long)]
     trust_clock: bool,
-    /// Print the result as JSON, and the report on stderr
+    /// Print the result as one JSON object; without --shard, the report goes to stderr
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -139,7 +139,7 @@ pub(crate) fn refuse_interrupted_recovery(data: &Path) -> Result<(), Failure> {
 /// Recovers shards or a single-node cluster, or with `--dry-run` only reports the available data.
 pub fn run(mut args: RecoverArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
     match (args.shards.take(), args.node.take()) {
-        (Some(shards), _) => Box::pin(async move { shards::run(&shards, args.dry_run).await }),
+        (Some(shards), _) => Box::pin(async move { shards::run(&shards, args.dry_run, args.json).await }),
         (None, node) => {
             let node = node.expect("invariant: --config is required without --shard");
             Box::pin(run_recovery(args, node))

@@ -20,9 +20,10 @@ use throng_protocol::placement::{Plane, SHARDS_PER_PLANE_MAX};
 use tokio::time::{Instant, sleep};
 
 use crate::store_check::whole_store;
+use crate::undone;
 
 /// The flags that select this form of the command.
-pub(super) const FLAGS: [&str; 5] = ["cluster", "shard", "lost", "from", "json"];
+pub(super) const FLAGS: [&str; 4] = ["cluster", "shard", "lost", "from"];
 
 /// How long the command waits for the last replicas of shards that serve already, and how often it repeats its progress.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -46,9 +47,6 @@ pub(super) struct ShardArgs {
     /// A backup of this cluster, for the shards that have no surviving replica or only an older one
     #[arg(long, value_name = "BACKUP")]
     from: Option<PathBuf>,
-    /// Print the result as one JSON object
-    #[arg(long)]
-    json: bool,
 }
 
 /// A shard, or `None` for all.
@@ -69,7 +67,7 @@ fn node(text: &str) -> Result<NodeId, &'static str> {
         .map_err(|_| "expected a core node, such as 2 or core-2")
 }
 
-pub(super) async fn run(args: &ShardArgs, dry_run: bool) -> Result<Exit, Failure> {
+pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Result<Exit, Failure> {
     let (admin, lost) = (
         Admin::open(&args.cluster).await?,
         BTreeSet::from_iter(args.lost.iter().copied()),
@@ -106,7 +104,7 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool) -> Result<Exit, Failure
     };
     let (recoveries, _, mut warnings) = ask(&admin, RecoveryRequest::Recover(request)).await?;
     let undone = undone(&recoveries);
-    if !args.json {
+    if !as_json {
         recoveries
             .iter()
             .map(describe)
@@ -122,7 +120,7 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool) -> Result<Exit, Failure
     warnings
         .iter()
         .for_each(|warning| tell::note(format_args!("warning: {warning}")));
-    tell::say(match (args.json, dry_run) {
+    tell::say(match (as_json, dry_run) {
         (true, _) => {
             let shards: Vec<_> = recoveries.iter().map(to_json).collect();
             let lost: BTreeSet<u64> = args.lost.iter().map(|node| node.0).collect();
@@ -285,29 +283,18 @@ fn to_json(recovery: &ShardRecovery) -> serde_json::Value {
     })
 }
 
-/// The kinds of change that the recoveries undo if only the lost nodes had them.
+/// The kinds of change that the recoveries undo if only the lost nodes had them, and what clients notice.
 fn undone(recoveries: &[ShardRecovery]) -> Vec<String> {
-    let kinds = [
-        (
-            Plane::Management,
-            "later kicks, mutes, blocks, changes of roles and access lists, and deletions of groups (repeat them); later members, \
-             profiles, settings and webhooks; later groups and channels, with their messages; pending pushes",
-        ),
-        (
-            Plane::Message,
-            "later messages, edits, recalls and deletions of messages (repeat them). The channels get a new epoch, so their message \
-             ids change and they count as unread",
-        ),
-        (
-            Plane::Session,
-            "later sign-outs (repeat them); later read positions, drafts, mentions, notification settings and devices. Inbox cursors \
-             are refused",
-        ),
+    let effects = [
+        (Plane::Management, "Pending pushes are dropped, and lost channels are deleted with their messages"),
+        (Plane::Message, "The channels get a new epoch, so their message ids change and they count as unread"),
+        (Plane::Session, "Inbox cursors are refused"),
     ];
-    let of_plane = |(of, text): (Plane, &str)| {
+    let of_plane = |(of, effect): (Plane, &str)| {
         let shards = recoveries.iter().map(|recovery| recovery.shard);
         let shards: Vec<ShardId> = shards.filter(|shard| plane(*shard) == of).collect();
-        (!shards.is_empty()).then(|| format!("on {}: {text}", names::shards(&shards)))
+        let kinds = undone::of(&[of]).join("; ");
+        (!shards.is_empty()).then(|| format!("on {}, later {kinds}. {effect}", names::shards(&shards)))
     };
-    kinds.into_iter().filter_map(of_plane).collect()
+    effects.into_iter().filter_map(of_plane).collect()
 }
