@@ -42,8 +42,8 @@ fn recover(shard: &mut MapView, id: ShardId) {
 }
 
 fn resynchronise(management: &mut MapView, message: &mut MapView) {
-    let (peer, peer_tick) = (MESSAGE, recovery::progress(message).unwrap().tick);
-    let references = recovery::references(message, &[]).unwrap().items;
+    let (peer, peer_tick) = (MESSAGE, recovery::progress(message).expect("readable").tick);
+    let references = recovery::references(message, &[]).expect("readable").items;
     assert_eq!(
         step(
             management,
@@ -59,7 +59,10 @@ fn resynchronise(management: &mut MapView, message: &mut MapView) {
     scan(management, Scan::Groups { peer });
     step(management, Step::Sent { peer, tick: TICK });
     deliver_outbox(management, message, 100);
-    assert_eq!(recovery::progress(message).unwrap().received[&MANAGEMENT], TICK);
+    assert_eq!(
+        recovery::progress(message).expect("readable").received[&MANAGEMENT],
+        TICK
+    );
 }
 
 /// Group `g` with members 1 to 3, the public channels `a` and `b`, and the private channel `c`, which lists member 2.
@@ -92,11 +95,11 @@ fn run(management: &mut MapView, message: &mut MapView, commands: &[Command]) {
 }
 
 fn log(message: &MapView, channel: ChannelNumber) -> Option<LogRecord> {
-    read(message, &keys::log(channel)).unwrap()
+    read(message, &keys::log(channel)).expect("readable")
 }
 
 fn right(management: &MapView, message: &MapView, channel: ChannelNumber, user: u64) -> Right {
-    query::right_in(message, channel, &grant_now(management, user).unwrap()).present()
+    query::right_in(message, channel, &grant_now(management, user).expect("a member")).present()
 }
 
 #[test]
@@ -212,7 +215,7 @@ fn a_lost_directory_entry_is_restored_unless_its_name_has_passed_to_another_user
 
 #[test]
 fn a_token_that_changed_owners_in_the_lost_entries_never_returns_to_its_former_owner() {
-    for lost in 0..SHARDS.len() {
+    for (lost, id) in SHARDS.into_iter().enumerate() {
         let mut sessions = Sessions::new();
         sessions.shards.iter_mut().for_each(|shard| raise(shard, 4));
         sessions.change(3, devices::register("old", "passed"));
@@ -223,16 +226,12 @@ fn a_token_that_changed_owners_in_the_lost_entries_never_returns_to_its_former_o
         sessions.settle();
 
         recovered.index = u64::from(TICK) << 20;
-        recover(&mut recovered, SHARDS[lost]);
+        recover(&mut recovered, id);
         sessions.shards[lost] = recovered;
-        for from in 0..SHARDS.len() {
-            let acked = query::outbox_acked(&sessions.shards[from], SHARDS[lost]).unwrap();
+        for (from, source) in SHARDS.into_iter().enumerate() {
+            let acked = query::outbox_acked(&sessions.shards[from], id).unwrap();
             if from != lost && acked > 0 {
-                sessions.shards[lost].reply(&delivered_to_session(
-                    SHARDS[from],
-                    acked,
-                    Resync::Restart.into(),
-                ));
+                sessions.shards[lost].reply(&delivered_to_session(source, acked, Resync::Restart.into()));
             }
             for to in (0..SHARDS.len()).filter(|to| [from, *to].contains(&lost)) {
                 scan(&mut sessions.shards[from], Scan::Tokens { peer: SHARDS[to] });
