@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::Cluster;
 use super::map::ClusterState;
-use crate::limits::RECOVERY_ISOLATION;
+use crate::limits::{CALL_ATTEMPT_TIMEOUT, RECOVERY_ISOLATION};
 use crate::shard::replica::Replica;
 
 /// The evidence that this node has missed no recovery.
@@ -116,7 +116,12 @@ pub(crate) fn report(cluster: &Cluster) -> std::io::Result<RecoveryReply> {
             failure: failure.or_else(|| damaged.get(&copy.shard).cloned()),
         }
     });
+    let silence = cluster.peer_timeout.min(CALL_ATTEMPT_TIMEOUT);
+    let peers = cluster.peers.known().into_iter();
     Ok(RecoveryReply::Replicas {
+        alive: peers
+            .filter(|node| cluster.peers.is_alive(*node, silence))
+            .collect(),
         replicas: replicas.collect(),
         is_available: state.is_some()
             && cluster.shards.halted().is_none()

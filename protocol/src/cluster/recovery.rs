@@ -134,6 +134,8 @@ pub enum RecoveryReply {
         replicas: Vec<ReplicaReport>,
         /// Whether the node can take new replicas: it has the map, and has neither halted nor been drained.
         is_available: bool,
+        /// The nodes whose heartbeats reach it.
+        alive: Vec<NodeId>,
     },
     /// Reply to `Query`.
     Page(Bytes),

@@ -8,7 +8,7 @@ use super::sample::Samples;
 use super::values::*;
 
 pub fn add(samples: &mut Samples) {
-    let (shard, tick, stage, node) = (SHARD, 300, RecoveryStage::Started, NodeId(1));
+    let (shard, tick, stage) = (SHARD, 300, RecoveryStage::Started);
     let copy = ShardCopy {
         shard,
         end: LogEnd { term: 3, index: 400 },
@@ -45,6 +45,11 @@ pub fn add(samples: &mut Samples) {
         },
     ];
     samples.requests(requests, Into::into);
+    add_replies(samples, copy);
+}
+
+fn add_replies(samples: &mut Samples, copy: ShardCopy) {
+    let (shard, tick, stage, node) = (SHARD, 300, RecoveryStage::Started, NodeId(1));
     let (nodes, lost) = (vec![node], [NodeId(2)].into());
     let recovery = ShardRecovery {
         shard,
@@ -77,6 +82,7 @@ pub fn add(samples: &mut Samples) {
         RecoveryReply::Replicas {
             replicas: vec![replica],
             is_available: true,
+            alive: vec![node],
         },
         RecoveryReply::Page(body()),
         RecoveryReply::Done,

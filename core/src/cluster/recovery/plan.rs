@@ -25,6 +25,7 @@ use crate::refusal::refused;
 struct Node {
     replicas: Vec<ReplicaReport>,
     is_available: bool,
+    alive: Vec<NodeId>,
 }
 
 /// The cluster, with the nodes that have replied.
@@ -49,8 +50,12 @@ pub(crate) async fn recover(cluster: &Cluster, request: &RecoverShards) -> Resul
     // The lost nodes come first, so that the leases of the leaders that relied on them have expired by the survey.
     let look = Request::Node(NodeRequest::Nodes(NodesRequest::Look));
     let answers = join_all(request.lost.iter().map(|node| call(cluster, *node, &look))).await;
+    let mut survey = survey(cluster, &request.lost).await?;
+    // A node may be cut off from this one alone.
+    let is_alive =
+        |node| node == cluster.id() || survey.nodes.values().any(|other| other.alive.contains(&node));
     let running = request.lost.iter().zip(answers);
-    let running = running.filter(|(node, answer)| answer.is_some() || **node == cluster.id());
+    let running = running.filter(|(node, answer)| answer.is_some() || is_alive(**node));
     let running: Vec<NodeId> = running.map(|(node, _)| *node).collect();
     if !running.is_empty() {
         return Ok(RecoveryReply::Hindered(hindrance(
@@ -58,7 +63,6 @@ pub(crate) async fn recover(cluster: &Cluster, request: &RecoverShards) -> Resul
             "if it has its data, it is not lost: correct --lost. If it is empty or has halted, stop it until the recovery has ended",
         )));
     }
-    let mut survey = survey(cluster, &request.lost).await?;
     let whole = Incarnation::of(&survey.state.keys).map_or(1, Incarnation::number);
     let now = u32::try_from(incarnation::tick(cluster.now_ms())).unwrap_or(u32::MAX);
     // A recovery of the whole cluster may have used the epoch after its own.
@@ -138,11 +142,13 @@ async fn survey(cluster: &Cluster, lost: &BTreeSet<NodeId>) -> Result<Survey, Re
             RecoveryReply::Replicas {
                 replicas,
                 is_available,
+                alive,
             } => Some((
                 node,
                 Node {
                     replicas,
                     is_available,
+                    alive,
                 },
             )),
             _ => None,
