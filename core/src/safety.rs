@@ -194,21 +194,34 @@ impl Model {
         is_majority(self.voters(shard), &|node| self.works(node, shard))
     }
 
-    /// A shard's sets of voters now and after its move, each with the voters that can be relied on. An incoming replica can, because it
-    /// gets its vote only once it has caught up. A drained one cannot.
-    fn configurations(&self, shard: ShardId) -> [(&[NodeId], Vec<NodeId>); 2] {
-        let now = self.voters(shard);
+    /// A shard's sets of voters now, after its move and in between, each with the voters that can be relied on. An incoming replica can,
+    /// because it gets its vote only once it has caught up. A drained one cannot.
+    ///
+    /// A move swaps one voter at a time, in any order. The set in between is the worst one for stopping `stopping`.
+    fn configurations(&self, shard: ShardId, stopping: &[NodeId]) -> [(Vec<NodeId>, Vec<NodeId>); 3] {
+        let (now, wanted) = (self.voters(shard), self.wanted(shard));
         let stays = |node: &NodeId| {
             let arrives = !now.contains(node) && self.fault(*node, shard) != Some(Fault::Stopped);
             self.state(*node) == NodeState::Up && (arrives || self.works(*node, shard))
         };
-        [now, self.wanted(shard)].map(|voters| (voters, voters.iter().copied().filter(stays).collect()))
+        let arriving = wanted.iter().filter(|node| !now.contains(node));
+        let mut between: Vec<NodeId> = now.iter().chain(arriving).copied().collect();
+        throng_protocol::sort::sort_by_key(&mut between, |node| {
+            let changes = !now.contains(node) || !wanted.contains(node);
+            (changes, !stopping.contains(node), stays(node))
+        });
+        between.truncate(now.len());
+        [now.to_vec(), wanted.to_vec(), between].map(|voters| {
+            let staying = voters.iter().copied().filter(stays).collect();
+            (voters, staying)
+        })
     }
 
     /// Checks that every shard of these nodes keeps a quorum without them and without the drained nodes.
     pub fn check_stop(&self, nodes: &[NodeId]) -> Result<(), Problem> {
         for shard in self.shards().chain(self.report.placement.forming.keys().copied()) {
-            for (voters, staying) in self.configurations(shard) {
+            for (voters, staying) in self.configurations(shard, nodes) {
+                let voters = voters.as_slice();
                 if !voters.iter().any(|node| nodes.contains(node))
                     || is_majority(voters, &|node| staying.contains(&node) && !nodes.contains(&node))
                 {
@@ -238,9 +251,10 @@ impl Model {
 
     /// How many more of a shard's voters may fail, whichever they are.
     pub fn spare(&self, shard: ShardId) -> usize {
-        let spare =
-            |(voters, staying): (&[NodeId], Vec<NodeId>)| staying.len().saturating_sub(voters.len() / 2 + 1);
-        self.configurations(shard)
+        let spare = |(voters, staying): (Vec<NodeId>, Vec<NodeId>)| {
+            staying.len().saturating_sub(voters.len() / 2 + 1)
+        };
+        self.configurations(shard, &[])
             .map(spare)
             .into_iter()
             .min()

@@ -219,7 +219,7 @@ impl Model {
                 .any(|shard| !self.voters(*shard).iter().any(|node| is_source(*node, *shard)))
         };
         // The lost nodes must be stopped for an online recovery, which must not cost another shard its quorum.
-        let is_online = self.level >= Some(Level::FOURTH)
+        let is_online = self.level.is_some_and(Level::recovers_shards)
             && !shards.contains(&META_SHARD)
             && self.lost_shards(&lost) == shards;
         let mut newest = self.members();

@@ -78,6 +78,16 @@ fn a_move_needs_the_quorums_before_and_after_it_and_no_others() {
 }
 
 #[test]
+fn a_move_of_two_replicas_needs_the_quorums_between_its_steps() {
+    let mut model = six(&[(6, NodeState::Drained)]);
+    model.report.voters.insert(HALL, nodes(&[4, 5, 6]));
+    model.report.placement.moving.insert(HALL, nodes(&[4, 5, 6]));
+    model.report.map.shards[2].voters = nodes(&[4, 1, 2]);
+    // Node 1 or 2 may replace node 5 first, and then vote beside the drained node.
+    assert_eq!(may_fail(&model), [3, 6]);
+}
+
+#[test]
 fn halted_and_refilling_copies_complete_no_read_quorum() {
     let is_quorum = |state, fault: Option<Fault>| {
         let mut model = six(&[(5, state), (6, NodeState::Down)]);
