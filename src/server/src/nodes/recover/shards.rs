@@ -136,7 +136,7 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Resul
     Ok(Exit::Holds)
 }
 
-/// Verifies a backup, and that it is of this cluster.
+/// Verifies a backup, and that it is of this cluster and incarnation.
 fn open(admin: &Admin, dir: &Path) -> Result<ShardBackup, Failure> {
     whole_store(dir).map_err(|failure| Failure {
         next: "pass a backup of `throng ctl backup` with --from".to_owned(),
@@ -145,6 +145,16 @@ fn open(admin: &Admin, dir: &Path) -> Result<ShardBackup, Failure> {
     let backup = ShardBackup::open(dir).map_err(|error| unreadable(dir, &error))?;
     let identity = backup.identity().map_err(|error| unreadable(dir, &error))?;
     match identity.zip(admin.identity()) {
+        // Its outbox positions may be ahead of the cluster's, so it would drop the resent kicks as duplicates.
+        Some((of_backup, own))
+            if of_backup.id() == own.id() && of_backup.incarnation() != own.incarnation() =>
+        {
+            Err(Failure::usage(
+                "the backup predates the last recovery of the whole cluster",
+                dir.display().to_string(),
+                "pass a later backup, or recover the whole cluster (docs/operate/backup.md#merge-backups-of-different-ages)",
+            ))
+        }
         Some((of_backup, own)) if of_backup.id() == own.id() => Ok(backup),
         _ => Err(Failure::usage(
             "the backup is of another cluster",
@@ -286,8 +296,14 @@ fn to_json(recovery: &ShardRecovery) -> serde_json::Value {
 /// The kinds of change that the recoveries undo if only the lost nodes had them, and what clients notice.
 fn undone(recoveries: &[ShardRecovery]) -> Vec<String> {
     let effects = [
-        (Plane::Management, "Pending pushes are dropped, and lost channels are deleted with their messages"),
-        (Plane::Message, "The channels get a new epoch, so their message ids change and they count as unread"),
+        (
+            Plane::Management,
+            "Pending pushes are dropped, and lost channels are deleted with their messages",
+        ),
+        (
+            Plane::Message,
+            "The channels get a new epoch, so their message ids change and they count as unread",
+        ),
         (Plane::Session, "Inbox cursors are refused"),
     ];
     let of_plane = |(of, effect): (Plane, &str)| {
