@@ -28,7 +28,7 @@ groups:
           severity: critical
         annotations:
           summary: "core nodes of {{ $labels.job }} reach no leader of {{ $value }} shards"
-          description: "Run throng ctl status: it names the shards and their nodes. Start those nodes, or fix the network to them. If their disks are lost, use throng ctl recover --shard."
+          description: "Run throng ctl status: it names the shards and their nodes. Start those nodes, or fix the network to them. If their disks are lost, it also names the recovery."
       - alert: ThrongReplicaStopped
         expr: |-
           throng_core_failed_shards > 0
@@ -75,7 +75,7 @@ groups:
           severity: warning
         annotations:
           summary: "a shard of {{ $labels.job }} would lose its quorum with the zone {{ $labels.zone }}"
-          description: "Run throng ctl status. Bring back the nodes that are down or drained, then run throng ctl shards balance."
+          description: "Run throng ctl status. Bring back the nodes that are down or drained, then run throng ctl shards balance, with --replicas 3 if the cluster has no replication factor."
       - alert: ThrongZonesViolated
         expr: |-
           max by (job) (throng_core_shards_violating_zones) > 0

@@ -12,6 +12,9 @@ const LATE_SECONDS: f64 = 1.0;
 /// A channel is also late if more than one in this many subscribers is. A large audience always has a few frozen clients.
 const LATE_ONE_IN: u64 = 4;
 
+/// Fewer late subscribers are no sign of a common cause, however small the audience is.
+const LATE_MIN: u64 = 10;
+
 /// One of the channels with the most deliveries at an edge.
 #[derive(Debug, PartialEq, Serialize)]
 pub struct BusyChannel {
@@ -102,7 +105,7 @@ impl BusyChannel {
             format!(
                 "the fan-out ended up to {fanout:.1} s after the commit. Check the edge's CPU load, and add workers or an edge"
             )
-        } else if late.saturating_mul(LATE_ONE_IN) > self.subscribers {
+        } else if late >= LATE_MIN && late.saturating_mul(LATE_ONE_IN) > self.subscribers {
             format!(
                 "the edge keeps up, but {late} of {} subscribers are up to {last:.1} s behind. Check those clients and the network to them",
                 self.subscribers
@@ -206,6 +209,11 @@ throng_gateway_busy_channel_subscribers{app="a",group="unterminated} 7
             "{line}"
         );
         assert_eq!(frozen.warning("edge-1"), None);
+        let pair = BusyChannel {
+            subscribers: 2,
+            ..frozen
+        };
+        assert_eq!(pair.warning("edge-1"), None);
         for (stages, late, cause) in [
             ([2.0, 2.1, 2.1], 0, "entries took up to 2.0 s to reach the edge"),
             ([0.1, 3.0, 3.0], 90, "the fan-out ended up to 3.0 s after"),
