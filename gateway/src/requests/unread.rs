@@ -5,7 +5,7 @@ use throng_protocol::cluster::{
     ReadUpTo as Read, Reply, UserRead, UserReads, group_asks,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelId, GroupId, Position};
+use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
 use throng_protocol::limits::GROUPS_LISTED_MAX;
 use throng_protocol::message::{
     GroupTotal, MarkRead, Message, ReadTotals, ReadUnread, ReadUpTo, Totals, Unread, UnreadChannel,
@@ -82,22 +82,21 @@ impl Requests {
             .await?
             .groups;
         let reads = self.reads(&groups, by).await?;
-        let has_unread = async |since_access: bool| {
+        let count = async |since_access: bool| {
             let mut asks = group_asks(&groups, &reads, None);
             let of_groups = asks.iter_mut().flat_map(|(_, groups)| groups);
             for ask in of_groups.flat_map(|group| &mut group.channels) {
                 (ask.position, ask.again, ask.all) = (Some(mark.read.position), true, 0);
                 ask.since_ms = if since_access { ask.since_ms } else { 0 };
             }
-            let counts = self.counts(asks, by).await?.channels;
-            let mut counts = counts.values();
-            Ok::<_, Refused>(
-                counts.any(|counted| matches!(counted, Counted::Unread(unread) if unread.count > 0)),
-            )
+            Ok::<_, Refused>(match self.counts(asks, by).await?.channels.into_values().next() {
+                Some(Counted::Unread(unread)) => Some((unread.head, unread.count)),
+                _ => None,
+            })
         };
         let current = reads.channels.first().and_then(|channel| channel.read);
         let is_outdated = current.is_some_and(|current| mark.read.generation < current.generation);
-        if is_outdated || has_unread(true).await? || !has_unread(false).await? {
+        if is_outdated || !is_only_history(count(true).await?, count(false).await?) {
             return Ok(());
         }
         let text = "these messages are from before the user joined or got access, so they cannot be marked as unread";
@@ -239,4 +238,23 @@ pub(super) fn read_up_to(reads: &UserReads, number: usize, unread: &ChannelUnrea
         },
     };
     Read { position, ..held }
+}
+
+/// Compares a channel's head and unread count since the user's access with those of its whole log. The two are read one after the
+/// other, so they prove nothing if the log has grown in between.
+fn is_only_history(since_access: Option<(Seq, u64)>, whole: Option<(Seq, u64)>) -> bool {
+    matches!((since_access, whole), (Some((head, 0)), Some((later, 1..))) if head == later)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_between_the_two_counts_is_not_taken_for_history() {
+        let at = |head, count| Some((Seq(head), count));
+        assert!(is_only_history(at(5, 0), at(5, 1)));
+        assert!(!is_only_history(at(5, 0), at(6, 1)));
+        assert!(!is_only_history(None, at(5, 1)));
+    }
 }
