@@ -9,7 +9,6 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use throng_protocol::cluster::NodeOverview;
 
-use super::webhooks::escaped;
 use crate::cluster::Cluster;
 use crate::safety::Model;
 
@@ -37,7 +36,7 @@ impl Collector for PlacementMetrics {
             .unwrap_or_default();
         let zones = zones
             .iter()
-            .map(|(zone, nodes)| (escaped(zone.as_str()), may_fail(nodes)));
+            .map(|(zone, nodes)| (zone.as_str().to_owned(), may_fail(nodes)));
         let moves = overview
             .move_seconds
             .iter()

@@ -29,8 +29,8 @@ impl WebhookMetrics {
             .filter(|(_, webhook)| webhook.state != WebhookState::Paused)
         {
             let labels = vec![
-                ("app".to_owned(), escaped(app.as_str())),
-                ("webhook".to_owned(), escaped(&webhook.name)),
+                ("app".to_owned(), app.to_string()),
+                ("webhook".to_owned(), webhook.name.clone()),
             ];
             // A seek resets the lag, and no worker measures that of a disabled webhook again.
             let disabled = webhook
@@ -65,11 +65,6 @@ impl WebhookMetrics {
     }
 }
 
-/// The encoder does not escape label values.
-pub(super) fn escaped(name: &str) -> String {
-    name.replace('\\', "\\\\").replace('"', "\\\"")
-}
-
 #[cfg(test)]
 mod tests {
     use throng_protocol::cluster::events::{EventFilter, WebhookError};
@@ -102,10 +97,10 @@ mod tests {
                 }),
                 pending_since_ms: None,
             };
-            metrics.observe(&[(AppId::new("app").unwrap(), webhook)], 61_000);
+            metrics.observe(&[(AppId::new("a\"p").unwrap(), webhook)], 61_000);
             let mut text = String::new();
             prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-            let series = r#"throng_core_webhook_lag_seconds{app="app",webhook="index"} "#;
+            let series = r#"throng_core_webhook_lag_seconds{app="a\"p",webhook="index"} "#;
             assert_eq!(text.lines().find_map(|line| line.strip_prefix(series)), expected);
         }
     }
