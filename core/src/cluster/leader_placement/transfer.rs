@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::limits::{CATCH_UP_TIMEOUT, EVACUATE_ROUNDS, EVACUATE_TIMEOUT, TAKE_OVER_TIMEOUT};
 use crate::shard::replica::Replica;
 
-/// Transfers a shard that this node leads, and waits until it has stepped down. The error is a message for operators.
+/// Transfers a shard that this node leads, and waits until the target leads it. The error is a message for operators.
 pub(crate) async fn transfer_leadership(
     cluster: &Cluster,
     replica: &Replica,
@@ -35,7 +35,7 @@ pub(crate) async fn transfer_leadership(
     }
     handle.transfer_leader(to).await?;
     let time_limit = cluster.peers.timeout_for(to, TAKE_OVER_TIMEOUT);
-    match timeout(time_limit, leadership.wait_for(|now| !now.leads)).await {
+    match timeout(time_limit, leadership.wait_for(|now| now.leader == Some(to))).await {
         Ok(_) => Ok(()),
         Err(_) => Err(format!("core node {to} did not take over leadership in time")),
     }
