@@ -40,10 +40,12 @@ pub struct NodeHealth {
     pub faults: BTreeMap<ShardId, Fault>,
 }
 
-/// Why a replica counts toward no quorum.
+/// Why a shard cannot rely on a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
-    /// It runs with its data, but is stalled, catching up, or unsure of its vote.
+    /// It votes, but is catching up.
+    Lagging,
+    /// It runs with its data, but is stalled or unsure of its vote.
     Waiting,
     /// It has stopped, as after a disk error.
     Stopped,
@@ -89,11 +91,21 @@ impl NodeHealth {
             }
             Some(directory) if directory.version == 0 => NodeState::Halted,
             Some(directory) if directory.is_drained => NodeState::Drained,
+            None if status
+                .shards
+                .iter()
+                .all(|replica| Fault::of(replica) == Some(Fault::Stopped)) =>
+            {
+                NodeState::Halted
+            }
             _ => NodeState::Up,
         };
+        let overview = directory.and_then(|directory| directory.overview.as_ref());
         let faults = report.map.shards.iter().filter_map(|shard| {
             let replica = status.shards.iter().find(|replica| replica.shard == shard.id);
-            Some((shard.id, replica.map_or(Some(Fault::NoData), Fault::of)?))
+            let lags = overview.is_some_and(|overview| overview.lagging.contains(&shard.id));
+            let fault = replica.map_or(Some(Fault::NoData), Fault::of);
+            Some((shard.id, fault.or(lags.then_some(Fault::Lagging))?))
         });
         Self {
             state,
@@ -157,7 +169,7 @@ impl Model {
         self.nodes.get(&node)?.faults.get(&shard).copied()
     }
 
-    /// Whether a replica counts toward its shard's quorum now.
+    /// Whether a shard can rely on a replica now.
     pub fn works(&self, node: NodeId, shard: ShardId) -> bool {
         self.runs(node) && self.fault(node, shard).is_none()
     }
@@ -191,7 +203,9 @@ impl Model {
     }
 
     pub fn has_quorum(&self, shard: ShardId) -> bool {
-        is_majority(self.voters(shard), &|node| self.works(node, shard))
+        is_majority(self.voters(shard), &|node| {
+            self.runs(node) && matches!(self.fault(node, shard), None | Some(Fault::Lagging))
+        })
     }
 
     /// A shard's sets of voters now, after its move and in between, each with the voters that can be relied on. An incoming replica can,
@@ -317,7 +331,10 @@ impl Model {
         let is_current = |node| {
             copies.contains(&node)
                 && self.runs(node)
-                && matches!(self.fault(node, shard), None | Some(Fault::Stopped))
+                && matches!(
+                    self.fault(node, shard),
+                    None | Some(Fault::Lagging | Fault::Stopped)
+                )
         };
         sets.iter()
             .all(|voters| is_majority(voters, &|node| self.runs(node)))
@@ -328,7 +345,7 @@ impl Model {
     fn describe(&self, nodes: &[NodeId]) -> String {
         let clause = |node: NodeId| {
             let state = match self.state(node) {
-                NodeState::Up => "has replicas that wait or have stopped",
+                NodeState::Up => "has replicas that lag, wait or have stopped",
                 NodeState::Draining => "is being drained",
                 NodeState::Drained => "is drained",
                 NodeState::Down => "does not answer",

@@ -37,6 +37,8 @@ pub(crate) struct Health {
     peers: Mutex<BTreeMap<NodeId, Report>>,
     /// When this node learned of each unfinished move.
     moves: Mutex<BTreeMap<ShardId, Instant>>,
+    /// This node's faults at the last tick, so that a heartbeat does not inspect every replica for every peer.
+    faults: Mutex<Option<BTreeMap<ShardId, Fault>>>,
     /// Has a token for each drain that is being checked.
     drains: TaskTracker,
 }
@@ -53,6 +55,8 @@ impl Health {
 
 /// Call once per heartbeat interval.
 pub(super) fn on_tick(cluster: &Cluster) {
+    let faults = faults(cluster);
+    *cluster.health.faults.lock() = Some(faults);
     let Some(state) = cluster.metadata.current() else {
         return;
     };
@@ -64,11 +68,10 @@ pub(super) fn on_tick(cluster: &Cluster) {
     }
 }
 
-/// This node's report.
-pub(super) fn report(cluster: &Cluster) -> Report {
+fn faults(cluster: &Cluster) -> BTreeMap<ShardId, Fault> {
     let fault = |replica: &Replica| {
         let lags = || !replica.handle().has_caught_up() || replica.handle().lag() > FAR_BEHIND;
-        Fault::of(&replica.status()).or_else(|| lags().then_some(Fault::Waiting))
+        Fault::of(&replica.status()).or_else(|| lags().then_some(Fault::Lagging))
     };
     let missing = cluster.missing_replicas().into_keys();
     let mut faults: BTreeMap<_, _> = missing.map(|shard| (shard, Fault::NoData)).collect();
@@ -77,10 +80,16 @@ pub(super) fn report(cluster: &Cluster) -> Report {
             .replicas()
             .filter_map(|replica| Some((replica.shard(), fault(&replica)?))),
     );
+    faults
+}
+
+/// This node's report.
+pub(super) fn report(cluster: &Cluster) -> Report {
+    let known = cluster.health.faults.lock().clone();
     Report {
         health: NodeHealth {
             state: cluster.own_state(),
-            faults,
+            faults: known.unwrap_or_else(|| faults(cluster)),
         },
         zone: cluster.zone(),
     }
@@ -174,6 +183,10 @@ impl Cluster {
         overview.move_seconds = moves
             .map(|(shard, since)| (shard, since.elapsed().as_secs()))
             .collect();
+        let lagging = faults(self)
+            .into_iter()
+            .filter(|(_, fault)| *fault == Fault::Lagging);
+        overview.lagging = lagging.map(|(shard, _)| shard).collect();
         let meta = self.shards.get(META_SHARD);
         let jobs = meta
             .and_then(|meta| meta.read(query::erasure_jobs).ok())

@@ -108,6 +108,12 @@ impl Readiness {
         readiness.unreachable = others.into_iter().filter(unreachable).collect();
         if !readiness.leaderless.is_empty() || !readiness.remote_leaderless.is_empty() {
             readiness.recovery = cluster.model().and_then(|model| model.recovery());
+            // A node that has just started or is cut off takes the others for lost, so its view must not stop the whole cluster.
+            if let Some(problem) = &mut readiness.recovery
+                && matches!(problem.next, crate::safety::Advice::BackUpAndRestore { .. })
+            {
+                problem.next = crate::safety::Advice::AskStatus;
+            }
         }
         readiness
     }

@@ -15,6 +15,10 @@ use super::{Fault, Model, is_majority, names};
 pub enum Advice {
     /// Start nodes that are down.
     Start(Vec<NodeId>),
+    /// Start nodes that are down, and that cannot be replaced because a shard has no quorum.
+    StartOrRecover(Vec<NodeId>),
+    /// Raise the cluster version.
+    FinishUpgrade,
     /// Wait for nodes that run but have a problem.
     AwaitReady(Vec<NodeId>),
     /// Restart drained nodes.
@@ -33,6 +37,8 @@ pub enum Advice {
         lost: Vec<NodeId>,
         needs_backup: bool,
     },
+    /// Let a recovery of single shards end.
+    FinishRecovery,
     /// Recover a cluster whose shards are spread, from a gathered backup.
     BackUpAndRestore { is_partial: bool },
     /// Recover a cluster from the store of one node, which has every shard.
@@ -69,6 +75,15 @@ impl fmt::Display for Advice {
                 "start {}, or replace a node that is lost for good with `throng ctl node replace`",
                 names::nodes(nodes)
             ),
+            Self::StartOrRecover(nodes) => write!(
+                f,
+                "start {}; if their data is lost for good, {}",
+                names::nodes(nodes),
+                Self::AskStatus
+            ),
+            Self::FinishUpgrade => {
+                f.write_str("run `throng ctl upgrade finish`: this cluster version cannot place shards")
+            }
             Self::AwaitReady(nodes) => write!(
                 f,
                 "fix or wait for {}: `throng ctl status` gives the reason",
@@ -111,6 +126,9 @@ impl fmt::Display for Advice {
                 lost,
                 needs_backup,
             } => f.write_str(&recover_shards(shards, lost, *needs_backup)),
+            Self::FinishRecovery => {
+                f.write_str("wait, or repeat `throng ctl recover --shard` if it was interrupted")
+            }
             Self::BackUpAndRestore { is_partial } => f.write_str(&back_up_and_restore(*is_partial)),
             Self::RecoverNode(node) => {
                 let node = node.map_or_else(
@@ -176,8 +194,15 @@ impl Model {
             Some(nodes.iter().copied().filter(|node| is(*node)).collect())
                 .filter(|nodes: &Vec<NodeId>| !nodes.is_empty())
         };
+        let may_replace = || self.lost_shards(&BTreeSet::new()).is_empty();
         those(&|node| self.state(node) == NodeState::Down)
-            .map(Advice::Start)
+            .map(|nodes| {
+                if may_replace() {
+                    Advice::Start(nodes)
+                } else {
+                    Advice::StartOrRecover(nodes)
+                }
+            })
             .or_else(|| those(&|node| !self.is_drained(node)).map(Advice::AwaitReady))
             .or_else(|| those(&|_| true).map(Advice::EndDrain))
             .unwrap_or(Advice::AddNodes { total: 3, pool: None })
@@ -185,7 +210,11 @@ impl Model {
 
     /// Whether a replica would count toward a quorum as soon as its shard had one.
     fn survives(&self, node: NodeId, shard: ShardId) -> bool {
-        self.runs(node) && matches!(self.fault(node, shard), None | Some(Fault::Waiting))
+        self.runs(node)
+            && matches!(
+                self.fault(node, shard),
+                None | Some(Fault::Lagging | Fault::Waiting)
+            )
     }
 
     /// The voters of a shard whose replica is unreachable or unusable.
@@ -208,6 +237,18 @@ impl Model {
     /// if no node with data answers.
     pub fn recovery(&self) -> Option<Problem> {
         let shards = self.lost_shards(&BTreeSet::new());
+        // A shard that is being recovered moves from its single source, which may still be receiving the backup.
+        let is_recovering = |shard: &ShardId| {
+            let before = self.report.placement.moving.get(shard).map(Vec::as_slice);
+            *shard != META_SHARD && matches!(before, Some([source]) if self.runs(*source))
+        };
+        if !shards.is_empty() && shards.iter().all(is_recovering) {
+            let what = format!("the recovery of {} is unfinished", names::shards(&shards));
+            return Some(Problem {
+                what,
+                next: Advice::FinishRecovery,
+            });
+        }
         let has_data = |node: &NodeId| !matches!(self.state(*node), NodeState::Down | NodeState::Empty);
         if shards.is_empty() || !self.members().iter().any(has_data) {
             return None;

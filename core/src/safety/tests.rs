@@ -59,6 +59,20 @@ fn a_node_that_is_not_up_protects_only_the_other_voters_of_its_shards() {
 }
 
 #[test]
+fn a_lagging_replica_is_part_of_a_quorum_but_no_reason_to_stop_another() {
+    let mut model = six(&[(6, NodeState::Down)]);
+    model
+        .nodes
+        .entry(NodeId(5))
+        .or_default()
+        .faults
+        .insert(HALL, Fault::Lagging);
+    assert!(model.has_quorum(HALL) && model.recovery().is_none());
+    model.nodes.insert(NodeId(6), NodeHealth::default());
+    assert_eq!(may_fail(&model), [1, 2, 3, 5]);
+}
+
+#[test]
 fn a_move_needs_the_quorums_before_and_after_it_and_no_others() {
     let moving = |states| {
         let mut model = six(states);
@@ -133,6 +147,13 @@ fn the_advised_recovery_is_the_smallest_that_the_cluster_accepts() {
     assert_eq!(advice(&two), offline(false));
     let mut all = six(&[(4, Down), (5, Down), (6, Down)]);
     assert_eq!(advice(&all), online(&[4, 5, 6], true));
+    let mut begun = all.clone();
+    begun.report.map.shards[2].voters = nodes(&[1, 2, 3]);
+    begun.report.placement.moving.insert(HALL, nodes(&[1]));
+    for health in begun.nodes.values_mut() {
+        health.faults.insert(HALL, Fault::NoData);
+    }
+    assert_eq!(advice(&begun), Some(Advice::FinishRecovery));
     // Stopping the emptied node 3 would cost the meta shard its quorum.
     all.report.map.shards[2].voters = nodes(&[3, 4, 5]);
     all.report.map.shards[0].voters = nodes(&[1, 3, 4]);

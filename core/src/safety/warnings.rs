@@ -21,7 +21,18 @@ impl Model {
             Self::shared_zone,
             Self::too_few_zones,
         ];
-        checks.iter().filter_map(|check| check(self)).collect()
+        let problems = checks.iter().filter_map(|check| check(self));
+        problems.map(|problem| self.at_level(problem)).collect()
+    }
+
+    /// Replaces a balance that the cluster version would refuse.
+    fn at_level(&self, mut problem: Problem) -> Problem {
+        if matches!(problem.next, Advice::Balance { .. })
+            && self.level.is_some_and(|level| !level.places_shards())
+        {
+            problem.next = Advice::FinishUpgrade;
+        }
+        problem
     }
 
     /// The warning for a cluster that has been through a disaster recovery, which forgets the other nodes and the replication factor.
@@ -42,7 +53,7 @@ impl Model {
         let what = format!(
             "the cluster has had no replication factor since its recovery, so every core node ({nodes}) holds every shard"
         );
-        Some(Problem { what, next })
+        Some(self.at_level(Problem { what, next }))
     }
 
     /// The shards with more replicas in one zone than the zones of their eligible nodes require.

@@ -3,7 +3,7 @@
 //! A change is one new cluster map. Shard leaders then reconcile their Raft membership with the map, so an
 //! interrupted change continues and the request can be retried.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -138,6 +138,8 @@ pub struct NodeOverview {
     pub erasures: u64,
     /// The age of the oldest of them.
     pub oldest_erasure_seconds: u64,
+    /// The replicas that are catching up.
+    pub lagging: BTreeSet<ShardId>,
 }
 
 /// Whether a cluster can rely on a core node.

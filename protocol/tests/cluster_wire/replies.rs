@@ -718,6 +718,7 @@ fn nodes() -> Vec<NodesReply> {
     let overview = directory.overview.insert(Default::default());
     (overview.state, overview.level) = (NodeState::Drained, 4);
     overview.move_seconds.insert(SHARD, 5);
+    overview.lagging.insert(SHARD);
     (overview.erasures, overview.oldest_erasure_seconds) = (6, 7);
     vec![
         NodesReply::Directory(directory),

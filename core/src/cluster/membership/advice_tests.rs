@@ -7,6 +7,7 @@ use throng_protocol::cluster::{
     GroupMembers, NewNode, NodeGroups, NodeState, NodesChange, ShardsChange, ShardsReport,
 };
 use throng_protocol::ids::{NodeId, PoolId, Region, ShardId};
+use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, DataPlane, NodeInfo, NodeRole, Plane, ShardInfo};
 
 use super::plan::{Candidate, Survey};
@@ -151,7 +152,10 @@ impl World {
 
     fn follow(self, advice: &Advice) -> Self {
         match advice.clone() {
-            Advice::Start(nodes) | Advice::AwaitReady(nodes) | Advice::EndDrain(nodes) => nodes
+            Advice::Start(nodes)
+            | Advice::StartOrRecover(nodes)
+            | Advice::AwaitReady(nodes)
+            | Advice::EndDrain(nodes) => nodes
                 .iter()
                 .fold(self, |world, node| world.with(node.0, NodeState::Up)),
             Advice::AddNodes { total, pool } => {
@@ -172,7 +176,14 @@ impl World {
                     pool: Some(pool),
                 })
             }
-            Advice::Balance { replicas } => self.change(&ShardsChange::Balance { replicas }),
+            Advice::FinishUpgrade => Self(Model {
+                level: Some(Level::NEWEST),
+                ..self.0
+            }),
+            Advice::Balance { replicas } => {
+                assert!(self.0.level.is_none_or(Level::places_shards));
+                self.change(&ShardsChange::Balance { replicas })
+            }
             Advice::SetZones { then_balance } => {
                 let zones: String = "abc".chars().cycle().take(self.0.members().len()).collect();
                 match then_balance {
@@ -181,6 +192,7 @@ impl World {
                 }
             }
             Advice::RecoverShards { .. }
+            | Advice::FinishRecovery
             | Advice::BackUpAndRestore { .. }
             | Advice::RecoverNode(_)
             | Advice::AskStatus => {
@@ -215,7 +227,14 @@ fn cases() -> Vec<(World, Check, &'static str)> {
     in_one_plane.0.report.map.shards[0].voters = [1, 2, 3, 4, 8].map(NodeId).into();
     let mut shared = six.clone();
     shared.0.report.map.shards[2].voters = [1, 2, 4].map(NodeId).into();
+    let mut old = World::new("-----");
+    old.0.level = Some(Level::SECOND);
     vec![
+        (
+            three.clone().with(2, Down).with(3, Down),
+            drain,
+            "core-2 does not answer",
+        ),
         (three.clone().with(2, Drained), drain, "core-2 is drained"),
         (
             three.clone().with(2, Drained).with(3, Down),
@@ -246,11 +265,7 @@ fn cases() -> Vec<(World, Check, &'static str)> {
             "pool gold has no shard",
         ),
         (World::new("-"), Model::after_recovery, "no replication factor"),
-        (
-            World::new("-----"),
-            Model::after_recovery,
-            "no replication factor",
-        ),
+        (old, Model::after_recovery, "no replication factor"),
     ]
 }
 
@@ -267,7 +282,7 @@ fn following_the_advice_is_accepted_and_solves_each_problem() {
         }
         assert_eq!(check(&world.0), None, "after {first}");
     }
-    assert_eq!(followed.len(), 7, "every kind that needs no processes");
+    assert_eq!(followed.len(), 9, "every kind that needs no processes");
 }
 
 #[test]
