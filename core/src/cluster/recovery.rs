@@ -2,14 +2,13 @@
 //!
 //! The new Raft group has member ids of a later generation, so no old replica can vote in it. But the lost replicas were a quorum of the
 //! old group, and could serve if they returned together. A node that starts, or that has been isolated, therefore *holds* its replicas
-//! until node heartbeats show that it has missed no recovery. Either of two sets of nodes must have known of one: a majority of the
-//! meta shard's voters, or all other voters of the shard. The second keeps a shard independent of the meta shard.
+//! until the heartbeats of a majority of the meta shard's voters, of which one would know, show that it has missed no recovery.
 //!
 //! `core/src/node/hosting.rs` starts the new group and deletes obsolete replicas, and `core/src/dispatch/recovery.rs` reconciles the data.
 
 pub(crate) mod plan;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use throng_planted::planted;
@@ -22,6 +21,7 @@ use tokio::time::Instant;
 use super::Cluster;
 use super::map::ClusterState;
 use crate::limits::{CALL_ATTEMPT_TIMEOUT, RECOVERY_ISOLATION};
+use crate::safety::is_majority;
 use crate::shard::replica::Replica;
 
 /// The evidence that this node has missed no recovery.
@@ -32,8 +32,10 @@ pub(crate) struct Guard(Mutex<Evidence>);
 struct Evidence {
     /// Whether a majority of the meta shard's voters has confirmed that.
     is_confirmed: bool,
-    /// Until then, the last recovery that each peer has reported.
-    reported: BTreeMap<NodeId, u32>,
+    /// The peers that have reported their last recovery.
+    reported: BTreeSet<NodeId>,
+    /// The latest of those recoveries, and when it was first reported.
+    latest: Option<(u32, Instant)>,
     last_heartbeat: Option<Instant>,
 }
 
@@ -45,6 +47,29 @@ impl Evidence {
         {
             *self = Self::default();
         }
+    }
+
+    fn note(&mut self, from: NodeId, last_recovery: Option<u32>) {
+        self.expire();
+        self.last_heartbeat = Some(Instant::now());
+        let Some(tick) = last_recovery else { return };
+        self.reported.insert(from);
+        if self.latest.is_none_or(|(latest, _)| latest < tick) {
+            self.latest = Some((tick, Instant::now()));
+        }
+    }
+
+    /// Whether the node `me`, whose last recovery is `known`, has missed none. A confirmed node gets time to learn of a new one.
+    fn confirms(&mut self, me: NodeId, known: u32, meta_voters: &[NodeId]) -> bool {
+        self.expire();
+        self.is_confirmed = match self.latest.filter(|(latest, _)| *latest > known) {
+            Some((_, since)) => self.is_confirmed && since.elapsed() <= RECOVERY_ISOLATION,
+            None => {
+                self.is_confirmed
+                    || is_majority(meta_voters, &|node| node == me || self.reported.contains(&node))
+            }
+        };
+        self.is_confirmed
     }
 }
 
@@ -60,10 +85,8 @@ pub(crate) fn is_obsolete(state: &ClusterState, replica: &Replica) -> bool {
 /// Notes the last recovery that a peer knows.
 pub(super) fn on_heartbeat(cluster: &Cluster, from: NodeId, last_recovery: Option<u32>) {
     let mut evidence = cluster.recovery_guard.0.lock();
-    evidence.expire();
-    evidence.last_heartbeat = Some(Instant::now());
+    evidence.note(from, last_recovery);
     if !evidence.is_confirmed {
-        evidence.reported.extend(last_recovery.map(|tick| (from, tick)));
         drop(evidence);
         hold_replicas(cluster);
     }
@@ -76,26 +99,15 @@ pub(crate) fn hold_replicas(cluster: &Cluster) {
     let Some(state) = cluster.metadata.current() else {
         return;
     };
-    evidence.expire();
-    let (me, known) = (cluster.id(), state.last_recovery());
-    let is_behind = evidence.reported.values().any(|tick| *tick > known);
-    let agreeing = |evidence: &Evidence, shard| {
-        let voters = state.map.shard(shard).map_or(&[][..], |info| &info.voters);
-        let agrees = |node: &&NodeId| !is_behind && (**node == me || evidence.reported.contains_key(*node));
-        (voters.iter().filter(agrees).count(), voters.len())
-    };
+    let meta_voters = state.map.shard(META_SHARD).map_or(&[][..], |info| &info.voters);
     // While every node holds every shard, a shard loses its quorum only together with the meta shard, and is never recovered alone.
-    let (count, voters) = agreeing(&evidence, META_SHARD);
-    if count * 2 > voters || state.placement.replicas.is_none() || planted!("lost_replicas_form_quorum") {
-        evidence.is_confirmed = true;
-        evidence.reported.clear();
-    }
+    evidence.is_confirmed |= state.placement.replicas.is_none();
+    let is_current = evidence.confirms(cluster.id(), state.last_recovery(), meta_voters)
+        || planted!("lost_replicas_form_quorum");
     for replica in cluster.replicas().filter(|replica| replica.shard() != META_SHARD) {
-        let (count, voters) = agreeing(&evidence, replica.shard());
-        let is_current = evidence.is_confirmed || count == voters;
-        cluster
-            .shards
-            .hold(&replica, !is_current || is_obsolete(&state, &replica));
+        replica
+            .handle()
+            .hold(!is_current || is_obsolete(&state, &replica));
     }
 }
 
@@ -107,12 +119,11 @@ pub(crate) fn report(cluster: &Cluster) -> std::io::Result<RecoveryReply> {
         let failure = replica.as_ref().and_then(|replica| replica.failure());
         let current =
             replica.filter(|replica| state.as_ref().is_some_and(|state| !is_obsolete(state, replica)));
-        let group = current.as_ref().and_then(|replica| replica.handle().members());
+        let handle = current.as_ref().map(|replica| replica.handle());
         ReplicaReport {
             copy,
-            is_joint: group.as_ref().is_some_and(|group| group.is_changing),
-            voters: group.map(|group| group.voters).unwrap_or_default(),
-            leads: current.is_some_and(|replica| replica.leader() == Some(cluster.id())),
+            member: handle.and_then(|handle| Some(handle.member()?.id())),
+            configurations: handle.map(|handle| handle.configurations()).unwrap_or_default(),
             failure: failure.or_else(|| damaged.get(&copy.shard).cloned()),
         }
     });
@@ -127,4 +138,24 @@ pub(crate) fn report(cluster: &Cluster) -> std::io::Result<RecoveryReply> {
             && cluster.shards.halted().is_none()
             && !cluster.abdicated.is_cancelled(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_needs_a_meta_majority_and_loses_it_when_it_stays_behind_a_peer() {
+        let (mut evidence, voters) = (Evidence::default(), [1, 2, 3].map(NodeId));
+        let mut confirms = |from, reported, known| {
+            evidence.note(NodeId(from), Some(reported));
+            evidence.confirms(NodeId(1), known, &voters)
+        };
+        assert!(!confirms(4, 0, 0) && confirms(2, 0, 0));
+        for _ in 0..2 {
+            assert!(confirms(2, 7, 0), "its replica of the meta shard may lag");
+            tokio::time::advance(RECOVERY_ISOLATION * 2 / 3).await;
+        }
+        assert!(!confirms(2, 7, 0) && confirms(2, 7, 7));
+    }
 }

@@ -84,6 +84,8 @@ pub(crate) struct ShardHandle {
     wait_reason: Arc<Mutex<Option<String>>>,
     /// Whether elections are enabled. Stored here too, since it can be set before the group starts.
     may_stand: Arc<AtomicBool>,
+    /// See [`Self::hold`].
+    is_held: Arc<AtomicBool>,
     /// When this replica last accepted a message from a leader; initially the time at which the handle was created.
     accepted: Arc<Mutex<Instant>>,
     /// Whether a later incarnation of this node's disk has replaced this replica in the group.
@@ -147,6 +149,7 @@ impl ShardHandle {
             group: Arc::default(),
             wait_reason: Arc::default(),
             may_stand: Arc::new(AtomicBool::new(true)),
+            is_held: Arc::default(),
             accepted: Arc::new(Mutex::new(Instant::now())),
             is_replaced: Arc::default(),
             watchdog: Arc::new(Watchdog::new(timing)),
@@ -188,15 +191,14 @@ impl ShardHandle {
             max_in_snapshot_log_to_keep: u64::MAX,
             // The node triggers the heartbeats of all its shards together.
             enable_heartbeat: false,
-            enable_elect: self.may_stand.load(Ordering::Relaxed),
+            enable_elect: self.may_campaign(),
             ..Arc::unwrap_or_clone(config)
         });
         let raft = Raft::new(member.id(), config, network, log, state)
             .await
             .map_err(|error| error.to_string())?;
         // It may have changed while the log was being reapplied.
-        raft.runtime_config()
-            .elect(self.may_stand.load(Ordering::Relaxed));
+        raft.runtime_config().elect(self.may_campaign());
         let follows =
             AbortOnDropHandle::new(tokio::spawn(track_leadership(raft.clone(), member, leadership)));
         let purges = compaction::purge_after_snapshots(
@@ -407,6 +409,16 @@ impl ShardHandle {
         })
     }
 
+    /// The member ids of the voters, as two sets in a joint configuration.
+    pub fn configurations(&self) -> Vec<Vec<u64>> {
+        let Some(group) = self.group.get() else {
+            return Vec::new();
+        };
+        let members = Arc::clone(&group.raft.metrics().borrow_watched().membership_config);
+        let sets = members.membership().get_joint_config().iter();
+        sets.map(|voters| voters.iter().copied().collect()).collect()
+    }
+
     /// Why this replica is not a voter yet, for operators.
     pub fn wait_reason(&self) -> Option<String> {
         if self.is_replaced.load(Ordering::Relaxed) {
@@ -593,6 +605,25 @@ impl ShardHandle {
     /// Enables or disables this replica's candidacy in elections.
     pub fn stand_for_election(&self, may: bool) {
         self.may_stand.store(may, Ordering::Relaxed);
+        self.update_candidacy();
+    }
+
+    /// A held replica may be from before a recovery of its shard. It serves nothing, answers no Raft RPC, and does not campaign.
+    pub fn hold(&self, held: bool) {
+        self.is_held.store(held, Ordering::Relaxed);
+        self.update_candidacy();
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.is_held.load(Ordering::Relaxed)
+    }
+
+    fn may_campaign(&self) -> bool {
+        self.may_stand.load(Ordering::Relaxed) && !self.is_held()
+    }
+
+    fn update_candidacy(&self) {
+        let may = self.may_campaign();
         // Setting the switch wakes the group, even if the value is the same.
         if let Some(group) = self.group.get()
             && group.raft.runtime_config().is_elect_enabled() != may

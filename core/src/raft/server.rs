@@ -3,8 +3,6 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,7 +39,6 @@ pub(crate) struct RaftServer {
 struct Group {
     handle: ShardHandle,
     reader: StateReader,
-    held: AtomicBool,
 }
 
 impl RaftServer {
@@ -66,7 +63,6 @@ impl RaftServer {
         let group = Group {
             handle: handle.clone(),
             reader,
-            held: AtomicBool::new(false),
         };
         self.groups.write().insert(handle.shard(), Arc::new(group));
     }
@@ -75,13 +71,6 @@ impl RaftServer {
     pub fn remove(&self, shard: ShardId) {
         self.groups.write().remove(&shard);
         self.snapshots.abort(shard);
-    }
-
-    /// While a group is held, it grants no vote and accepts no entry.
-    pub fn hold(&self, shard: ShardId, held: bool) {
-        if let Some(group) = self.group(shard) {
-            group.held.store(held, Relaxed);
-        }
     }
 
     /// The snapshot that this node is receiving.
@@ -107,7 +96,7 @@ impl RaftServer {
                 ..
             }) if self.abdicated.is_cancelled() => RaftAnswer::Draining,
             Ok(request) => match self.group(request.shard) {
-                Some(group) if group.held.load(Relaxed) && !matches!(request.body, RaftBody::Look) => {
+                Some(group) if group.handle.is_held() && !matches!(request.body, RaftBody::Look) => {
                     RaftAnswer::Failed("this replica may predate a recovery of its shard".to_owned())
                 }
                 Some(group) => {

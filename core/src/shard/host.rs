@@ -174,14 +174,6 @@ impl ShardHost {
         }
     }
 
-    /// Keeps a replica from serving and from answering Raft RPCs, or lets it do both again.
-    pub fn hold(&self, replica: &Replica, held: bool) {
-        if replica.is_held() != held {
-            replica.set_held(held);
-            self.raft.hold(replica.shard(), held);
-        }
-    }
-
     /// The reason given to [`Self::halt`].
     pub fn halted(&self) -> Option<&str> {
         self.halted.get().map(String::as_str)

@@ -90,8 +90,6 @@ pub(crate) struct Replica {
     failing: Notify,
     /// Whether the host stopped the replica on purpose.
     retired: AtomicBool,
-    /// See [`Self::is_held`].
-    held: AtomicBool,
     /// Caches that the shard is open. A replica that was open never closes: a recovery starts a new one.
     open: AtomicBool,
 }
@@ -119,7 +117,6 @@ impl Replica {
             failed: OnceLock::new(),
             failing: Notify::new(),
             retired: AtomicBool::new(false),
-            held: AtomicBool::new(false),
             open: AtomicBool::new(false),
         }
     }
@@ -170,11 +167,7 @@ impl Replica {
 
     /// Whether the replica may be from before a recovery of its shard, and so must neither serve nor take part in Raft.
     pub fn is_held(&self) -> bool {
-        self.held.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn set_held(&self, held: bool) {
-        self.held.store(held, Ordering::Relaxed);
+        self.handle.is_held()
     }
 
     /// Whether the shard was recovered, and serves no clients until it is reconciled with the others.
@@ -375,8 +368,8 @@ impl Replica {
     pub fn recovery_wait(&self) -> Option<&'static str> {
         if self.is_held() {
             return Some(
-                "the replica may predate a recovery of its shard, and waits for a majority of the meta shard's voters or for all \
-                 of its own: start them, or check the network",
+                "the replica may predate a recovery of its shard, and waits for a majority of the meta shard's voters: \
+                 start them, or check the network",
             );
         }
         self.is_closed()

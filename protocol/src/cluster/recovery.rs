@@ -52,11 +52,10 @@ pub struct ShardCopy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaReport {
     pub copy: ShardCopy,
-    /// The voters that it knows, of both configurations if `is_joint`; none if it is obsolete.
-    pub voters: Vec<NodeId>,
-    pub is_joint: bool,
-    /// Whether it leads with a quorum.
-    pub leads: bool,
+    /// Its Raft member id; `None` if it is obsolete or has not started.
+    pub member: Option<u64>,
+    /// The member ids of the voters that it knows: two sets in a joint configuration, and none without a `member`.
+    pub configurations: Vec<Vec<u64>>,
     /// Why it has stopped.
     pub failure: Option<String>,
 }

@@ -64,9 +64,8 @@ fn add_replies(samples: &mut Samples, copy: ShardCopy) {
     };
     let replica = ReplicaReport {
         copy,
-        voters: vec![node],
-        is_joint: true,
-        leads: false,
+        member: Some(1),
+        configurations: vec![vec![1, 2]],
         failure: Some("disk".into()),
     };
     let replies = vec![

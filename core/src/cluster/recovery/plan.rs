@@ -10,6 +10,7 @@ use throng_protocol::cluster::{Hindrance, NodeRequest, NodesRequest, Refusal, Re
 use throng_protocol::code::Code;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, Plane, ShardInfo};
+use throng_raft_store::Member;
 use throng_state::command::MetaCommand;
 use throng_state::rebuild::incarnation::{self, Incarnation};
 use throng_state::recovery::MetaStep;
@@ -216,7 +217,7 @@ impl Survey {
         }
         let replicas = || self.nodes.values().flat_map(|node| &node.replicas);
         let is_known =
-            |node: &&NodeId| map.has(**node) || replicas().any(|replica| replica.voters.contains(node));
+            |node: &&NodeId| map.has(**node) || replicas().flat_map(voters_of).any(|voter| voter == **node);
         if let Some(node) = request.lost.iter().find(|node| !is_known(node)) {
             let what = format!("core-{node} is not a member of the cluster");
             return Err(hindrance(
@@ -268,16 +269,13 @@ impl Survey {
         found
     }
 
-    /// Whether the running replicas can elect a leader. In a joint configuration only a leader proves that.
     fn has_quorum(&self, shard: ShardId) -> bool {
-        let mut replicas = self.replicas(shard);
-        replicas.retain(|(_, replica)| replica.failure.is_none() && !replica.voters.is_empty());
-        let Some((_, newest)) = replicas.first() else {
-            return false;
-        };
-        let voting = replicas.iter().filter(|(node, _)| newest.voters.contains(node));
-        replicas.iter().any(|(_, replica)| replica.leads)
-            || !newest.is_joint && voting.count() * 2 > newest.voters.len()
+        can_elect(
+            self.replicas(shard)
+                .into_iter()
+                .map(|(_, replica)| replica)
+                .collect(),
+        )
     }
 
     /// Whether an unfinished recovery can still complete with the nodes and the backup of a request.
@@ -302,8 +300,8 @@ impl Survey {
         let newest = replicas
             .first()
             .into_iter()
-            .flat_map(|(_, replica)| &replica.voters);
-        let voters = info.voters.iter().chain(before).chain(newest).copied();
+            .flat_map(|(_, replica)| voters_of(replica));
+        let voters = info.voters.iter().chain(before).copied().chain(newest);
         let silent: BTreeSet<NodeId> = voters
             .filter(|node| !lost.contains(node) && !self.nodes.contains_key(node))
             .collect();
@@ -346,7 +344,7 @@ impl Survey {
         let Some(source) = backup.copied().or(survivor.map(|(_, copy)| copy)) else {
             return Err(hindrance(
                 format!("shard {shard} has no surviving replica, and no backup of it was given"),
-                "pass a backup that has it with --from, or name only the other shards with --shard",
+                "pass a backup that has it with --from",
             ));
         };
         let first = survivor.filter(|_| backup.is_none()).map(|(node, _)| node);
@@ -430,6 +428,22 @@ impl Survey {
     }
 }
 
+/// Whether some replicas, the most advanced first, can elect a leader. One that is being refilled has another member id than its node's
+/// voter, and so does not count.
+fn can_elect(mut replicas: Vec<&ReplicaReport>) -> bool {
+    replicas.retain(|replica| replica.failure.is_none() && !replica.configurations.is_empty());
+    let runs = |voter: &&u64| replicas.iter().any(|replica| replica.member == Some(**voter));
+    replicas.first().is_some_and(|newest| {
+        let mut sets = newest.configurations.iter();
+        sets.all(|voters| voters.iter().filter(runs).count() * 2 > voters.len())
+    })
+}
+
+fn voters_of(replica: &ReplicaReport) -> impl Iterator<Item = NodeId> {
+    let members = replica.configurations.iter().flatten();
+    members.map(|id| Member::of(*id).node)
+}
+
 fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
     let (what, next) = (what.into(), next.into());
     Hindrance { what, next }
@@ -445,4 +459,31 @@ fn has_quorum(subject: &str) -> Hindrance {
 fn named<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     let names: Vec<String> = nodes.into_iter().map(|node| format!("core-{node}")).collect();
     names.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::LogEnd;
+
+    use super::*;
+
+    #[test]
+    fn a_quorum_is_a_majority_of_the_member_ids_of_each_configuration() {
+        let elects = |members: &[u64], configurations: &[[u64; 3]]| {
+            let report = |member: &u64| ReplicaReport {
+                copy: ShardCopy {
+                    shard: ShardId(1),
+                    end: LogEnd { term: 1, index: 1 },
+                    time_ms: 0,
+                },
+                member: Some(*member),
+                configurations: configurations.iter().map(Vec::from).collect(),
+                failure: None,
+            };
+            can_elect(Vec::from_iter(members.iter().map(report)).iter().collect())
+        };
+        let (before, after, refilled) = ([1, 2, 3], [1, 4, 5], Member::added(NodeId(2), 1).unwrap().id());
+        assert!(elects(&[1, 2], &[before]) && !elects(&[1, refilled], &[before]));
+        assert!(elects(&[1, 2, 4], &[before, after]) && !elects(&[1, 4, 5], &[before, after]));
+    }
 }

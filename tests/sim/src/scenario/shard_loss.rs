@@ -72,10 +72,10 @@ impl World {
     fn play(&mut self) -> Result<()> {
         let mut planes = [Plane::Management, Plane::Message, Plane::Session];
         planes.shuffle(&mut self.random);
-        let (from_backup, returning) = (self.random.random_range(0..3), self.random.random_range(1..3));
+        let (from_backup, returning) = (self.random.random_range(0..3), self.random.random_range(0..3));
         self.settle()?;
         for (round, plane) in (0..).zip(planes) {
-            let returns = round == (from_backup + returning) % 3;
+            let returns = round == returning;
             self.round(round, plane, round == from_backup, returns)
                 .with_context(|| format!("round {round}, {plane:?}"))?;
         }
