@@ -159,7 +159,7 @@ pub use notifications::*;
 pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
-pub(crate) use recovery::*;
+pub use recovery::*;
 pub use session::*;
 
 /// The kinds of records that are counted in reports for operators.

@@ -168,12 +168,21 @@ pub fn peers(map: &ClusterMap, plane: Plane) -> Vec<ShardId> {
 }
 
 /// The writes that close a shard and restart its counters. They are stored together with the start of its new Raft group, so no command
-/// runs without them.
-pub fn begin(map: &ClusterMap, shard: ShardId, plane: Plane, tick: u32) -> Vec<Effect> {
+/// runs without them. `previous` is the shard's [`progress`]: this recovery also does the work that an earlier one has left unfinished.
+pub fn begin(
+    map: &ClusterMap,
+    shard: ShardId,
+    plane: Plane,
+    tick: u32,
+    previous: RecoveryRecord,
+) -> Vec<Effect> {
     let (mut effects, counters) = (Effects::at(Level::FOURTH), Incarnation::at(tick));
     let record = RecoveryRecord {
         tick,
         is_closed: true,
+        erased_until_ms: previous.erased_until_ms.filter(|_| previous.is_closed),
+        lost_users_from: previous.lost_users_from.filter(|_| previous.is_closed),
+        watermarks: previous.watermarks,
         ..RecoveryRecord::default()
     };
     effects.put(keys::recovery(), &record);
@@ -228,7 +237,7 @@ pub(crate) fn apply(
         }
         Step::Open if record.is_closed => {
             record.is_closed = false;
-            if plane == Plane::Session {
+            if plane == Plane::Session && record.watermarks.is_empty() {
                 record.watermarks = crate::query::inbox_watermarks(view)?;
             }
         }

@@ -85,7 +85,8 @@ async fn subjects(leader: &Leader<'_>, erasures: &BTreeMap<UserNumber, ErasureRe
             let Some(last) = last.and_then(|last| erasures.get(&last)) else {
                 continue;
             };
-            let (number, messages) = (number.unwrap_or(last.number), last.messages);
+            let number = number.unwrap_or(last.number);
+            let messages = erasures.get(&number).unwrap_or(last).messages;
             if number < last.number || number == last.number && last.finished_ms > 0 {
                 found.insert(
                     number,

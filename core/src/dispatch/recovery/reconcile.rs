@@ -98,6 +98,10 @@ impl Leader<'_> {
         if record.is_closed {
             self.advance(RecoveryStage::Started).await?;
             self.scan(Scan::Own).await?;
+            // Erasures append entries, so the logs need their new epochs first.
+            while !self.has_rights()? {
+                sleep(RECOVERY_RETRY_PAUSE).await;
+            }
             super::erasures::run_again(self).await?;
             if self.replica.plane() == Plane::Management {
                 self.prepare_management().await;
@@ -129,11 +133,15 @@ impl Leader<'_> {
         join(adopted, join_all(resent)).await;
     }
 
+    /// Whether a message shard has the channels and access rights of every management shard. Other planes need none.
+    fn has_rights(&self) -> Done<bool> {
+        let (record, mut management) = (self.record()?, self.state.map.shard_ids(Plane::Management));
+        Ok(self.replica.plane() != Plane::Message
+            || management.all(|peer| record.received.get(&peer) >= Some(&record.tick)))
+    }
+
     fn may_open(&self) -> Done<bool> {
         let (cluster, record) = (&self.ctx.cluster, self.record()?);
-        let mut management = self.state.map.shard_ids(Plane::Management);
-        let has_rights = self.replica.plane() != Plane::Message
-            || management.all(|peer| record.received.get(&peer) >= Some(&record.tick));
         // A write should not be acked on the strength of one disk while other nodes are about to have the shard.
         let (wanted, voters) = (
             cluster.metadata.voters(self.replica.shard()),
@@ -143,7 +151,7 @@ impl Leader<'_> {
         let is_replicated = voters.len() * 2 > wanted.len() || !wanted.iter().any(is_coming);
         // The next recovery starts at the clock, so the counters must not be ahead of it. A clock that was set back is not awaited.
         let ahead_ms = start_ms(record.tick.into()).saturating_sub(cluster.now_ms());
-        Ok(has_rights && is_replicated && !(1..=SKEW_MS_MAX).contains(&ahead_ms))
+        Ok(is_replicated && !(1..=SKEW_MS_MAX).contains(&ahead_ms))
     }
 
     /// Records a stage of this shard's recovery on the meta shard, unless it has none or is past that stage.

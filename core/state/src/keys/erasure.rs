@@ -36,6 +36,11 @@ pub fn erasure(digest: NameDigest) -> Key {
     of_digest(ERASURE, digest).done()
 }
 
+/// An erasure with messages that a later one under the same name has replaced. Its number stands in for the digest.
+pub(crate) fn replaced_erasure(number: UserNumber) -> Key {
+    erasure(NameDigest(u128::from(number.0).to_be_bytes()))
+}
+
 /// The last erasures of all names, as a range.
 pub fn last_erasures() -> (Bytes, Bytes) {
     (Parts::new(ERASURE).bytes(), Parts::new(ERASURE + 1).bytes())

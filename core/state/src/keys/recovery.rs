@@ -29,7 +29,8 @@ pub(crate) fn recoveries() -> Key {
 }
 
 /// A shard's progress in reconciling with recovered shards.
-pub(crate) fn recovery() -> Key {
+#[doc(hidden)]
+pub fn recovery() -> Key {
     Parts::new(RECOVERY).done()
 }
 

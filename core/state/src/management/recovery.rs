@@ -41,13 +41,14 @@ pub(super) fn after_lost_groups(
 
 /// Gives up the leased user numbers, which lost commands may have issued, and moves past the ids of lost lease requests.
 pub(crate) fn drop_number_stock(batch: &mut Batch<'_>, record: &mut RecoveryRecord) -> Outcome<()> {
-    if record.lost_users_from.is_some() {
+    let old = read::<NumberStockRecord>(batch, &keys::number_stock())?;
+    let (ranges, added) = (Vec::new(), Incarnation::at(record.tick).first_counter());
+    if old.as_ref().is_some_and(|old| old.added >= added) {
         return Ok(());
     }
-    let old = read::<NumberStockRecord>(batch, &keys::number_stock())?;
     let end = old.as_ref().map_or(0, |old| old.end);
-    record.lost_users_from = Some(old.and_then(|old| Some(old.ranges.first()?.start)).unwrap_or(end));
-    let (ranges, added) = (Vec::new(), Incarnation::at(record.tick).first_counter());
+    let unissued = old.and_then(|old| Some(old.ranges.first()?.start));
+    record.lost_users_from.get_or_insert(unissued.unwrap_or(end));
     batch.put(&keys::number_stock(), &NumberStockRecord { ranges, end, added })
 }
 

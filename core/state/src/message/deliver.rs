@@ -25,6 +25,10 @@ pub(super) fn deliver(
         return Ok(outbox::mark_applied(source, number, effects));
     }
     outbox::require_next(at.view, source, number)?;
+    if matches!(delivery, Delivery::Quoted { .. }) && recovery::progress(at.view)?.is_closed {
+        let text = "the recovered shard appends no entry before its logs have their new epochs";
+        return Err(Stop::refused(Code::Unavailable, text));
+    }
     // A change of a channel whose opening was lost must not block the records that restore the channel.
     if let Delivery::Archive { channel, .. }
     | Delivery::Access { channel, .. }

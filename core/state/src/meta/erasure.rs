@@ -113,6 +113,10 @@ fn begin(
         finished_ms: 0,
     };
     effects.put(keys::erasure(digest), &erasure);
+    // A recovery may have to run the replaced erasure again.
+    if let Some(last) = last.filter(|last| last.messages && effects.level().recovers_shards()) {
+        effects.put(keys::replaced_erasure(last.number), &last);
+    }
     Ok(Reply::Done)
 }
 

@@ -27,8 +27,8 @@ pub(super) struct Repairs {
     erased: BTreeSet<Name>,
     /// Those that their session shard has not released, each with its [boundary](Self::boundary).
     unreleased: BTreeMap<Name, u64>,
-    /// For each session shard, the lowest erased number that it has missed and whose name cannot be identified. Any user with a higher
-    /// number may have taken that name, and must not inherit its state.
+    /// For each session shard, the lowest erased number that it has missed and whose name cannot be identified. A user with a higher
+    /// number whom the shard does not know may have taken that name, and must not inherit its state.
     unidentified: BTreeMap<ShardId, UserNumber>,
     incarnation: Incarnation,
 }
@@ -128,10 +128,16 @@ impl Repairs {
                 }
                 (Some(_), _) => true,
                 (None, table) => match self.names.get(&name) {
-                    Some(number) => self
-                        .unidentified
-                        .get(&shard)
-                        .is_some_and(|erased| erased < number),
+                    Some(number) => {
+                        self.unidentified
+                            .get(&shard)
+                            .is_some_and(|erased| erased < number)
+                            && self
+                                .users
+                                .traces
+                                .get(number)
+                                .is_none_or(|trace| !trace.has_session)
+                    }
                     // A name can be mentioned without being registered.
                     None => table > keys::USER_MENTIONED,
                 },

@@ -67,6 +67,8 @@ pub(super) struct Trace {
     pub is_registered: bool,
     /// Whether any record other than the user's own state has the number.
     is_shared: bool,
+    /// Whether a session shard has state under the number, and so was saved after the user had taken the name.
+    pub has_session: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -181,7 +183,7 @@ impl Users {
             _ => self.add_erasure(shard, key, value)?,
         }
         if let Some(number) = keys::owner_number(key).filter(|number| number.0 != 0) {
-            self.traces.entry(number).or_default();
+            self.traces.entry(number).or_default().has_session |= is_session(shard);
         } else if let Some((app, user)) = keys::owner_name(key) {
             self.mention(shard, &app, &[user], Ts(0));
         }
@@ -201,6 +203,10 @@ impl Users {
             }
             keys::ERASURE => {
                 let last = ErasureRecord::decode(key, value)?;
+                if *key == *keys::replaced_erasure(last.number) {
+                    self.erasures.entry(last.number).or_default().messages = Some(last.messages);
+                    return Ok(());
+                }
                 let digest = NameDigest(key.last_chunk().copied().unwrap_or_default());
                 let erasure = self.request(last.number, digest, last.requested_ms);
                 (erasure.messages, erasure.finished_ms) = (Some(last.messages), last.finished_ms);
@@ -455,7 +461,7 @@ impl Users {
                 .unwrap_or_else(anonymous);
             (NameDigest::of(&self.salt, &app, &user), now_ms)
         });
-        // Only the last erasure under a name records the choice. An earlier one follows it, unless a shard has kept its texts.
+        // An earlier erasure under a name whose choice is not recorded follows the last, unless a shard has kept its texts.
         let later = self
             .last_under(&(app.clone(), user.clone()))
             .filter(|last| last.number > number);

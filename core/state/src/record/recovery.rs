@@ -26,7 +26,7 @@ pub struct RecoveryRecord {
     pub erased_until_ms: Option<u64>,
     /// Management: the lowest user number that the recovered data had not issued.
     pub lost_users_from: Option<u64>,
-    /// Session: the references that the recovered data had.
+    /// Session: the references that the data of its first recovery had.
     pub watermarks: Watermarks,
     /// For each peer, the later tick of the two at which this shard last sent it everything that either may have lost.
     pub sent: BTreeMap<ShardId, u32>,

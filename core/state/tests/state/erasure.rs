@@ -509,6 +509,17 @@ fn a_finished_job_has_a_status_but_no_name() {
         Some(ErasurePhase::Scrubbing),
         "extended to messages"
     );
+    raise(&mut world.meta, 4);
+    world.meta.reply(&begin(Some(UserNumber(10)), false));
+    let kept = throng_state::recovery::erasures(&world.meta, &[])
+        .expect("readable")
+        .items;
+    let kept: Vec<_> = kept.iter().map(|kept| (kept.number.0, kept.messages)).collect();
+    assert_eq!(
+        kept,
+        [(9, true), (10, false)],
+        "a recovery needs the earlier choice too"
+    );
 }
 
 #[test]

@@ -1,8 +1,11 @@
 //! Shard recovery: a shard goes back to an earlier state, and is reconciled with one that did not.
 
 use bytes::Bytes;
-use throng_protocol::ids::{ChannelNumber, Epoch, ShardId, UserNumber};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, ShardId, UserNumber};
+use throng_protocol::model::KeptQuote;
 use throng_protocol::placement::{ClusterMap, Plane};
+use throng_state::outbox::Delivery;
 use throng_state::query::{self, Right};
 use throng_state::record::{LogRecord, read};
 use throng_state::recovery::{self, Resync, Scan, Step};
@@ -30,9 +33,11 @@ fn scan(shard: &mut MapView, scan: Scan) {
     assert_eq!(step(shard, Step::Scan { scan, cursor }), Reply::Scanned(None));
 }
 
+/// The first recovery of a shard has the tick [`TICK`].
 fn recover(shard: &mut MapView, id: ShardId) {
     let map = ClusterMap::initial(Vec::new(), (3, 1, 3), 1);
-    for effect in recovery::begin(&map, id, shard.plane, TICK) {
+    let previous = recovery::progress(shard).expect("readable");
+    for effect in recovery::begin(&map, id, shard.plane, previous.tick + TICK, previous) {
         let Effect::Put { key, value } = effect else {
             panic!("{effect:?}")
         };
@@ -198,12 +203,40 @@ fn a_recovered_management_shard_keeps_deletions_privacy_and_retention_and_reuses
 }
 
 #[test]
+fn a_closed_message_shard_appends_no_notice_under_an_old_epoch() {
+    let (_, mut message) = shards();
+    recover(&mut message, MESSAGE);
+    let notice = Delivery::Quoted {
+        app: app(),
+        group: group("g"),
+        original: KeptQuote {
+            said: Default::default(),
+            shard: MESSAGE,
+        },
+        version: Seq(2),
+        at_ms: NOW,
+        channels: vec![NUMBERS[0]],
+    };
+    let notice = delivered_from(ShardId(102), 1, notice);
+    refused(&mut message, &notice, Code::Unavailable);
+    step(&mut message, Step::Open);
+    assert_eq!(message.reply(&notice), Reply::Done);
+}
+
+#[test]
 fn a_lost_directory_entry_is_restored_unless_its_name_has_passed_to_another_user() {
     let mut directory = shard_at(Plane::Management, 4);
     directory.reply(&add_range(1, 100));
     assert_eq!(directory.reply(&register(1)), Reply::User(UserNumber(1)));
     recover(&mut directory, MANAGEMENT);
-    assert_eq!(recovery::progress(&directory).unwrap().lost_users_from, Some(2));
+    step(&mut directory, Step::ErasedUntil(5));
+    // A second recovery before the shard has opened keeps the evidence that the first has destroyed.
+    recover(&mut directory, MANAGEMENT);
+    let record = recovery::progress(&directory).unwrap();
+    assert_eq!(
+        (record.lost_users_from, record.erased_until_ms),
+        (Some(2), Some(5))
+    );
     let users = [(1, 7), (2, 8)].map(|(name, number)| (app(), user(name), UserNumber(number)));
     assert_eq!(
         step(&mut directory, Step::Adopt(users.into())),

@@ -44,7 +44,10 @@ impl NodeStore {
         let end = apply_log(self, of.shard, plane).await?;
         let mut batch = Batch::new();
         batch.needs(Level::FOURTH);
-        for effect in recovery::begin(map, of.shard, plane, of.tick) {
+        let key = keys::state(of.shard, end.applied.generation, &throng_state::keys::recovery());
+        let previous = self.store().get(Table::State, &key)?;
+        let previous = previous.map(|value| decode(&key, &value)).transpose()?;
+        for effect in recovery::begin(map, of.shard, plane, of.tick, previous.unwrap_or_default()) {
             if let Effect::Put { key, value } = effect {
                 put_state(&mut batch, of.shard, end.applied.generation, &key, &value);
             }
@@ -109,6 +112,11 @@ impl ShardBackup {
     pub fn open(dir: &Path) -> io::Result<Self> {
         let store = ReadOnlyStore::open(dir).map_err(invalid)?;
         Ok(Self(NodeStore::in_memory(Arc::new(store))))
+    }
+
+    /// The log index at which a shard continues after a recovery. A backup from before it ends below that index.
+    pub fn resumed_at(recovery: &ShardRecovery) -> u64 {
+        Incarnation::at(recovery.tick).first_counter()
     }
 
     /// The identity of its cluster; `None` without a meta shard.
