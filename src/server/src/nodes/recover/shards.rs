@@ -13,7 +13,7 @@ use throng_core::ShardBackup;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::cluster::recovery::{
-    RecoverShards, RecoveryReply, RecoveryRequest, RecoveryStage, ShardRecovery,
+    RecoverShards, RecoveryReply, RecoveryRequest, RecoveryStage, ShardCopy, ShardRecovery,
 };
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{Plane, SHARDS_PER_PLANE_MAX};
@@ -80,7 +80,7 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Resul
             "if it has its data, it is not lost: correct --lost. If it is empty or has halted, stop it until the recovery has ended",
         ));
     }
-    admin.recovery(RecoveryRequest::Status).await.map_err(|failure| Failure {
+    let (earlier, ..) = ask(&admin, RecoveryRequest::Status).await.map_err(|failure| Failure {
         next: format!(
             "{}. If a majority of the meta shard's voters is lost too, or the cluster is below version 4, recover the whole cluster \
              (docs/operate/backup.md#recover-from-a-lost-quorum)",
@@ -88,26 +88,37 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Resul
         ),
         ..failure
     })?;
-    let backup = args
-        .from
+    let from = args.from.as_ref().map(|dir| {
+        Some(dir.join("store"))
+            .filter(|store| store.is_dir())
+            .unwrap_or_else(|| dir.clone())
+    });
+    let backup = from
         .as_deref()
         .map(|dir| open(&admin, dir).map(|backup| (dir, backup)))
         .transpose()?;
     let copies = backup
         .as_ref()
         .map(|(dir, backup)| backup.0.shard_copies().map_err(|error| unreadable(dir, &error)));
+    let copies = copies.transpose()?.unwrap_or_default();
     let request = RecoverShards {
         shards: args.shard.iter().map(|shard| shard.0).collect(),
-        backup: copies.transpose()?.unwrap_or_default(),
+        backup: copies.clone(),
         lost,
         dry_run,
     };
     let (recoveries, _, mut warnings) = ask(&admin, RecoveryRequest::Recover(request)).await?;
+    check_sources(&recoveries, &copies)?;
+    warnings.extend(
+        recoveries
+            .iter()
+            .filter_map(|recovery| predates(recovery, &earlier)),
+    );
     let undone = undone(&recoveries);
     if !as_json {
         recoveries
             .iter()
-            .map(describe)
+            .map(|recovery| describe(recovery, &copies))
             .chain(undone.iter().map(|line| format!("may be lost: {line}")))
             .for_each(tell::say);
     }
@@ -134,6 +145,46 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Resul
         ),
     });
     Ok(Exit::Holds)
+}
+
+/// Refuses a backup that is newer than the source of a recovery that an earlier command has begun.
+fn check_sources(recoveries: &[ShardRecovery], backup: &[ShardCopy]) -> Result<(), Failure> {
+    let is_older = |recovery: &&ShardRecovery| {
+        let resumed = ShardBackup::resumed_at(recovery);
+        let is_newer = |copy: &ShardCopy| copy.end > recovery.source.end && copy.end.index < resumed;
+        backup
+            .iter()
+            .any(|copy| copy.shard == recovery.shard && is_newer(copy))
+    };
+    let shards: Vec<ShardId> = recoveries
+        .iter()
+        .filter(is_older)
+        .map(|recovery| recovery.shard)
+        .collect();
+    if shards.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        format!(
+            "the backup cannot be used: the recovery of {} has already begun from older data",
+            names::shards(&shards)
+        ),
+        "the cluster",
+        "run the earlier command again, and then repeat the changes that only this backup has, such as kicks",
+    ))
+}
+
+/// Warns of a source from before the shard's previous recovery.
+fn predates(recovery: &ShardRecovery, earlier: &[ShardRecovery]) -> Option<String> {
+    let previous = earlier
+        .iter()
+        .find(|previous| previous.shard == recovery.shard && previous.tick < recovery.tick)?;
+    (recovery.source.end.index < ShardBackup::resumed_at(previous)).then(|| {
+        format!(
+            "the source of shard {} predates its previous recovery: use a later backup if there is one",
+            recovery.shard
+        )
+    })
 }
 
 /// Verifies a backup, and that it is of this cluster and incarnation.
@@ -264,7 +315,7 @@ fn plane(shard: ShardId) -> Plane {
     }
 }
 
-fn describe(recovery: &ShardRecovery) -> String {
+fn describe(recovery: &ShardRecovery, backup: &[ShardCopy]) -> String {
     let ShardRecovery {
         shard, node, source, ..
     } = recovery;
@@ -272,9 +323,18 @@ fn describe(recovery: &ShardRecovery) -> String {
         true => "the backup".to_owned(),
         false => format!("its replica on core-{node}"),
     };
-    let time = (source.time_ms > 0).then(|| format!(" ({} or a little later)", when::moment(source.time_ms)));
+    // Only message shards have a clock, which also dates the other shards of their backup.
+    let of_backup = backup
+        .iter()
+        .filter(|_| recovery.is_from_backup && backup.contains(source));
+    let time_ms = of_backup.map(|copy| copy.time_ms).fold(source.time_ms, u64::max);
+    let time = (time_ms > 0).then(|| format!(" ({} or later)", when::moment(time_ms)));
+    let verb = match recovery.stage {
+        RecoveryStage::Serving => "was already recovered",
+        _ => "continues",
+    };
     format!(
-        "{} shard {shard} continues from {from} at log index {}{}, on {}",
+        "{} shard {shard} {verb} from {from} at log index {}{}, on {}",
         names::plane(plane(*shard)),
         source.end.index,
         time.unwrap_or_default(),
@@ -313,4 +373,33 @@ fn undone(recoveries: &[ShardRecovery]) -> Vec<String> {
         (!shards.is_empty()).then(|| format!("on {}, later {kinds}. {effect}", names::shards(&shards)))
     };
     effects.into_iter().filter_map(of_plane).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::LogEnd;
+
+    use super::*;
+
+    #[test]
+    fn a_repeated_recovery_refuses_a_backup_with_changes_that_it_has_undone() {
+        let copy = |index| ShardCopy {
+            shard: ShardId(1),
+            end: LogEnd { term: 1, index },
+            time_ms: 0,
+        };
+        let begun = [ShardRecovery {
+            shard: ShardId(1),
+            tick: 1_000,
+            generation: 1,
+            node: NodeId(1),
+            nodes: Vec::new(),
+            lost: BTreeSet::new(),
+            source: copy(20),
+            is_from_backup: true,
+            stage: RecoveryStage::Started,
+        }];
+        let accepts = |index| check_sources(&begun, &[copy(index)]).is_ok();
+        assert_eq!([19, 20, 21, u64::MAX].map(accepts), [true, true, false, true]);
+    }
 }
