@@ -250,7 +250,7 @@ impl CoreNode {
         })
     }
 
-    /// Transfers a shard that this node leads to another voter, and waits until this node has stepped down.
+    /// Transfers a shard that this node leads to another voter, and waits until that voter leads it.
     pub fn transfer_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let replica = self

@@ -137,9 +137,10 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
         recovery::hold_replicas(&cluster);
         distribute_debits(&cluster);
         let due = turn.is_multiple_of(timing.beats_per_heartbeat());
+        // A held leader serves nothing, so it lets its followers elect another.
         let led: Vec<_> = cluster
             .replicas()
-            .filter(|replica| due && replica.handle().leadership().leads)
+            .filter(|replica| due && replica.handle().leadership().leads && !replica.is_held())
             .collect();
         if due {
             cluster

@@ -240,7 +240,8 @@ impl Model {
         // A shard that is being recovered moves from its single source, which may still be receiving the backup.
         let is_recovering = |shard: &ShardId| {
             let before = self.report.placement.moving.get(shard).map(Vec::as_slice);
-            *shard != META_SHARD && matches!(before, Some([source]) if self.runs(*source))
+            *shard != META_SHARD
+                && matches!(before, Some([source]) if self.runs(*source) && self.fault(*source, *shard) != Some(Fault::Stopped))
         };
         if !shards.is_empty() && shards.iter().all(is_recovering) {
             let what = format!("the recovery of {} is unfinished", names::shards(&shards));

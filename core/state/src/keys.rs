@@ -23,7 +23,7 @@
 //! | 0x13 | meta       | app, target, kind u8         | `RuleRecord`            | the index of those that edges enforce |
 //! | 0x14 | meta       | app, group, channel, target, kind u8 | `RuleRecord`    | the index of those of channels, by name |
 //! | 0x18 | meta       |                              | `ErasuresRecord`        | the salt of name digests, and the last notice |
-//! | 0x19 | meta       | name digest                  | `ErasureRecord`         | the last erasure under a name |
+//! | 0x19 | meta       | name digest                  | `ErasureRecord`         | the last erasure under a name, or a replaced one |
 //! | 0x1a | meta       | name digest, user number u64 | `ErasureJobRecord`      | unfinished erasures |
 //! | 0x1b | meta       | position u64                 | `ErasureNoticeRecord`   | notices of erasures for edges |
 //! | 0x1c | meta       |                              | `PlacementRecord`       | the replication factor, zones and moves |

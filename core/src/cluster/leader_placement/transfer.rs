@@ -36,8 +36,8 @@ pub(crate) async fn transfer_leadership(
     handle.transfer_leader(to).await?;
     let time_limit = cluster.peers.timeout_for(to, TAKE_OVER_TIMEOUT);
     match timeout(time_limit, leadership.wait_for(|now| now.leader == Some(to))).await {
-        Ok(_) => Ok(()),
-        Err(_) => Err(format!("core node {to} did not take over leadership in time")),
+        Ok(Ok(_)) => Ok(()),
+        _ => Err(format!("core node {to} did not take over leadership in time")),
     }
 }
 

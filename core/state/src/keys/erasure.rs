@@ -41,7 +41,7 @@ pub(crate) fn replaced_erasure(number: UserNumber) -> Key {
     erasure(NameDigest(u128::from(number.0).to_be_bytes()))
 }
 
-/// The last erasures of all names, as a range.
+/// The last erasures of all names and the replaced ones, as a range.
 pub fn last_erasures() -> (Bytes, Bytes) {
     (Parts::new(ERASURE).bytes(), Parts::new(ERASURE + 1).bytes())
 }

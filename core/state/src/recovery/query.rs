@@ -136,7 +136,7 @@ pub fn names(view: &dyn View, cursor: &[u8]) -> Result<Page<Name>, ApplyError> {
     Ok(Page { items, next })
 }
 
-/// The last erasure of each name, on the meta shard.
+/// The last erasure of each name and the replaced ones, on the meta shard.
 pub fn erasures(view: &dyn View, cursor: &[u8]) -> Result<Page<ErasureRecord>, ApplyError> {
     let mut items = Vec::new();
     let next = scan(view, &[keys::ERASURE], cursor, &mut |key, value| {

@@ -101,14 +101,18 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Resul
         .as_ref()
         .map(|(dir, backup)| backup.0.shard_copies().map_err(|error| unreadable(dir, &error)));
     let copies = copies.transpose()?.unwrap_or_default();
-    let request = RecoverShards {
-        shards: args.shard.iter().map(|shard| shard.0).collect(),
-        backup: copies.clone(),
-        lost,
-        dry_run,
+    let request = |dry_run| {
+        RecoveryRequest::Recover(RecoverShards {
+            shards: args.shard.iter().map(|shard| shard.0).collect(),
+            backup: copies.clone(),
+            lost: lost.clone(),
+            dry_run,
+        })
     };
-    let (recoveries, _, mut warnings) = ask(&admin, RecoveryRequest::Recover(request)).await?;
-    check_sources(&recoveries, &copies)?;
+    if !copies.is_empty() {
+        check_sources(&ask(&admin, request(true)).await?.0, &copies)?;
+    }
+    let (recoveries, _, mut warnings) = ask(&admin, request(dry_run)).await?;
     warnings.extend(
         recoveries
             .iter()
@@ -170,7 +174,7 @@ fn check_sources(recoveries: &[ShardRecovery], backup: &[ShardCopy]) -> Result<(
             names::shards(&shards)
         ),
         "the cluster",
-        "run the earlier command again, and then repeat the changes that only this backup has, such as kicks",
+        "finish it with the earlier command, and repeat the changes that only this backup has, such as kicks; name any other shards with --shard",
     ))
 }
 
