@@ -130,16 +130,7 @@ impl fmt::Display for Advice {
                 f.write_str("wait, or repeat `throng ctl recover --shard` if it was interrupted")
             }
             Self::BackUpAndRestore { is_partial } => f.write_str(&back_up_and_restore(*is_partial)),
-            Self::RecoverNode(node) => {
-                let node = node.map_or_else(
-                    || "the one with the newest data".to_owned(),
-                    |node| format!("core node {node}"),
-                );
-                write!(
-                    f,
-                    "stop all core nodes and run `throng ctl recover` on {node} (docs/operate/backup.md#recover-from-a-lost-quorum)"
-                )
-            }
+            Self::RecoverNode(node) => f.write_str(&recover_node(*node)),
             Self::AskStatus => f.write_str(
                 "run `throng ctl status` before you stop any node: it names the recovery that fits",
             ),
@@ -157,6 +148,16 @@ fn recover_shards(shards: &[ShardId], lost: &[NodeId], needs_backup: bool) -> St
         shards.join(","),
         ids.join(","),
         if needs_backup { " --from BACKUP" } else { "" }
+    )
+}
+
+fn recover_node(node: Option<NodeId>) -> String {
+    let node = node.map_or_else(
+        || "the one with the newest data".to_owned(),
+        |node| format!("core node {node}"),
+    );
+    format!(
+        "stop all core nodes and run `throng ctl recover` on {node} (docs/operate/backup.md#recover-from-a-lost-quorum)"
     )
 }
 

@@ -72,22 +72,7 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Resul
         Admin::open(&args.cluster).await?,
         BTreeSet::from_iter(args.lost.iter().copied()),
     );
-    let running = admin.answering(&lost).await;
-    if !running.is_empty() {
-        return Err(Failure::usage(
-            format!("a node that is named as lost answers: {}", names::nodes(&running)),
-            "the cluster",
-            "if it has its data, it is not lost: correct --lost. If it is empty or has halted, stop it until the recovery has ended",
-        ));
-    }
-    let (earlier, ..) = ask(&admin, RecoveryRequest::Status).await.map_err(|failure| Failure {
-        next: format!(
-            "{}. If a majority of the meta shard's voters is lost too, or the cluster is below version 4, recover the whole cluster \
-             (docs/operate/backup.md#recover-from-a-lost-quorum)",
-            failure.next
-        ),
-        ..failure
-    })?;
+    let earlier = check_cluster(&admin, &lost).await?;
     let from = args.from.as_ref().map(|dir| {
         Some(dir.join("store"))
             .filter(|store| store.is_dir())
@@ -149,6 +134,27 @@ pub(super) async fn run(args: &ShardArgs, dry_run: bool, as_json: bool) -> Resul
         ),
     });
     Ok(Exit::Holds)
+}
+
+/// Checks that no lost node answers and that the meta shard does. Returns the recorded recoveries.
+async fn check_cluster(admin: &Admin, lost: &BTreeSet<NodeId>) -> Result<Vec<ShardRecovery>, Failure> {
+    let running = admin.answering(lost).await;
+    if !running.is_empty() {
+        return Err(Failure::usage(
+            format!("a node that is named as lost answers: {}", names::nodes(&running)),
+            "the cluster",
+            "if it has its data, it is not lost: correct --lost. If it is empty or has halted, stop it until the recovery has ended",
+        ));
+    }
+    let (earlier, ..) = ask(admin, RecoveryRequest::Status).await.map_err(|failure| Failure {
+        next: format!(
+            "{}. If a majority of the meta shard's voters is lost too, or the cluster is below version 4, recover the whole cluster \
+             (docs/operate/backup.md#recover-from-a-lost-quorum)",
+            failure.next
+        ),
+        ..failure
+    })?;
+    Ok(earlier)
 }
 
 /// Refuses a backup that is newer than the source of a recovery that an earlier command has begun.
