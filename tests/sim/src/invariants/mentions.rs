@@ -9,12 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{ClientMessageId, Seq};
+use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 
 use super::access::Access;
 use super::edits::{Edit, Edits};
 use super::fences::first_seen;
 use super::{Violation, log, roles};
-use crate::history::{Answer, Ask, Channel, Group, Mention, User};
+use crate::history::{Answer, Ask, Channel, Group, Mention, User, What};
 use crate::qualities::{self, SimQualities};
 use crate::run::{Asked, Run};
 use crate::world::{self, PRIVATE};
@@ -66,6 +67,14 @@ struct Message {
     prompt: bool,
 }
 
+/// Whether an edge may have regarded a management shard as down, because it elected a leader around that time.
+fn is_management_down(run: &Run, at_us: u64) -> bool {
+    run.history.events().iter().any(|event| {
+        matches!(event.what, What::LeaderChanged { shard, .. } if (1..=SHARDS_PER_PLANE_MAX).contains(&shard.0))
+            && event.at_us.abs_diff(at_us) < PROMPT_US
+    })
+}
+
 /// All stored messages that have mentions.
 fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
     let mut sends: BTreeMap<_, &Asked> = BTreeMap::new();
@@ -99,7 +108,9 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
                     gone: stored.shown.hole != 0,
                     asked_us: send.at_us,
                     known_us,
-                    prompt: stored_at_once && send.answered_us() - send.at_us < PROMPT_US,
+                    prompt: stored_at_once
+                        && send.answered_us() - send.at_us < PROMPT_US
+                        && !is_management_down(run, send.at_us),
                 });
             }
         }

@@ -48,9 +48,14 @@ pub(super) fn check(journal: &Journal, streams: &Streams<'_>, tallies: &Tallies)
             // The order of two pushes at the same time is unknown.
             let mut others = slot.pushes.iter().enumerate().filter(|(other, _)| *other != at);
             let is_timely = |attempt: &Attempt| (shown.attempt.at..=deadline).contains(&attempt.at);
+            let is_later =
+                |attempt: &Attempt| attempt.is_accepted() && attempt.answered > shown.attempt.answered;
             let has_arrived = slot.withdrawals.iter().any(|withdrawal| is_timely(withdrawal));
             count(reason, usize::from(has_arrived));
-            let is_gone = has_arrived || others.any(|(_, other)| is_timely(other.attempt));
+            let is_gone = has_arrived
+                || others.any(|(_, other)| {
+                    other.attempt.at <= deadline && (is_timely(other.attempt) || is_later(other.attempt))
+                });
             tallies.check("due withdrawals", deadline, is_gone, || shown.describe());
         }
     }
@@ -77,7 +82,10 @@ fn check_allowed(journal: &Journal, slot: &Slot<'_>, withdrawal: &Attempt, talli
         .filter(|sent| *sent <= at)
         .max();
     let withdrawn = known
-        .filter(|shown| Some(shown.attempt.at) == newest_at)
+        // A slow provider may have accepted a push after one that was sent later.
+        .filter(|shown| {
+            shown.attempt.at <= at && newest_at.is_some_and(|newest| newest <= shown.attempt.answered)
+        })
         .find(|shown| {
             notification.message.as_ref().is_some_and(|message| {
                 (&message.channel, message.position) == (&shown.pushed.channel, shown.pushed.position)
