@@ -1,9 +1,10 @@
-//! Parsing of edge addresses (`HOST:PORT`).
+//! Parsing of edge addresses: `HOST:PORT` for QUIC, and URLs for WebSocket.
 //!
 //! Malformed addresses are rejected before any connection attempt. Host names are not resolved here, because DNS may
 //! change during a client's lifetime.
 
-use std::net::Ipv6Addr;
+use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
 /// An edge address is malformed.
@@ -16,12 +17,48 @@ pub struct AddressError {
     pub why: String,
 }
 
+/// The protocol of a connection to an edge.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Transport {
+    /// QUIC, over UDP.
+    Quic,
+    /// WebSocket, over TCP: the fallback for networks that block UDP.
+    WebSocket,
+}
+
+impl Transport {
+    /// The transport with which an address is dialled.
+    pub(crate) fn of(address: &str) -> Self {
+        match address.contains("://") {
+            true => Self::WebSocket,
+            false => Self::Quic,
+        }
+    }
+
+    /// `quic` or `websocket`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Quic => "quic",
+            Self::WebSocket => "websocket",
+        }
+    }
+}
+
+impl fmt::Display for Transport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
 /// An edge's address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     /// A name or an IP address, without brackets.
     pub(crate) host: String,
     pub(crate) port: u16,
+    /// For WebSocket, the URL with a lower-case scheme and a path.
+    pub(crate) url: Option<String>,
 }
 
 impl FromStr for Address {
@@ -40,10 +77,7 @@ fn parse(text: &str) -> Result<Address, String> {
         return Err("the address is empty; write HOST:PORT".to_owned());
     }
     if let Some((scheme, rest)) = text.split_once("://") {
-        let rest = rest.split('/').next().unwrap_or_default();
-        return Err(format!(
-            "remove `{scheme}://` and write HOST:PORT, as in `{rest}`"
-        ));
+        return parse_url(scheme, rest);
     }
     if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
         return Err("the address contains whitespace or a control character".to_owned());
@@ -73,7 +107,56 @@ fn parse(text: &str) -> Result<Address, String> {
     let port = port.ok_or_else(|| "the port must be a number from 1 to 65535; write HOST:PORT".to_owned())?;
     check_host(host)?;
     let host = host.to_owned();
-    Ok(Address { host, port })
+    Ok(Address {
+        host,
+        port,
+        url: None,
+    })
+}
+
+fn parse_url(written: &str, rest: &str) -> Result<Address, String> {
+    let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let scheme = written.to_ascii_lowercase();
+    let default_port = match scheme.as_str() {
+        "wss" => 443,
+        "ws" => 80,
+        _ => {
+            return Err(format!(
+                "remove `{written}://` and write HOST:PORT, as in `{authority}`, or use a `wss://` URL"
+            ));
+        }
+    };
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._~:/?[]@!$&'()*+,;=%".contains(c);
+    if let Some(strange) = rest
+        .chars()
+        .find(|c| !is_allowed(*c))
+        .or(authority.chars().find(|c| "%@".contains(*c)))
+    {
+        return Err(format!(
+            "{strange:?} is not allowed there; write wss://HOST:PORT/PATH"
+        ));
+    }
+    let has_port = authority.rsplit(']').next().is_some_and(|end| end.contains(':'));
+    let parsed = parse(&if has_port {
+        authority.to_owned()
+    } else {
+        format!("{authority}:{default_port}")
+    });
+    let Address { host, port, .. } =
+        parsed.map_err(|why| why.replace("HOST:PORT", "wss://HOST:PORT/PATH"))?;
+    let is_loopback =
+        host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    if scheme == "ws" && !is_loopback {
+        return Err(
+            "`ws://` is not encrypted, and is allowed only on the loopback interface; write `wss://`"
+                .to_owned(),
+        );
+    }
+    let url = Some(format!(
+        "{scheme}://{authority}/{}",
+        path.strip_prefix('/').unwrap_or(path)
+    ));
+    Ok(Address { host, port, url })
 }
 
 /// Whether `host` is an IPv6 address, optionally with a zone index (`%eth0`).
@@ -119,7 +202,29 @@ mod tests {
             ("münchen.example:4433", "münchen.example", 4433),
         ] {
             let host = host.to_owned();
-            assert_eq!(text.parse(), Ok(Address { host, port }), "{text}");
+            assert_eq!(
+                text.parse(),
+                Ok(Address {
+                    host,
+                    port,
+                    url: None
+                }),
+                "{text}"
+            );
+        }
+        for (text, host, port, url) in [
+            ("wss://chat.example", "chat.example", 443, "wss://chat.example/"),
+            (
+                "WSS://[::1]:8443/chat?a=b",
+                "::1",
+                8443,
+                "wss://[::1]:8443/chat?a=b",
+            ),
+            ("ws://[::1]?a", "::1", 80, "ws://[::1]/?a"),
+            ("ws://localhost:7444/", "localhost", 7444, "ws://localhost:7444/"),
+        ] {
+            let (host, url) = (host.to_owned(), Some(url.to_owned()));
+            assert_eq!(text.parse(), Ok(Address { host, port, url }), "{text}");
         }
     }
 
@@ -141,6 +246,13 @@ mod tests {
                 "https://edge-1:4433/",
                 "remove `https://` and write HOST:PORT, as in `edge-1:4433`",
             ),
+            ("ws://edge-1/", "`ws://` is not encrypted"),
+            ("ws://127.0.0.1.example/", "`ws://` is not encrypted"),
+            ("wss://", "the host is missing; write wss://"),
+            ("wss://edge-1:0/", "the port must be a number"),
+            ("wss://user@edge-1/", "'@' is not allowed"),
+            ("wss://edge-1/a b", "' ' is not allowed"),
+            ("wss://edge-1/#top", "'#' is not allowed"),
             ("user@edge-1:4433", "`@` is not allowed"),
             ("edge-1:4433,edge-2:4433", "`:` is not allowed"),
             (" edge-1:4433", "the address contains whitespace"),

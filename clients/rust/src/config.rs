@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use throng_protocol::ids::DeviceId;
 use throng_transport::{ClientEndpoint, TlsError, Trust};
 
-use crate::driver::server_name;
+use crate::driver::DEFAULT_SERVER_NAME;
 use crate::store::{LocalStore, MemoryStore};
 
 /// A [`TokenSource`] failed to provide a token.
@@ -62,7 +62,8 @@ where
 #[derive(Clone)]
 pub struct ClientConfig {
     /// Edge addresses, as `host:port`. The client connects to the one with the lowest latency and breaks ties at
-    /// random; the order is only a hint.
+    /// random; the order is only a hint. Add the edges' `wss://` URLs for networks that block UDP: they are dialled only
+    /// if QUIC does not answer.
     pub edges: Vec<String>,
     /// The name to verify in the edges' certificates. With the default, `localhost`, a certificate for the host in
     /// `edges` is accepted too.
@@ -86,7 +87,8 @@ pub struct ClientConfig {
     pub connect_timeout: Duration,
     /// The maximum number of pending requests; further calls wait.
     pub requests_max: usize,
-    /// The number of deliveries that a subscription buffers before backpressure pauses reading.
+    /// The number of deliveries that a subscription buffers before backpressure pauses reading. Over WebSocket, all
+    /// subscriptions share 8 MB instead.
     pub subscription_buffer: usize,
 }
 
@@ -106,7 +108,7 @@ impl ClientConfig {
     pub fn new(edges: Vec<String>, trust: Trust, tokens: Arc<dyn TokenSource>, device: DeviceId) -> Self {
         Self {
             edges,
-            server_name: server_name::DEFAULT.to_owned(),
+            server_name: DEFAULT_SERVER_NAME.to_owned(),
             trust,
             tokens,
             device,

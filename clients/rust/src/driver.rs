@@ -5,14 +5,15 @@
 
 mod commands;
 mod connect;
+mod dial;
 mod edges;
 mod failover;
+mod fallback;
 mod mobility;
 mod online;
 mod race;
 mod rate_limits;
 mod reports;
-pub(crate) mod server_name;
 mod sinks;
 mod token;
 
@@ -49,8 +50,11 @@ use crate::signals::{Listeners, TypingThrottle};
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, SubscribeOptions, Subscription};
 use crate::unsent::UnsentMessage;
 
+pub(crate) use dial::DEFAULT_SERVER_NAME;
+use dial::Dialler;
 use edges::Edges;
 use failover::{Failover, Returns};
+use fallback::Fallback;
 use mobility::Mobility;
 use rate_limits::RateLimits;
 pub(crate) use reports::ReadCalls;
@@ -230,7 +234,7 @@ enum Leave {
 
 pub(crate) struct Driver {
     config: ClientConfig,
-    endpoint: Arc<ClientEndpoint>,
+    dialler: Arc<Dialler>,
     machine: ClientMachine,
     epoch: Instant,
     random: StdRng,
@@ -244,7 +248,10 @@ pub(crate) struct Driver {
     /// Dropped subscriptions whose `Unsubscribe` is waiting for room in the state machine.
     abandoned: Vec<Key>,
     room: Arc<Room>,
+    /// A subscription overflows, so no delivery stream is read.
     stalled: bool,
+    /// A subscription waits for its application to make room.
+    awaits_room: bool,
     save_at: Option<Instant>,
     reports: Reports,
     saved: VecMap<Key, Position>,
@@ -252,6 +259,7 @@ pub(crate) struct Driver {
     disconnect: Option<DisconnectReason>,
     edges: Edges,
     failover: Failover,
+    fallback: Fallback,
     returns: Returns,
     /// The reason that the edge gave for not serving requests.
     unserved: Option<String>,
@@ -296,8 +304,12 @@ impl Driver {
             machine,
             random: StdRng::seed_from_u64(config.seed),
             edges: Edges::new(config.edges.clone()),
+            dialler: Arc::new(Dialler {
+                endpoint,
+                trust: config.trust.clone(),
+                server_name: config.server_name.clone(),
+            }),
             config,
-            endpoint,
             epoch: Instant::now(),
             commands,
             controls,
@@ -309,12 +321,14 @@ impl Driver {
             abandoned: Vec::new(),
             room: Arc::default(),
             stalled: false,
+            awaits_room: false,
             save_at: None,
             reports: Reports::default(),
             saved: VecMap::default(),
             token: Token::None,
             disconnect: None,
             failover: Failover::default(),
+            fallback: Fallback::default(),
             returns: Returns::default(),
             unserved: None,
             edge: Arc::from(""),
@@ -378,7 +392,7 @@ impl Driver {
     /// Waits briefly for the queued connection close to be sent. Skipped if the application supplied the endpoint, which may be shared.
     async fn linger(&mut self) {
         if self.config.endpoint.is_none() {
-            let _ = tokio::time::timeout(CLOSE_LINGER, self.endpoint.wait_idle()).await;
+            let _ = tokio::time::timeout(CLOSE_LINGER, self.dialler.endpoint.wait_idle()).await;
         }
     }
 
@@ -405,18 +419,24 @@ impl Driver {
         u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The earliest of the timers: the state machine's, the position save, the next read report and the next handshake race.
+    /// The earliest of the timers: the state machine's, the position save, the next read report, handshake race and check of a paused flow.
     fn wake_at(&self) -> Instant {
         let machine = self
             .machine
             .poll_timeout()
             .map(|(at_ms, _)| self.epoch + Duration::from_millis(at_ms));
         let far = self.epoch + Duration::from_secs(365 * 24 * 3_600);
-        [machine, self.save_at, self.reports.at(), self.failover.at]
-            .into_iter()
-            .flatten()
-            .min()
-            .unwrap_or(far)
+        [
+            machine,
+            self.save_at,
+            self.reports.at(),
+            self.failover.at,
+            self.fallback.pause_at,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+        .unwrap_or(far)
     }
 
     /// Starts the timer for saving subscription positions, unless it is running.
@@ -432,6 +452,7 @@ impl Driver {
             self.save_handled();
         }
         self.send_reports();
+        self.check_flow();
     }
 
     /// Processes the state machine's events and the application's read positions, flushes subscriptions and publishes the client's status.
@@ -459,6 +480,7 @@ impl Driver {
             ClientEvent::Answered { op, outcome } => self.answered(op, outcome),
             ClientEvent::Entries(entries) => {
                 self.last_timeout = None;
+                self.note_flow(entries.entries.len());
                 self.push_entries(entries);
             }
             ClientEvent::Reset {

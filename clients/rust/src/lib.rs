@@ -56,7 +56,7 @@ mod timeline_access;
 mod unread;
 mod unsent;
 
-pub use address::AddressError;
+pub use address::{AddressError, Transport};
 pub use channels::{Channels, GroupChannel};
 pub use chat::Chat;
 pub use client::{Ack, Changed, Client, Expansion, Fenced, Page, PendingSend};

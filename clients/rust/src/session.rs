@@ -7,7 +7,7 @@ use throng_protocol::ids::{UserId, UserNumber};
 use throng_transport::ClientEndpoint;
 use tokio::sync::{mpsc, watch};
 
-use crate::address::Address;
+use crate::address::{Address, Transport};
 use crate::calls::CallQueue;
 use crate::client::Client;
 use crate::config::ClientConfig;
@@ -37,6 +37,16 @@ pub enum State {
     },
     /// The client is closed permanently.
     Closed(CloseReason),
+}
+
+impl State {
+    /// The transport of the session; `None` unless it is open.
+    pub fn transport(&self) -> Option<Transport> {
+        match self {
+            Self::Open { address, .. } => Some(Transport::of(address)),
+            Self::Connecting { .. } | Self::Closed(_) => None,
+        }
+    }
 }
 
 /// The reason why requests are stalled: there is no session, or the cluster cannot serve them. The client keeps
@@ -194,6 +204,11 @@ impl Client {
     /// Watches the connection state.
     pub fn state(&self) -> watch::Receiver<State> {
         self.session.state.clone()
+    }
+
+    /// Returns the transport in use; `None` without a session. [`Self::state`] changes when it does.
+    pub fn transport(&self) -> Option<Transport> {
+        self.session.state.borrow().transport()
     }
 
     /// Watches the reason why requests are stalled; `None` while the client is healthy. Unlike [`Self::state`], it also

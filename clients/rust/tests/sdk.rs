@@ -8,6 +8,8 @@ mod calls;
 mod devices;
 #[path = "sdk/failover.rs"]
 mod failover;
+#[path = "sdk/fallback.rs"]
+mod fallback;
 #[path = "sdk/hot.rs"]
 mod hot;
 #[path = "sdk/inbox.rs"]

@@ -24,6 +24,12 @@ pub trait Carrier: Send + Sync + fmt::Debug + 'static {
         name: &'a str,
     ) -> BoxFuture<'a, Result<Established, ConnectFailure>>;
 
+    /// Whether a client's WebSocket URLs are dialled through [`Self::connect`] too, as on a simulated network.
+    #[doc(hidden)]
+    fn replaces_tcp(&self) -> bool {
+        false
+    }
+
     /// The next connection attempt; `None` once the carrier is closed. Cancel-safe.
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>>;
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::crypto::rustls::QuicClientConfig;
+use rustls::ClientConfig;
 use rustls_pki_types::CertificateDer;
 use throng_protocol::message;
 
@@ -17,14 +18,34 @@ use crate::quic::QuicCarrier;
 use crate::settings::{CLIENT_CONNECT_TIMEOUT, client_transport, transport_without_datagrams};
 use crate::socket::{self, BindError};
 use crate::tls::{self, TlsError};
+use crate::web_socket_client::{self, WebSocketTarget};
 
 /// A client's trust roots. Create one per process and clone it: clones share TLS session tickets.
 #[derive(Clone)]
 pub struct Trust {
-    crypto: Arc<QuicClientConfig>,
+    named: Configs,
     /// The configuration for servers without a configured name. It has its own ticket cache, because resumption skips the name check.
-    /// With the system's CAs there is no fallback to `localhost`, so it is the same configuration as `crypto`.
-    by_host: Arc<QuicClientConfig>,
+    /// With the system's CAs there is no fallback to `localhost`, so there is none.
+    by_host: Option<Configs>,
+}
+
+/// One certificate verifier, configured for both transports.
+#[derive(Clone)]
+struct Configs {
+    quic: Arc<QuicClientConfig>,
+    tcp: Arc<ClientConfig>,
+}
+
+impl Configs {
+    fn new(quic: ClientConfig) -> Result<Self, TlsError> {
+        let mut tcp = quic.clone();
+        // The two ports of a host have different session tickets.
+        (tcp.alpn_protocols, tcp.resumption) = (Vec::new(), rustls::client::Resumption::default());
+        Ok(Self {
+            quic: Arc::new(QuicClientConfig::try_from(quic).map_err(tls::config_error)?),
+            tcp: Arc::new(tcp),
+        })
+    }
 }
 
 impl fmt::Debug for Trust {
@@ -39,21 +60,29 @@ impl Trust {
     ///
     /// Android provides its CAs only through Java: pass those of its default trust manager to [`Self::system_roots`].
     pub fn system() -> Result<Self, TlsError> {
-        let crypto = tls::client_config_with(tls::system_verifier()?, &[message::ALPN])?;
-        Ok(Self::exact(Arc::new(crypto)))
+        let config = tls::tcp_client_config_with(tls::system_verifier()?, &[message::ALPN])?;
+        Ok(Self::exact(Configs::new(config)?))
     }
 
     /// Like [`Self::system`], with the system's CA certificates given in DER.
     pub fn system_roots(certificates: impl IntoIterator<Item = Vec<u8>>) -> Result<Self, TlsError> {
-        Ok(Self::exact(Self::roots(certificates)?.crypto))
+        Ok(Self::exact(Self::roots(certificates)?.named))
     }
 
     /// Trust roots without the fallback to `localhost`. With the fallback, a `localhost` certificate from any installed CA could
     /// impersonate every host.
-    fn exact(crypto: Arc<QuicClientConfig>) -> Self {
-        Self {
-            by_host: Arc::clone(&crypto),
-            crypto,
+    fn exact(named: Configs) -> Self {
+        Self { named, by_host: None }
+    }
+
+    /// The configuration and the name with which the certificate of `host` is verified, if no name is configured.
+    fn for_host(&self, host: &str) -> Result<(&Configs, String), ConnectFailure> {
+        match (&self.by_host, by_host::name_of(host)) {
+            (by_host, Some(name)) => Ok((by_host.as_ref().unwrap_or(&self.named), name)),
+            (Some(_), None) => Ok((&self.named, by_host::LOCAL.to_owned())),
+            (None, None) => Err(ConnectFailure::Start(format!(
+                "no certificate can name the host {host}: use its ASCII name, or set the server name"
+            ))),
         }
     }
 
@@ -79,13 +108,13 @@ impl Trust {
 
     #[cfg(any(all(test, feature = "server"), feature = "bare"))]
     pub(crate) fn crypto(&self) -> Arc<QuicClientConfig> {
-        self.crypto.clone()
+        self.named.quic.clone()
     }
 
     pub(crate) fn with_alpn(roots: rustls::RootCertStore, alpn: &[&[u8]]) -> Result<Self, TlsError> {
         Ok(Self {
-            crypto: Arc::new(tls::client_config(roots.clone(), alpn)?),
-            by_host: Arc::new(tls::client_config_by_host(roots, alpn)?),
+            named: Configs::new(tls::tcp_client_config(roots.clone(), alpn)?)?,
+            by_host: Some(Configs::new(tls::tcp_client_config_by_host(roots, alpn)?)?),
         })
     }
 }
@@ -108,8 +137,10 @@ pub enum ConnectError {
 #[derive(Debug)]
 pub struct ClientEndpoint {
     carrier: Arc<dyn Carrier>,
-    /// The same socket with the verifier for servers without a configured name; `None` over a custom carrier.
+    /// The same socket with the verifier for servers without a configured name, if that is another.
     by_host: Option<Arc<dyn Carrier>>,
+    /// `None` over a custom carrier.
+    trust: Option<Trust>,
 }
 
 impl ClientEndpoint {
@@ -141,14 +172,15 @@ impl ClientEndpoint {
         transport: Arc<quinn::TransportConfig>,
     ) -> Result<Self, BindError> {
         let endpoint = socket::endpoint(socket, None, None)?;
-        let carrier = |crypto: &Arc<QuicClientConfig>| {
-            let mut config = quinn::ClientConfig::new(crypto.clone());
+        let carrier = |configs: &Configs| -> Arc<dyn Carrier> {
+            let mut config = quinn::ClientConfig::new(configs.quic.clone());
             config.transport_config(transport.clone());
             Arc::new(QuicCarrier::new(endpoint.clone(), Some(config)))
         };
         Ok(Self {
-            carrier: carrier(&trust.crypto),
-            by_host: Some(carrier(&trust.by_host)),
+            carrier: carrier(&trust.named),
+            by_host: trust.by_host.as_ref().map(carrier),
+            trust: Some(trust.clone()),
         })
     }
 
@@ -157,6 +189,7 @@ impl ClientEndpoint {
         Self {
             carrier,
             by_host: None,
+            trust: None,
         }
     }
 
@@ -168,12 +201,40 @@ impl ClientEndpoint {
 
     /// Like [`Self::connect`] for a server without a configured name, where `host` resolved to `addr`. The certificate must be
     /// valid for `host` or, unless the system's CAs are trusted, for `localhost`, as development certificates are. Over a custom carrier,
-    /// or if no certificate can name `host`, only `localhost` is checked, with any kind of trust roots.
+    /// only `localhost` is checked.
     pub async fn connect_to_host(&self, addr: SocketAddr, host: &str) -> Result<Arc<dyn Link>, ConnectError> {
-        match (&self.by_host, by_host::name_of(host)) {
-            (Some(carrier), Some(name)) => connect(&**carrier, addr, &name).await,
-            _ => connect(&*self.carrier, addr, by_host::LOCAL).await,
+        let name = match &self.trust {
+            Some(trust) => trust.for_host(host).map_err(|failure| error(addr, failure))?.1,
+            None => by_host::LOCAL.to_owned(),
+        };
+        connect(&**self.by_host.as_ref().unwrap_or(&self.carrier), addr, &name).await
+    }
+
+    /// Connects by WebSocket to `addr`, which the target's host resolved to, and checks the certificate as for QUIC. `trust` applies only
+    /// over a custom carrier. The caller adds a timeout. The link is no part of this endpoint: it neither migrates nor closes with it.
+    #[doc(hidden)]
+    pub async fn connect_web_socket(
+        &self,
+        addr: SocketAddr,
+        target: WebSocketTarget<'_>,
+        trust: &Trust,
+    ) -> Result<Arc<dyn Link>, ConnectError> {
+        if self.carrier.replaces_tcp() {
+            return self.connect(addr, target.host).await;
         }
+        let trust = self.trust.as_ref().unwrap_or(trust);
+        let tls = match target.server_name {
+            _ if target.url.starts_with("ws://") => None,
+            Some(name) => Some((&trust.named, name.to_owned())),
+            None => Some(
+                trust
+                    .for_host(target.host)
+                    .map_err(|failure| error(addr, failure))?,
+            ),
+        };
+        let tls = tls.map(|(configs, name)| (Arc::clone(&configs.tcp), name));
+        let connected = Box::pin(web_socket_client::connect(addr, target.url, tls)).await;
+        connected.map_err(|failure| error(addr, failure))
     }
 
     /// Migrates all links to a new UDP socket, as when a phone changes networks. On an error the old socket stays in use.
@@ -199,9 +260,16 @@ impl ClientEndpoint {
 
 async fn connect(carrier: &dyn Carrier, addr: SocketAddr, name: &str) -> Result<Arc<dyn Link>, ConnectError> {
     match tokio::time::timeout(CLIENT_CONNECT_TIMEOUT, carrier.connect(addr, name)).await {
-        Err(_) | Ok(Err(ConnectFailure::Closed(LinkClosed::TimedOut))) => Err(ConnectError::Timeout { addr }),
-        Ok(Err(ConnectFailure::Start(reason))) => Err(ConnectError::Start { addr, reason }),
-        Ok(Err(ConnectFailure::Closed(reason))) => Err(ConnectError::Closed { addr, reason }),
+        Err(_) => Err(ConnectError::Timeout { addr }),
+        Ok(Err(failure)) => Err(error(addr, failure)),
         Ok(Ok(established)) => Ok(established.link),
+    }
+}
+
+fn error(addr: SocketAddr, failure: ConnectFailure) -> ConnectError {
+    match failure {
+        ConnectFailure::Closed(LinkClosed::TimedOut) => ConnectError::Timeout { addr },
+        ConnectFailure::Start(reason) => ConnectError::Start { addr, reason },
+        ConnectFailure::Closed(reason) => ConnectError::Closed { addr, reason },
     }
 }

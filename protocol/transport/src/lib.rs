@@ -11,8 +11,8 @@
 //!               ClusterPool ──► RpcClient ──► lane ──► serve_rpc
 //! ```
 //!
-//! Endpoints run on a [`Carrier`], by default quinn's. Browsers connect by WebTransport on the same port, or
-//! through `web_socket` where UDP is blocked.
+//! Endpoints run on a [`Carrier`], by default quinn's. Browsers connect by WebTransport on the same port.
+//! Where UDP is blocked, all clients connect through `web_socket`.
 //!
 //! The default feature `server` adds the parts that only edges and core nodes need. Without it the crate
 //! contains just the client endpoint, which also builds for iOS and Android.
@@ -73,6 +73,8 @@ pub mod tls;
 mod tls_session;
 #[cfg(feature = "server")]
 pub mod web_socket;
+mod web_socket_client;
+mod web_socket_link;
 #[cfg(feature = "server")]
 mod web_transport;
 #[cfg(feature = "server")]
@@ -114,5 +116,7 @@ pub use socket::BindError;
 pub use tls::TlsError;
 #[cfg(feature = "server")]
 pub use web_socket::WebSocketPort;
+#[doc(hidden)]
+pub use web_socket_client::WebSocketTarget;
 #[cfg(feature = "server")]
 pub use worker::HandedCounts;

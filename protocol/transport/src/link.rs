@@ -207,6 +207,6 @@ pub struct LinkStats {
     pub packets_lost: u64,
     /// Bytes of UDP payload sent.
     pub bytes_sent: u64,
-    /// Bytes of UDP payload received.
+    /// Bytes of UDP payload received, or of TCP payload on a client's WebSocket.
     pub bytes_received: u64,
 }

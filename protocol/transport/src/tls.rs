@@ -10,7 +10,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quinn::crypto::rustls::QuicClientConfig;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, KeyProvider};
 use rustls::sign::SigningKey;
@@ -120,12 +119,7 @@ pub(crate) fn system_verifier() -> Result<Arc<dyn ServerCertVerifier>, TlsError>
     Ok(verifier.map_err(config_error)?)
 }
 
-/// The QUIC client configuration of the client protocol.
-pub(crate) fn client_config(roots: RootCertStore, alpn: &[&[u8]]) -> Result<QuicClientConfig, TlsError> {
-    QuicClientConfig::try_from(tcp_client_config(roots, alpn)?).map_err(config_error)
-}
-
-/// [`client_config`] for HTTP over TCP.
+/// The configuration of a client that trusts these CAs.
 pub(crate) fn tcp_client_config(roots: RootCertStore, alpn: &[&[u8]]) -> Result<ClientConfig, TlsError> {
     let mut config = any_client_builder(keyless())?
         .with_root_certificates(roots)
@@ -188,15 +182,8 @@ pub(crate) fn tcp_client_config_by_host(
     tcp_client_config_with(by_host::verifier(by_name)?, alpn)
 }
 
-/// [`client_config`] with a verifier in place of a list of CAs.
-pub(crate) fn client_config_with(
-    verifier: Arc<dyn ServerCertVerifier>,
-    alpn: &[&[u8]],
-) -> Result<QuicClientConfig, TlsError> {
-    QuicClientConfig::try_from(tcp_client_config_with(verifier, alpn)?).map_err(config_error)
-}
-
-fn tcp_client_config_with(
+/// [`tcp_client_config`] with a verifier in place of a list of CAs.
+pub(crate) fn tcp_client_config_with(
     verifier: Arc<dyn ServerCertVerifier>,
     alpn: &[&[u8]],
 ) -> Result<ClientConfig, TlsError> {
@@ -206,14 +193,6 @@ fn tcp_client_config_with(
         .with_no_client_auth();
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
     Ok(config)
-}
-
-/// Like [`tcp_client_config_by_host`], but for QUIC.
-pub(crate) fn client_config_by_host(
-    roots: RootCertStore,
-    alpn: &[&[u8]],
-) -> Result<QuicClientConfig, TlsError> {
-    QuicClientConfig::try_from(tcp_client_config_by_host(roots, alpn)?).map_err(config_error)
 }
 
 type ClientBuilder = rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>;

@@ -8,11 +8,8 @@
 //! [`WebSocketHandshake::screen`].
 
 mod budget;
-mod frames;
 mod ip_network;
-mod link;
 mod proxy_header;
-mod queue;
 mod request;
 mod screening;
 
@@ -20,16 +17,13 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_tungstenite::accept_hdr_async_with_config;
 use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, Response};
 use tokio_tungstenite::tungstenite::http::{HeaderValue, StatusCode};
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 pub(crate) use self::budget::Budget;
 pub use self::ip_network::{InvalidIpNetwork, IpNetwork};
-use self::link::WebSocketLink;
 use self::screening::Balancers;
 pub use self::screening::{Screened, WebSocketUpgrade};
 use crate::link::Link;
@@ -37,15 +31,11 @@ use crate::origins::Origins;
 use crate::server::{Admitted, HandshakeError};
 use crate::socket::BindError;
 use crate::tcp::{TcpRenewal, TcpTls};
+use crate::web_socket_link::{self, Side, Stream, WebSocketLink};
 use throng_protocol::code::Code;
-use throng_protocol::frame::HEADER_BYTES_MAX;
-use throng_protocol::limits::FRAME_BYTES_MAX;
 
 /// The WebSocket subprotocol name.
-pub const SUBPROTOCOL: &str = "throng.1";
-
-/// The size of the read and write buffers: enough for a burst of messages, and cheap for an idle connection.
-const BUFFER_BYTES: usize = 8 * 1_024;
+pub const SUBPROTOCOL: &str = web_socket_link::SUBPROTOCOL;
 
 /// A TCP port for WebSockets.
 #[derive(Debug)]
@@ -126,11 +116,6 @@ pub struct WebSocketHandshake {
     balancers: Arc<Balancers>,
 }
 
-/// The byte stream below a WebSocket: plain TCP or TLS.
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug> Stream for T {}
-
 impl WebSocketHandshake {
     /// The address of the TCP peer, which may be a load balancer.
     pub fn remote_address(&self) -> SocketAddr {
@@ -169,13 +154,14 @@ async fn upgrade(
         origin = headers.get("origin").map(|origin| origin.as_bytes().to_vec());
         select_subprotocol(headers.get("sec-websocket-protocol"), response)
     };
-    let config = WebSocketConfig::default()
-        .read_buffer_size(BUFFER_BYTES)
-        .write_buffer_size(BUFFER_BYTES)
-        .max_message_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX))
-        .max_frame_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX));
-    let socket = accept_hdr_async_with_config(stream, on_request, Some(config)).await;
-    let link = WebSocketLink::new(socket.map_err(|error| http(&error))?, from, admitted.link());
+    let socket = accept_hdr_async_with_config(stream, on_request, Some(web_socket_link::config())).await;
+    let link = WebSocketLink::new(
+        socket.map_err(|error| http(&error))?,
+        from,
+        Side::Edge {
+            _open: admitted.link(),
+        },
+    );
     if origins.allow(origin.as_deref()) {
         return Ok(Arc::new(link));
     }

@@ -1,29 +1,20 @@
 //! Establishing a connection: edge selection, backoff and fatal failures.
 
 use std::future::Future;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{FuturesUnordered, StreamExt};
 use rand::Rng;
-use throng_transport::{ClientEndpoint, Link, LinkClosed};
+use throng_transport::Link;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::race::Winner;
 use super::token::Token;
-use super::{Control, Driver, Leave, RECONNECT_MAX, RECONNECT_MIN, server_name};
-use crate::address::{Address, AddressError};
+use super::{Control, Driver, Leave, RECONNECT_MAX, RECONNECT_MIN};
 use crate::error::CloseReason;
 use crate::session::State;
-
-/// The maximum number of resolved addresses that are tried per host name.
-const ADDRESSES_MAX: usize = 8;
-/// The delay before the second address is tried (RFC 8305, section 5). It doubles for each further one, so that edges that are slow
-/// because of a reconnect storm do not get even more handshakes.
-const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// The initial interval for redialling silent edges, which costs about 4 KB/s. A client on another continent is then served within a
 /// second and two round trips after an outage ends.
@@ -32,11 +23,6 @@ const REDIAL_MIN: Duration = Duration::from_millis(300);
 const REDIAL_MAX: Duration = Duration::from_secs(5);
 /// The number of consecutive failed races per doubling of the redial interval: about 90 s of silence.
 const FAILURES_PER_DOUBLING: u32 = 10;
-
-pub(super) enum Failure {
-    Untrusted(String),
-    Other(String),
-}
 
 impl Driver {
     /// Takes the standby link if one is up; otherwise waits for the backoff and races the edges.
@@ -63,6 +49,7 @@ impl Driver {
         }
         let finish = begun.unwrap_or_else(|| {
             let candidates = self.edges.any(attempts, &mut self.random);
+            let candidates = self.with_web_sockets(candidates, true);
             let again = if skips_backoff {
                 Some(REDIAL_MIN)
             } else {
@@ -89,7 +76,7 @@ impl Driver {
             true => self.untrusted + finish.entrants,
             false => 0,
         };
-        if !self.ever_welcomed && self.untrusted >= self.config.edges.len() {
+        if !self.ever_welcomed && self.untrusted >= self.edges.primary_count() {
             return Err(Leave::Close(CloseReason::Untrusted(finish.failure), None));
         }
         Err(Leave::Reconnect(finish.failure))
@@ -98,6 +85,7 @@ impl Driver {
     fn go_to(&mut self, won: Winner) -> Arc<dyn Link> {
         self.edges.go_to(&won.address);
         self.address = Arc::from(won.address);
+        self.fallback.link_opened();
         won.link
     }
 
@@ -128,7 +116,7 @@ impl Driver {
                 control = self.controls.recv() => self.offline_control(control).await?,
                 command = self.commands.next(), if self.machine.has_room() => self.handle_command(command),
                 () = tokio::time::sleep_until(wake_at) => self.handle_wake(),
-                () = self.room.freed.notified(), if self.stalled => {}
+                () = self.room.freed.notified(), if self.awaits_room => {}
                 () = self.token.fetched() => {}
                 () = self.shared.progress.made() => self.plan_save(),
             }
@@ -187,60 +175,4 @@ impl Driver {
 fn redial_interval(failures: u32) -> Option<Duration> {
     let doubled = 1 << (failures / FAILURES_PER_DOUBLING).min(10);
     (failures > 0).then(|| REDIAL_MIN.saturating_mul(doubled).min(REDIAL_MAX))
-}
-
-/// Dials a host's addresses with staggered starts (Happy Eyeballs), because the network may not reach some, such as its IPv6 one.
-/// Returns the first link and the duration of its handshake.
-pub(super) async fn dial(
-    endpoint: Arc<ClientEndpoint>,
-    address: String,
-    name: String,
-) -> Result<(Arc<dyn Link>, Duration), Failure> {
-    // Addresses from an edge's notice have not been validated yet.
-    let Address { host, port } = address
-        .parse()
-        .map_err(|error: AddressError| Failure::Other(error.to_string()))?;
-    let found = look_up(&host, port).await;
-    let found = found.map_err(|error| Failure::Other(format!("{address}: {error}")))?;
-    let attempts = found
-        .into_iter()
-        .take(ADDRESSES_MAX)
-        .zip(0..)
-        .map(async |(addr, turn)| {
-            if turn > 0 {
-                tokio::time::sleep(NEXT_ADDRESS_AFTER * ((1 << turn) - 1)).await;
-            }
-            let began = Instant::now();
-            let link = server_name::connect(&endpoint, addr, &host, &name).await?;
-            Ok((link, began.elapsed()))
-        });
-    let mut attempts: FuturesUnordered<_> = attempts.collect();
-    let mut last = Failure::Other(format!("{address}: no such host"));
-    while let Some(attempt) = attempts.next().await {
-        match attempt {
-            Ok(reached) => return Ok(reached),
-            Err(error) => last = failure(&error),
-        }
-    }
-    Err(last)
-}
-
-async fn look_up(host: &str, port: u16) -> std::io::Result<Vec<SocketAddr>> {
-    let found = tokio::net::lookup_host((host, port)).await;
-    match host.strip_suffix('.') {
-        // A name from the hosts file, such as `localhost`, resolves only without the trailing dot.
-        Some(name) if found.is_err() => Ok(tokio::net::lookup_host((name, port)).await?.collect()),
-        _ => Ok(found?.collect()),
-    }
-}
-
-fn failure(error: &throng_transport::ConnectError) -> Failure {
-    let text = error.to_string();
-    match error {
-        throng_transport::ConnectError::Closed {
-            reason: LinkClosed::Untrusted { .. } | LinkClosed::Mismatch(_),
-            ..
-        } => Failure::Untrusted(text),
-        _ => Failure::Other(text),
-    }
 }

@@ -10,6 +10,8 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use throng_protocol::sort::sort_by;
 
+use crate::address::Transport;
+
 /// The maximum number of edges picked for a race: each handshake is load for its edge. [`Edges::others`] can add the current edge to them.
 const RACE_SIZE_MAX: usize = 8;
 /// The number of edges that a reconnecting client dials without staggering, see [`stagger`].
@@ -108,23 +110,53 @@ impl Edges {
         self.took.get(edge).copied().filter(|took| *took < RETRANSMITTED)
     }
 
-    fn all(&self) -> Vec<&str> {
+    /// Whether any address of a transport is known.
+    pub(super) fn has(&self, transport: Transport) -> bool {
+        !self.all(transport).is_empty()
+    }
+
+    /// The number of configured QUIC addresses or, without any, of URLs.
+    pub(super) fn primary_count(&self) -> usize {
+        let quic = self
+            .configured
+            .iter()
+            .filter(|edge| Transport::of(edge) == Transport::Quic);
+        Some(quic.count())
+            .filter(|count| *count > 0)
+            .unwrap_or(self.configured.len())
+    }
+
+    /// The WebSocket candidates. The current or previous edge is included only with `again`, and comes last.
+    pub(super) fn web_sockets(&self, again: bool, random: &mut StdRng) -> Vec<Candidate> {
+        let mut urls = self.all(Transport::WebSocket);
+        urls.retain(|url| again || *url != self.at);
+        let mut candidates = self.schedule(urls, random);
+        for candidate in candidates
+            .iter_mut()
+            .filter(|candidate| candidate.address == self.at)
+        {
+            candidate.after += STAGGER;
+        }
+        stagger(candidates)
+    }
+
+    fn all(&self, transport: Transport) -> Vec<&str> {
         let mut all: Vec<&str> = Vec::new();
         for edge in self.named.iter().chain(&self.configured) {
-            if !all.contains(&edge.as_str()) {
+            if Transport::of(edge) == transport && !all.contains(&edge.as_str()) {
                 all.push(edge);
             }
         }
         all
     }
 
-    /// The candidates for a client without a link. The delay of its previous edge grows with the consecutive `failures`, so that the
+    /// The QUIC candidates for a client without a link. The delay of its previous edge grows with the consecutive `failures`, so that the
     /// client escapes an edge that accepts connections and then drops them.
     pub(super) fn any(&self, failures: u32, random: &mut StdRng) -> Vec<Candidate> {
         let late = HEAD_START
             .saturating_mul(1 << (2 * failures.min(5)))
             .min(PREVIOUS_DELAY_MAX);
-        let mut candidates = self.schedule(self.all(), random);
+        let mut candidates = self.schedule(self.all(Transport::Quic), random);
         for candidate in &mut candidates {
             if candidate.address == self.at {
                 candidate.after += late;
@@ -136,12 +168,12 @@ impl Edges {
         }
     }
 
-    /// The candidates other than the current edge. `again` adds that one with a delay, in case it has restarted.
+    /// The QUIC candidates other than the current edge. `again` adds that one with a delay, in case it has restarted.
     pub(super) fn others(&self, again: bool, random: &mut StdRng) -> Vec<Candidate> {
-        let mut others = self.all();
+        let mut others = self.all(Transport::Quic);
         others.retain(|edge| *edge != self.at);
         let mut candidates = stagger(self.schedule(others, random));
-        if again {
+        if again && Transport::of(&self.at) == Transport::Quic {
             candidates.push(Candidate {
                 address: self.at.clone(),
                 after: REDIAL_AFTER,
@@ -152,13 +184,18 @@ impl Edges {
 
     /// The candidates that may be clearly faster than the current edge: measured as nearer, or unmeasured.
     pub(super) fn nearer(&self, random: &mut StdRng) -> Vec<Candidate> {
-        let nearer = self.all().into_iter().filter(|edge| self.may_be_nearer(edge));
+        let nearer = self
+            .all(Transport::Quic)
+            .into_iter()
+            .filter(|edge| self.may_be_nearer(edge));
         from_now(self.schedule(nearer.collect(), random))
     }
 
     /// Whether [`Self::nearer`] has any candidate.
     pub(super) fn has_nearer(&self) -> bool {
-        self.all().into_iter().any(|edge| self.may_be_nearer(edge))
+        self.all(Transport::Quic)
+            .into_iter()
+            .any(|edge| self.may_be_nearer(edge))
     }
 
     fn may_be_nearer(&self, edge: &str) -> bool {

@@ -1,6 +1,6 @@
 //! Make-before-break failover: opens the next connection while the current one is still up.
 //!
-//! There are four triggers: the edge is silent, it is not serving, it is draining, or a faster edge may be back. In
+//! The triggers: the edge is silent, it is not serving, it is draining, or a faster edge or QUIC may be back. In
 //! each case the client races other edges and moves when one accepts. In-flight requests are resent under their
 //! idempotency keys, and subscriptions resume from their positions. If the trigger clears first, the client stays.
 
@@ -12,9 +12,11 @@ use rand::Rng;
 use tokio::time::Instant;
 
 use super::edges::Candidate;
+use super::fallback::probe_quic;
 use super::race::{RaceResult, Winner, compare, race};
 use super::token::Token;
 use super::{DIAL_MAX, DIAL_MIN, Driver, Leave};
+use crate::address::Transport;
 
 /// The range of the random interval between probes for a faster edge: soon enough for a user who was moved to a distant one, and
 /// rarer than the session's pings, which wake a phone's radio anyway.
@@ -86,8 +88,7 @@ impl Driver {
         again: Option<Duration>,
     ) -> BoxFuture<'static, RaceResult> {
         let limit = DIAL_MIN.saturating_mul(1 << failures.min(10)).min(DIAL_MAX);
-        let (endpoint, name) = (self.endpoint.clone(), self.config.server_name.clone());
-        Box::pin(race(endpoint, name, candidates, limit, again))
+        Box::pin(race(self.dialler.clone(), candidates, limit, again))
     }
 
     /// Handles the edge's notice that it has stopped or resumed serving requests.
@@ -134,12 +135,21 @@ impl Driver {
     fn begin_race(&mut self, must_move: bool) {
         self.failover.at = None;
         let silent = self.machine.is_silent();
-        let candidates = match must_move {
+        let on_web_socket = self.is_on_web_socket();
+        if silent && !on_web_socket && !self.mobility.moved {
+            self.fallback.quic_fell_silent(!self.machine.edge().is_empty());
+        }
+        let mut candidates = match must_move {
             // After a network change, the silence is no evidence against the current edge.
             true if silent && self.mobility.moved => self.edges.any(0, &mut self.random),
             true => self.edges.others(silent, &mut self.random),
+            false if on_web_socket => self.edges.any(0, &mut self.random),
             false => self.edges.nearer(&mut self.random),
         };
+        // A notice over QUIC shows that UDP works.
+        if must_move && (silent || on_web_socket) {
+            candidates = self.with_web_sockets(candidates, silent);
+        }
         if candidates.is_empty() {
             // Prevents an immediate retry. A `Service` notice, which can name other edges, resets the count.
             self.failover.failed = 1;
@@ -156,16 +166,13 @@ impl Driver {
         }
         self.failover.racing = Some(match must_move {
             true => self.race(candidates, self.failover.failed, None),
-            false => {
-                let (endpoint, name) = (self.endpoint.clone(), self.config.server_name.clone());
-                Box::pin(compare(
-                    endpoint,
-                    name,
-                    self.edges.current(),
-                    candidates,
-                    DIAL_MIN,
-                ))
-            }
+            false if on_web_socket => Box::pin(probe_quic(self.dialler.clone(), candidates)),
+            false => Box::pin(compare(
+                self.dialler.clone(),
+                self.edges.current(),
+                candidates,
+                DIAL_MIN,
+            )),
         });
     }
 
@@ -219,8 +226,13 @@ impl Driver {
         self.plan_return();
     }
 
-    /// Schedules a probe if a faster edge may exist. Otherwise no timer runs.
+    /// Schedules a probe if QUIC or a faster edge may be available. Otherwise no timer runs.
     pub(super) fn plan_return(&mut self) {
+        if self.is_on_web_socket() {
+            let at = self.fallback.next_probe(self.random.random_range(0.75..=1.0));
+            self.failover.at = self.edges.has(Transport::Quic).then_some(at);
+            return;
+        }
         let wait = self.random.random_range(RETURN_AFTER) * (1 << self.returns.failed_moves.min(DOUBLED_MAX));
         self.failover.at = self.edges.has_nearer().then(|| Instant::now() + wait);
     }

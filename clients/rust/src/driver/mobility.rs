@@ -1,6 +1,6 @@
 //! Network changes, and suspending in the background.
 //!
-//! Connections migrate to a new local address by themselves. The client probes the edge immediately; while the edge is
+//! QUIC connections migrate to a new local address by themselves, and a WebSocket reconnects. The client probes the edge immediately; while the edge is
 //! silent, it also dials all edges, including the current one. In the background the client is disconnected and sends
 //! nothing.
 
@@ -47,7 +47,8 @@ impl Mobility {
 impl Driver {
     /// Moves to a new socket.
     pub(super) fn rebind(&mut self, reply: Answered<()>) {
-        let moved = self.endpoint.rebind().map(drop);
+        let moved = self.dialler.endpoint.rebind().map(drop);
+        self.fallback.network_changed();
         self.mobility.moved = true;
         let _ = reply.send(moved.map_err(|error| RequestError::local(Class::Retryable, error.to_string())));
     }

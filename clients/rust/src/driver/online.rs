@@ -12,6 +12,7 @@ use throng_protocol::limits::{FRAME_BYTES_MAX, TOKEN_BYTES_MAX};
 use throng_protocol::session::client::DisconnectReason;
 use throng_protocol::session::{STREAM_BULK, STREAM_LIVE, STREAM_VOLATILE};
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf};
+use tokio::time::Instant;
 
 use super::race::RaceResult;
 use super::token::Token;
@@ -33,6 +34,11 @@ const STREAMS_MAX: usize = 8;
 /// How long a disconnecting client waits for its last frames to be acknowledged, or for the edge's close code.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The time that the upload of a byte may take on a slow network: 64 kbit/s (KA-7.1-S3).
+const UPLOAD_PER_BYTE: Duration = Duration::from_micros(125);
+/// The size from which a frame delays a ping noticeably at that rate.
+const LARGE_FRAME_BYTES: usize = 2 * 1024;
+
 /// A delivery stream and the frames read in one turn; no frames means that the stream has ended.
 type StreamTurn = (FrameReader, Result<Vec<Frame>, FrameReadError>);
 
@@ -40,6 +46,8 @@ struct Online {
     link: Arc<dyn Link>,
     /// The link's count of received bytes at the last check.
     received: u64,
+    /// The time until which a WebSocket may still be uploading. TCP does not show its acknowledgements.
+    uploads_until: Instant,
     writer: FrameWriter,
     control: FrameReader,
     streams: FuturesUnordered<BoxFuture<'static, StreamTurn>>,
@@ -79,6 +87,7 @@ impl Driver {
         };
         let mut online = Online {
             received: link.stats().bytes_received,
+            uploads_until: Instant::now(),
             link,
             writer: FrameWriter::new(send),
             control: FrameReader::new(recv),
@@ -96,6 +105,10 @@ impl Driver {
         let now_ms = self.now_ms();
         self.machine.handle_disconnected(now_ms);
         online.link.close(throng_protocol::code::CLOSE_NORMAL, "");
+        if self.is_on_web_socket() && matches!(leave, Leave::Close(..) | Leave::Suspend(_)) {
+            // The process may end or be frozen before the link's task has written the last frames.
+            let _ = tokio::time::timeout(FLUSH_TIMEOUT, online.link.closed()).await;
+        }
         leave
     }
 
@@ -109,6 +122,10 @@ impl Driver {
             while online.outgoing.len() < FRAMES_PER_WRITE
                 && let Some(frame) = self.machine.poll_transmit()
             {
+                if frame.len() >= LARGE_FRAME_BYTES && self.is_on_web_socket() {
+                    let upload = UPLOAD_PER_BYTE * u32::try_from(frame.len()).unwrap_or(u32::MAX);
+                    online.uploads_until = online.uploads_until.max(Instant::now()) + upload;
+                }
                 online.outgoing.push(frame);
             }
             if let Some(reason) = self.disconnect.take() {
@@ -143,7 +160,7 @@ impl Driver {
             () = self.shared.progress.made() => Input::Progress,
             finish = self.failover.finish() => Input::Raced(finish),
             () = tokio::time::sleep_until(wake_at) => Input::Wake,
-            () = self.room.freed.notified(), if self.stalled => Input::Room,
+            () = self.room.freed.notified(), if self.awaits_room => Input::Room,
         }
     }
 
@@ -154,6 +171,9 @@ impl Driver {
             Input::Frame(Ok(Some(frame))) => {
                 let now_ms = self.now_ms();
                 self.machine.handle_frame(now_ms, &frame);
+                if self.machine.requests_in_flight() == 0 {
+                    online.uploads_until = self.epoch;
+                }
             }
             Input::Stream(Some((reader, Ok(frames)))) => {
                 let now_ms = self.now_ms();
@@ -197,7 +217,9 @@ impl Driver {
     /// because both depend on whether the edge is silent.
     fn check_link_activity(&mut self, online: &mut Online) {
         let received = online.link.stats().bytes_received;
-        if std::mem::replace(&mut online.received, received) != received {
+        if std::mem::replace(&mut online.received, received) != received
+            || online.uploads_until > Instant::now()
+        {
             self.mobility.moved = false;
             let now_ms = self.now_ms();
             self.machine.link_heard(now_ms);
@@ -241,6 +263,10 @@ impl Driver {
                 Some(Leave::Reconnect(
                     "connection dropped by the application".to_owned(),
                 ))
+            }
+            Some(Control::Rebind(reply)) if self.welcomed && self.is_on_web_socket() => {
+                self.rebind(reply);
+                Some(Leave::ReconnectNow)
             }
             Some(Control::Rebind(reply) | Control::Foreground(reply)) => {
                 if !self.welcomed {
@@ -305,6 +331,16 @@ impl Driver {
     /// Classifies the end of the link or of its control stream. A refusal may arrive only as a close code, because the connection close
     /// can overtake the `Error` frame.
     async fn link_ended(&mut self, online: &mut Online) -> Leave {
+        // A WebSocket's close follows its frames, which may still wait to be read.
+        while self.is_on_web_socket()
+            && let Some(Ok(Some(frame))) = tokio::task::unconstrained(online.control.next()).now_or_never()
+        {
+            self.machine.handle_frame(self.now_ms(), &frame);
+            self.turn();
+            if let Some(reason) = self.disconnect.take() {
+                return self.disconnected(online, reason).await;
+            }
+        }
         let Ok(closed) = tokio::time::timeout(FLUSH_TIMEOUT, online.link.closed()).await else {
             return Leave::Reconnect("the edge closed the control stream".to_owned());
         };

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use throng_protocol::code::CLOSE_NORMAL;
-use throng_transport::{ClientEndpoint, Link};
+use throng_transport::Link;
 use tokio::time::{Instant, sleep_until};
 
-use super::connect::{Failure, dial};
+use super::dial::{Dialler, Failure, dial};
 use super::edges::{Candidate, HEAD_START};
+use crate::address::Transport;
 
 /// The timeout of a redial. It ends before QUIC's first retransmission at 1 s, because later redials serve as the retransmissions. An
 /// edge that needs longer can still answer the original attempt.
@@ -30,57 +31,75 @@ pub(super) struct RaceResult {
     pub(super) won: Option<Winner>,
     /// The durations of the completed handshakes, by edge.
     pub(super) took: Vec<(String, Duration)>,
-    /// The number of candidates.
+    /// The number of candidates of the primary transport: QUIC, unless the race has only URLs.
     pub(super) entrants: usize,
-    /// The number of attempts that failed the certificate or protocol check.
+    /// The number of their attempts that failed the certificate or protocol check.
     pub(super) untrusted: usize,
     /// The last error, or the timeout message. Meaningful only without a winner.
     pub(super) failure: String,
+}
+
+impl RaceResult {
+    /// The result if none of these addresses answers.
+    fn silence(addresses: Vec<&str>, limit: Duration) -> Self {
+        Self {
+            won: None,
+            took: Vec::new(),
+            entrants: addresses.len(),
+            untrusted: 0,
+            failure: format!(
+                "{} did not answer within {} s",
+                addresses.join(", "),
+                limit.as_secs()
+            ),
+        }
+    }
 }
 
 /// The result of dialling an edge: the link and its handshake duration, or `None` on timeout.
 type DialResult = Option<Result<(Arc<dyn Link>, Duration), Failure>>;
 
 async fn dial_candidate(
-    endpoint: Arc<ClientEndpoint>,
-    name: String,
+    dialler: &Dialler,
     candidate: Candidate,
     time_limit: Duration,
 ) -> (String, DialResult) {
     let Candidate { address, after } = candidate;
     tokio::time::sleep(after).await;
-    let dialled = tokio::time::timeout(time_limit, dial(endpoint, address.clone(), name)).await;
+    let dialled = tokio::time::timeout(time_limit, dial(dialler, &address)).await;
     (address, dialled.ok())
 }
 
 /// Dials each candidate after its delay, until one connects, all have failed or `limit` has passed; the other attempts are dropped.
-/// With `again`, one silent candidate is redialled per interval, round-robin.
+/// With `again`, one silent QUIC candidate is redialled per interval, round-robin.
 pub(super) fn race(
-    endpoint: Arc<ClientEndpoint>,
-    name: String,
+    dialler: Arc<Dialler>,
     candidates: Vec<Candidate>,
     limit: Duration,
     again: Option<Duration>,
 ) -> impl Future<Output = RaceResult> + Send + 'static {
-    let addresses: Vec<String> = candidates.iter().map(|one| one.address.clone()).collect();
-    let silence = format!(
-        "{} did not answer within {} s",
-        addresses.join(", "),
-        limit.as_secs()
-    );
-    let mut finish = RaceResult {
-        won: None,
-        took: Vec::new(),
-        entrants: candidates.len(),
-        untrusted: 0,
-        failure: silence,
+    let of = |transport| {
+        candidates
+            .iter()
+            .filter(move |one| Transport::of(&one.address) == transport)
     };
+    let mut silent: VecDeque<String> = of(Transport::Quic).map(|one| one.address.clone()).collect();
+    let primary = if silent.is_empty() {
+        Transport::WebSocket
+    } else {
+        Transport::Quic
+    };
+    // Each transport gets the whole time, whichever starts later.
+    let start = |transport| of(transport).map(|one| one.after).min().unwrap_or_default();
+    let has_urls = silent.len() < candidates.len();
+    let span = limit + start(Transport::Quic).max(start(Transport::WebSocket)) * u32::from(has_urls);
+    let mut finish = RaceResult::silence(of(primary).map(|one| one.address.as_str()).collect(), limit);
     async move {
         let began = Instant::now();
-        let mut silent: VecDeque<String> = candidates.iter().map(|one| one.address.clone()).collect();
+        let mut fallback_failure = None;
         let first = candidates
             .into_iter()
-            .map(|candidate| dial_candidate(endpoint.clone(), name.clone(), candidate, limit));
+            .map(|candidate| dial_candidate(&dialler, candidate, limit));
         let mut attempts: FuturesUnordered<_> = first.collect();
         let mut next = again.map(|every| began + every);
         loop {
@@ -91,6 +110,11 @@ pub(super) fn race(
                     let Some(dialled) = answer else { continue };
                     silent.retain(|one| *one != address);
                     match dialled {
+                        // A certificate error shows that UDP works, and is no reason to do without encryption.
+                        Ok(_) if finish.untrusted > 0 && address.to_ascii_lowercase().starts_with("ws://") => {}
+                        Err(Failure::Untrusted(text) | Failure::Other(text)) if Transport::of(&address) != primary => {
+                            fallback_failure = Some(text);
+                        }
                         Ok((link, took)) => {
                             finish.took.push((address.clone(), took));
                             finish.won = Some(Winner { link, address });
@@ -103,14 +127,17 @@ pub(super) fn race(
                         Err(Failure::Other(text)) => finish.failure = text,
                     }
                 }
-                () = sleep_until(began + limit) => break,
+                () = sleep_until(began + span) => break,
                 () = sleep_until(next.unwrap_or(began)), if next.is_some() && !silent.is_empty() => {
                     silent.rotate_left(1);
                     let candidate = Candidate { address: silent[0].clone(), after: Duration::ZERO };
-                    attempts.push(dial_candidate(endpoint.clone(), name.clone(), candidate, REDIAL_TIMEOUT));
+                    attempts.push(dial_candidate(&dialler, candidate, REDIAL_TIMEOUT));
                     next = again.map(|every| Instant::now() + every);
                 }
             }
+        }
+        if let Some(text) = fallback_failure {
+            finish.failure = format!("{}; by WebSocket: {text}", finish.failure);
         }
         finish
     }
@@ -119,20 +146,19 @@ pub(super) fn race(
 /// Probes for an edge that is faster than the current one. The winner must then beat the current edge in a second race, because a
 /// single handshake's duration may reflect a waking radio or a load spike.
 pub(super) async fn compare(
-    endpoint: Arc<ClientEndpoint>,
-    name: String,
+    dialler: Arc<Dialler>,
     current: String,
     candidates: Vec<Candidate>,
     limit: Duration,
 ) -> RaceResult {
-    let mut finish = race(endpoint.clone(), name.clone(), candidates, limit, None).await;
+    let mut finish = race(dialler.clone(), candidates, limit, None).await;
     let Some(other) = finish.won.take() else {
         return finish;
     };
     other.link.close(CLOSE_NORMAL, "latency probe");
     let pair = [(current.clone(), Duration::ZERO), (other.address, HEAD_START)];
     let pair = pair.map(|(address, after)| Candidate { address, after });
-    let second = race(endpoint, name, pair.into(), limit, None).await;
+    let second = race(dialler, pair.into(), limit, None).await;
     finish.took.extend(second.took);
     match second.won {
         Some(won) if won.address == current => won.link.close(CLOSE_NORMAL, "keeping the current connection"),

@@ -2,6 +2,9 @@
 //!
 //! Each has a bounded queue, plus an overflow for the frames that were already read. While any subscription overflows,
 //! no delivery stream is read: QUIC flow control then slows the edge down, and nothing is dropped.
+//!
+//! A WebSocket has one stream, which also carries the acks, so it is always read. A subscription with more unread bytes than
+//! its share is parked instead: the edge stops delivering it, and it resumes from its position.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,6 +25,13 @@ use crate::offline_cache;
 use crate::presence;
 use crate::subscription::{Consumed, Delivery, Item, Places, Reader, Subscription};
 
+/// The unread bytes that the subscriptions of a WebSocket share equally.
+const UNREAD_BYTES_MAX: usize = 8_000_000;
+/// The smallest share, so that resuming a subscription is worth its round trips.
+const SHARE_BYTES_MIN: usize = 64 * 1024;
+/// The approximate size of an item without its content.
+const ITEM_BYTES: usize = 512;
+
 #[derive(Debug)]
 pub(super) struct Sink {
     pub(super) id: u64,
@@ -30,11 +40,29 @@ pub(super) struct Sink {
     audience: watch::Sender<Audience>,
     consumed: Consumed,
     overflow: VecDeque<Item>,
+    /// The sizes of the items in the queue and the overflow, and their sum.
+    sizes: VecDeque<usize>,
+    unread_bytes: usize,
+    is_parked: bool,
     /// The state machine has ended the subscription, so dropping the sink sends no `Unsubscribe`.
     ended: bool,
 }
 
 impl Sink {
+    fn push(&mut self, item: Item, content_bytes: usize) {
+        self.overflow.push_back(item);
+        self.sizes.push_back(ITEM_BYTES + content_bytes);
+        self.unread_bytes += ITEM_BYTES + content_bytes;
+    }
+
+    /// The size of the items that the application has not taken.
+    fn unread_bytes(&mut self) -> usize {
+        let unread = self.items.max_capacity() - self.items.capacity() + self.overflow.len();
+        let taken = self.sizes.len().saturating_sub(unread);
+        self.unread_bytes -= self.sizes.drain(..taken).sum::<usize>();
+        self.unread_bytes
+    }
+
     /// Moves items from the overflow to the queue while it has room; `false` if the receiver was dropped.
     fn flush(&mut self) -> bool {
         while let Some(item) = self.overflow.pop_front() {
@@ -73,6 +101,9 @@ impl Driver {
             audience: audience_in,
             consumed: consumed.clone(),
             overflow: VecDeque::new(),
+            sizes: VecDeque::new(),
+            unread_bytes: 0,
+            is_parked: false,
             ended: false,
         };
         self.sinks.insert(key.clone(), sink);
@@ -143,7 +174,9 @@ impl Driver {
         let mut prev = batch.prev;
         for entry in batch.entries {
             let (channel, epoch, seq) = (batch.number, batch.epoch, entry.seq);
-            sink.overflow.push_back(Item::Delivery(Box::new(Delivery {
+            let extension = entry.expansion.iter().map(|(key, value)| key.len() + value.len());
+            let bytes = entry.body.len() + extension.sum::<usize>();
+            let delivery = Box::new(Delivery {
                 group: key.0.clone(),
                 channel: key.1.clone(),
                 channel_number: channel,
@@ -167,7 +200,8 @@ impl Driver {
                 qualities: entry.qualities,
                 edge: self.edge.clone(),
                 connection: self.connection,
-            })));
+            });
+            sink.push(Item::Delivery(delivery), bytes);
             prev = seq;
         }
         self.flush_sink(&key);
@@ -175,14 +209,14 @@ impl Driver {
 
     pub(super) fn push_reset(&mut self, key: &Key, from: Position, to: Position) {
         if let Some(sink) = self.sinks.get_mut(key) {
-            sink.overflow.push_back(Item::Reset(from, to));
+            sink.push(Item::Reset(from, to), 0);
             self.flush_sink(key);
         }
     }
 
     pub(super) fn push_skip(&mut self, key: &Key, skip: Skip) {
         if let Some(sink) = self.sinks.get_mut(key) {
-            sink.overflow.push_back(Item::Skipped(Box::new(skip)));
+            sink.push(Item::Skipped(Box::new(skip)), 0);
             self.flush_sink(key);
         }
     }
@@ -206,46 +240,61 @@ impl Driver {
             offline_cache::log_write_error(self.config.store.save_page(&key.0, &key.1, page));
         }
         if let Some(sink) = self.sinks.get_mut(key) {
-            sink.overflow.push_back(Item::Gone(from, to));
+            sink.push(Item::Gone(from, to), 0);
             self.flush_sink(key);
         }
     }
 
     pub(super) fn push_end(&mut self, key: &Key, error: &message::Error) {
         if let Some(sink) = self.sinks.get_mut(key) {
-            sink.overflow
-                .push_back(Item::Ended(RequestError::from_wire(error)));
+            sink.push(Item::Ended(RequestError::from_wire(error)), 0);
             sink.ended = true;
             self.flush_sink(key);
         }
     }
 
     fn flush_sink(&mut self, key: &Key) {
+        let share = (UNREAD_BYTES_MAX / self.sinks.len().max(1)).max(SHARE_BYTES_MIN);
+        let on_web_socket = self.is_on_web_socket();
         let Some(sink) = self.sinks.get_mut(key) else {
             return;
         };
         if !sink.flush() {
             let id = sink.id;
-            self.drop_sink(key, id);
-        } else if !sink.overflow.is_empty() {
-            self.stalled = true;
+            return self.drop_sink(key, id);
+        }
+        let unread_bytes = sink.unread_bytes();
+        let is_parked = !sink.ended
+            && if sink.is_parked {
+                unread_bytes > share / 2
+            } else {
+                on_web_socket && unread_bytes > share
+            };
+        self.stalled |= !sink.overflow.is_empty() && !on_web_socket;
+        self.awaits_room |= !sink.overflow.is_empty() || is_parked;
+        if std::mem::replace(&mut sink.is_parked, is_parked) != is_parked {
+            self.machine
+                .set_parked(self.now_ms(), key.0.clone(), key.1.clone(), is_parked);
         }
     }
 
-    /// Retries the overflows. Reading of delivery streams resumes once all of them are empty.
+    /// Retries the overflows, and resumes parked subscriptions. Reading of delivery streams resumes once all overflows are empty.
     pub(super) fn flush_sinks(&mut self) {
-        if !self.stalled {
+        if !self.awaits_room {
             return;
         }
         // Set the flag before the final check, so that no wake-up from a consumer is lost.
         self.room.stalled.store(true, Ordering::SeqCst);
-        self.stalled = false;
-        let waiting = self.sinks.iter().filter(|(_, sink)| !sink.overflow.is_empty());
+        (self.stalled, self.awaits_room) = (false, false);
+        let waiting = self
+            .sinks
+            .iter()
+            .filter(|(_, sink)| !sink.overflow.is_empty() || sink.is_parked);
         let keys: Vec<Key> = waiting.map(|(key, _)| key.clone()).collect();
         for key in keys {
             self.flush_sink(&key);
         }
-        if !self.stalled {
+        if !self.awaits_room {
             self.room.stalled.store(false, Ordering::SeqCst);
         }
         self.machine.set_paused(self.stalled);

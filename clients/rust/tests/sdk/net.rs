@@ -31,6 +31,8 @@ pub enum Admission {
     Refuses,
     /// Completes the handshake, and closes the link immediately.
     Ends,
+    /// Completes the handshake, and drops all later packets.
+    HandshakeOnly,
     /// Never responds.
     Silent,
 }
@@ -180,7 +182,7 @@ impl Carrier for Net {
         Box::pin(async move {
             let place = self.places.lock().unwrap()[&addr].clone();
             place.handshakes.fetch_add(1, Ordering::SeqCst);
-            let path = NetPath {
+            let mut path = NetPath {
                 incarnation: *place.incarnation.borrow(),
                 place: place.clone(),
             };
@@ -192,6 +194,9 @@ impl Carrier for Net {
             sleep_until(path.arrival()).await;
             if admission == Admission::Refuses {
                 return Err(LinkClosed::Refused.into());
+            }
+            if admission == Admission::HandshakeOnly {
+                path.incarnation = u64::MAX;
             }
             let (here, there) = links(&path, addr);
             if admission == Admission::Ends {
@@ -205,6 +210,10 @@ impl Carrier for Net {
                 protocol: None,
             })
         })
+    }
+
+    fn replaces_tcp(&self) -> bool {
+        true
     }
 
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>> {

@@ -33,6 +33,7 @@ mod opens;
 mod operations;
 mod ordering;
 mod orphans;
+mod parking;
 mod rate_limits;
 mod resume;
 mod retention;

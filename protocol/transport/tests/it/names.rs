@@ -73,6 +73,14 @@ async fn without_a_server_name_a_certificate_must_name_the_host_or_localhost() {
     let accept = async { local.server.accept().await.unwrap().finish(PATIENCE).await };
     let (connected, _link) = tokio::join!(local.client.connect_to_host(addr, "fe80::1%eth0"), accept);
     assert!(is_accepted(connected));
+    let der = rustls_pki_types::pem::PemObject::from_pem_file(ca.ca_file())
+        .map(|der: rustls_pki_types::CertificateDer<'_>| der.to_vec());
+    let exact = ClientEndpoint::new(&Trust::system_roots([der.unwrap()]).unwrap()).unwrap();
+    let refused = exact.connect_to_host(addr, "fe80::1%eth0").await;
+    assert!(
+        matches!(refused, Err(ConnectError::Start { .. })),
+        "not with the system's CAs"
+    );
 }
 
 #[tokio::test]

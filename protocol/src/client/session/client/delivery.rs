@@ -94,6 +94,14 @@ impl ClientMachine {
     }
 
     fn take_live(&mut self, now_ms: u64, key: &Key, live: Live) {
+        if self
+            .subscriptions
+            .all
+            .get(key)
+            .is_some_and(|s| s.drops_deliveries)
+        {
+            return;
+        }
         match live {
             Live::Deliver(deliver) => {
                 self.take_entries(now_ms, key, &deliver);
@@ -288,7 +296,10 @@ impl ClientMachine {
         };
         subscription.sync = GapSync::No;
         subscription.gap_at_ms = None;
-        if !subscription.wanted || subscription.edge_state != EdgeState::Active {
+        if !subscription.wanted
+            || subscription.drops_deliveries
+            || subscription.edge_state != EdgeState::Active
+        {
             return;
         }
         // Skip the entries that retention has removed: fetching them again would return the same page.

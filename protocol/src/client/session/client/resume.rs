@@ -18,7 +18,7 @@ impl ClientMachine {
         for key in keys {
             if let Some(subscription) = self.subscriptions.all.get_mut(&key)
                 && let (true, EdgeState::Idle, Some(position)) = (
-                    subscription.wanted,
+                    subscription.wanted && !subscription.is_parked,
                     subscription.edge_state,
                     subscription.position,
                 )

@@ -70,6 +70,10 @@ pub(super) struct Subscription {
     op: Option<OpId>,
     /// False once the subscription is cancelled locally; the edge may still be delivering.
     pub(super) wanted: bool,
+    /// See [`ClientMachine::set_parked`].
+    pub(super) is_parked: bool,
+    /// It was parked while the edge was delivering, so the edge's subscription must end before another begins.
+    pub(super) drops_deliveries: bool,
     close_op: Option<OpId>,
     successor: Option<PendingSubscription>,
     /// The reorder buffer: entries after a gap, each with its predecessor's seq.
@@ -101,6 +105,8 @@ impl Subscription {
             edge_state: EdgeState::Idle,
             op: Some(pending.op),
             wanted: true,
+            is_parked: false,
+            drops_deliveries: false,
             close_op: None,
             successor: None,
             held: VecMap::default(),
@@ -346,10 +352,6 @@ impl ClientMachine {
         }
     }
 
-    pub(super) fn unsubscribed(&mut self, key: &Key) {
-        self.forget(key);
-    }
-
     pub(super) fn subscriptions_lost(&mut self) {
         self.subscriptions.resumes.clear();
         self.subscriptions.todo.clear();
@@ -378,7 +380,12 @@ impl ClientMachine {
             let Some(subscription) = self.subscriptions.all.get_mut(&key) else {
                 continue;
             };
-            match (subscription.wanted, subscription.edge_state) {
+            subscription.drops_deliveries &= subscription.is_active();
+            match (
+                subscription.wanted && !subscription.drops_deliveries,
+                subscription.edge_state,
+            ) {
+                (true, EdgeState::Idle) if subscription.is_parked => {}
                 (true, edge_state)
                     if edge_state == EdgeState::Idle
                         || (edge_state == EdgeState::Active && subscription.wants_head()) =>
@@ -519,6 +526,7 @@ impl ClientMachine {
         self.subscriptions.by_number.insert(number, key.clone());
         self.subscriptions.refused.remove(key);
         subscription.edge_state = EdgeState::Active;
+        subscription.drops_deliveries = false;
         subscription.attempts = 0;
         subscription.started_by = subscribed.request;
         subscription.end = None;
@@ -568,6 +576,7 @@ impl ClientMachine {
             };
             self.answer(op, Ok(Answer::Subscribed(at)));
         }
+        self.follow_parking(key);
         self.deliver_orphans(now_ms, key, number);
     }
 

@@ -89,6 +89,40 @@ fn no_gap_is_fetched_while_delivery_is_paused() {
 }
 
 #[test]
+fn a_parked_subscription_is_closed_at_the_edge_and_resumes_after_its_position() {
+    for reconnects in [false, true] {
+        let mut machine = subscribed_machine(10);
+        feed(&mut machine, 0, deliver(1, 10, &[11]));
+        machine.set_parked(0, group(), channel("a"), true);
+        feed(&mut machine, 0, deliver(1, 11, &[12]));
+        let [Message::Unsubscribe(closing)] = &sent(&mut machine)[..] else {
+            panic!("no Unsubscribe")
+        };
+        feed(
+            &mut machine,
+            0,
+            message::Done {
+                request: closing.request,
+            },
+        );
+        assert_eq!(emitted(&events(&mut machine)), [11]);
+        if reconnects {
+            machine.handle_disconnected(0);
+            open(&mut machine, 0);
+        }
+        assert_eq!(sent(&mut machine), []);
+        machine.set_parked(0, group(), channel("a"), false);
+        let [Message::Subscribe(again)] = &sent(&mut machine)[..] else {
+            panic!("no Subscribe")
+        };
+        assert_eq!(again.position, at(1, 11));
+        feed(&mut machine, 0, subscribed(again.request, at(1, 11), Start::Head));
+        feed(&mut machine, 0, deliver(1, 11, &[12]));
+        assert_eq!(emitted(&events(&mut machine)), [12]);
+    }
+}
+
+#[test]
 fn a_delivery_that_overtakes_its_subscribed_is_kept() {
     let mut machine = machine();
     open(&mut machine, 0);

@@ -24,7 +24,7 @@ struct Waiting {
     bytes: usize,
 }
 
-/// The outgoing frames of one client.
+/// The outgoing frames of one link.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     high: Waiting,

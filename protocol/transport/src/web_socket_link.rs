@@ -1,33 +1,43 @@
-//! A WebSocket as a [`Link`].
+//! A WebSocket as a [`Link`], on either side. Each binary message is one protocol frame.
+
+mod frames;
+mod queue;
 
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{SinkExt, StreamExt};
 use parking_lot::Mutex;
 use throng_protocol::code::{CLOSE_NORMAL, Code};
-use throng_protocol::frame;
+use throng_protocol::frame::{self, HEADER_BYTES_MAX};
+use throng_protocol::limits::FRAME_BYTES_MAX;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Duration, sleep, timeout};
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::protocol::CloseFrame;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::Stream;
-use super::frames::Frames;
-use super::queue::{Priority, Queue};
+use self::frames::Frames;
+use self::queue::{Priority, Queue};
 use crate::link::{
     BiStream, DatagramError, Link, LinkClosed, LinkStats, ReadError, RecvHalf, SendHalf, WriteError,
 };
-use crate::server::OpenLink;
+
+/// The WebSocket subprotocol name.
+pub(crate) const SUBPROTOCOL: &str = "throng.1";
+
+/// The size of the read and write buffers: enough for a burst of messages, and cheap for an idle connection.
+const BUFFER_BYTES: usize = 8 * 1_024;
 
 /// The maximum number of received frames that wait for the reader; beyond that, TCP applies backpressure.
 const FRAMES_READ_MAX: usize = 16;
 
-/// After a local close, the client has this long to receive the remaining frames, and as long again for the close handshake.
+/// After a local close, the peer has this long to receive the remaining frames, and as long again for the close handshake.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// The offset that is added to the protocol's close codes: the start of WebSocket's private-use range.
@@ -39,7 +49,29 @@ const REASON_BYTES_MAX: usize = 123;
 /// The lane kind of the bulk stream, which carries catch-up traffic.
 const BULK: u8 = 2;
 
+/// The byte stream below a WebSocket: plain TCP or TLS.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug> Stream for T {}
+
 type Socket = WebSocketStream<Box<dyn Stream>>;
+
+pub(crate) fn config() -> WebSocketConfig {
+    WebSocketConfig::default()
+        .read_buffer_size(BUFFER_BYTES)
+        .write_buffer_size(BUFFER_BYTES)
+        .max_message_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX))
+        .max_frame_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX))
+}
+
+/// The end of the connection that a link is.
+#[derive(Debug)]
+pub(crate) enum Side {
+    /// With the count of bytes that its socket has received.
+    Client(Arc<AtomicU64>),
+    #[cfg(feature = "server")]
+    Edge { _open: crate::server::OpenLink },
+}
 
 /// State shared by the link, its sending halves and its IO task.
 #[derive(Debug)]
@@ -53,19 +85,19 @@ struct Shared {
     /// The code and reason of a requested local close.
     closes: watch::Sender<Option<(u32, String)>>,
     ended: watch::Sender<Option<LinkClosed>>,
-    _open: OpenLink,
+    side: Side,
 }
 
-/// A WebSocket connection to a client.
+/// A WebSocket connection.
 #[derive(Debug)]
-pub(super) struct WebSocketLink {
+pub(crate) struct WebSocketLink {
     shared: Arc<Shared>,
-    /// The client's only stream, until `accept_bi` takes it.
+    /// The client's only stream, until `open_bi` or `accept_bi` takes it.
     control: Mutex<Option<BiStream>>,
 }
 
 impl WebSocketLink {
-    pub fn new(socket: Socket, remote: SocketAddr, open: OpenLink) -> Self {
+    pub fn new(socket: Socket, remote: SocketAddr, side: Side) -> Self {
         let shared = Arc::new(Shared {
             remote,
             queue: Mutex::default(),
@@ -73,7 +105,7 @@ impl WebSocketLink {
             written: Notify::new(),
             closes: watch::Sender::new(None),
             ended: watch::Sender::new(None),
-            _open: open,
+            side,
         });
         let (frames, incoming) = mpsc::channel(FRAMES_READ_MAX);
         tokio::spawn(run_io(Arc::clone(&shared), socket, frames));
@@ -104,7 +136,7 @@ async fn run_io(shared: Arc<Shared>, socket: Socket, frames: mpsc::Sender<Bytes>
         closed = write_frames(&shared, &mut out) => closed,
         closed = close_timeout(&shared) => closed,
     };
-    // A protocol violation is reported to the client with its code.
+    // A protocol violation is reported to the peer with its code.
     let (code, reason) = match &closed {
         Ending::Local(code, reason) => (*code, reason.clone()),
         Ending::Violation(code, reason) => (u32::from(code.number()), (*reason).to_owned()),
@@ -130,7 +162,7 @@ enum Ending {
     Violation(Code, &'static str),
 }
 
-/// Reads the client's messages, each of which must be exactly one frame.
+/// Reads the peer's messages, each of which must be exactly one frame.
 async fn read_frames(
     incoming: &mut (impl StreamExt<Item = Result<Message, Error>> + Unpin),
     frames: &mpsc::Sender<Bytes>,
@@ -201,7 +233,7 @@ async fn write_frames(shared: &Shared, out: &mut (impl SinkExt<Message, Error = 
     }
 }
 
-/// Waits for a local close and then for [`CLOSE_WAIT`], so that the link ends even if the client does not read the remaining frames.
+/// Waits for a local close and then for [`CLOSE_WAIT`], so that the link ends even if the peer does not read the remaining frames.
 async fn close_timeout(shared: &Shared) -> Ending {
     let mut closes = shared.closes.subscribe();
     let request = closes.wait_for(Option::is_some).await;
@@ -254,8 +286,7 @@ impl Shared {
 
 impl Link for WebSocketLink {
     fn open_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
-        // A server never opens a bidirectional stream.
-        Box::pin(async { Err(self.wait_closed().await) })
+        self.accept_bi()
     }
 
     fn accept_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
@@ -316,7 +347,15 @@ impl Link for WebSocketLink {
     }
 
     fn stats(&self) -> LinkStats {
-        LinkStats::default()
+        let bytes_received = match &self.shared.side {
+            Side::Client(received) => received.load(Ordering::Relaxed),
+            #[cfg(feature = "server")]
+            Side::Edge { .. } => 0,
+        };
+        LinkStats {
+            bytes_received,
+            ..LinkStats::default()
+        }
     }
 }
 
@@ -358,7 +397,7 @@ impl Sending {
                 })
             }
         };
-        // An edge writes only valid frames, so this fails only on a bug.
+        // Both sides write only valid frames, so this fails only on a bug.
         let whole = self.frames.push(bytes).map_err(|_| WriteError::Finished)?;
         let mut queue = self.shared.queue.lock();
         whole.into_iter().for_each(|frame| queue.push(priority, frame));

@@ -1,0 +1,109 @@
+//! Dialling one edge: name resolution, and the handshake of its transport.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use throng_transport::{ClientEndpoint, ConnectError, Link, LinkClosed, Trust, WebSocketTarget};
+use tokio::time::Instant;
+
+use crate::address::{Address, AddressError};
+
+/// The default of [`crate::ClientConfig::server_name`], which counts as unset.
+pub(crate) const DEFAULT_SERVER_NAME: &str = "localhost";
+
+/// The maximum number of resolved addresses that are tried per host name.
+const ADDRESSES_MAX: usize = 8;
+/// The delay before the second address is tried (RFC 8305, section 5). It doubles for each further one, so that edges that are slow
+/// because of a reconnect storm do not get even more handshakes.
+const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
+
+pub(super) enum Failure {
+    Untrusted(String),
+    Other(String),
+}
+
+/// The settings with which edges are dialled.
+#[derive(Debug)]
+pub(super) struct Dialler {
+    pub(super) endpoint: Arc<ClientEndpoint>,
+    pub(super) trust: Trust,
+    pub(super) server_name: String,
+}
+
+impl Dialler {
+    /// Connects to one address of a host. With the default server name, the certificate must be for the host or, unless the system's CAs
+    /// are trusted, for `localhost`. Any other name must match the certificate.
+    async fn connect(
+        &self,
+        addr: SocketAddr,
+        Address { host, url, .. }: &Address,
+    ) -> Result<Arc<dyn Link>, ConnectError> {
+        let server_name = Some(self.server_name.as_str()).filter(|name| *name != DEFAULT_SERVER_NAME);
+        match (url, server_name) {
+            (Some(url), _) => {
+                let target = WebSocketTarget {
+                    url,
+                    host,
+                    server_name,
+                };
+                self.endpoint.connect_web_socket(addr, target, &self.trust).await
+            }
+            (None, Some(name)) => self.endpoint.connect(addr, name).await,
+            (None, None) => self.endpoint.connect_to_host(addr, host).await,
+        }
+    }
+}
+
+/// Dials a host's addresses with staggered starts (Happy Eyeballs), because the network may not reach some, such as its IPv6 one.
+/// Returns the first link and the duration of its handshake.
+pub(super) async fn dial(dialler: &Dialler, address: &str) -> Result<(Arc<dyn Link>, Duration), Failure> {
+    // Addresses from an edge's notice have not been validated yet.
+    let parsed: Address = address
+        .parse()
+        .map_err(|error: AddressError| Failure::Other(error.to_string()))?;
+    let found = look_up(&parsed.host, parsed.port).await;
+    let found = found.map_err(|error| Failure::Other(format!("{address}: {error}")))?;
+    let attempts = found
+        .into_iter()
+        .take(ADDRESSES_MAX)
+        .zip(0..)
+        .map(async |(addr, turn)| {
+            if turn > 0 {
+                tokio::time::sleep(NEXT_ADDRESS_AFTER * ((1 << turn) - 1)).await;
+            }
+            let began = Instant::now();
+            let link = dialler.connect(addr, &parsed).await?;
+            Ok((link, began.elapsed()))
+        });
+    let mut attempts: FuturesUnordered<_> = attempts.collect();
+    let mut last = Failure::Other(format!("{address}: no such host"));
+    while let Some(attempt) = attempts.next().await {
+        match attempt {
+            Ok(reached) => return Ok(reached),
+            Err(error) => last = failure(&error),
+        }
+    }
+    Err(last)
+}
+
+async fn look_up(host: &str, port: u16) -> std::io::Result<Vec<SocketAddr>> {
+    let found = tokio::net::lookup_host((host, port)).await;
+    match host.strip_suffix('.') {
+        // A name from the hosts file, such as `localhost`, resolves only without the trailing dot.
+        Some(name) if found.is_err() => Ok(tokio::net::lookup_host((name, port)).await?.collect()),
+        _ => Ok(found?.collect()),
+    }
+}
+
+fn failure(error: &ConnectError) -> Failure {
+    let text = error.to_string();
+    match error {
+        ConnectError::Closed {
+            reason: LinkClosed::Untrusted { .. } | LinkClosed::Mismatch(_),
+            ..
+        } => Failure::Untrusted(text),
+        _ => Failure::Other(text),
+    }
+}
