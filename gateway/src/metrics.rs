@@ -10,6 +10,7 @@ mod latency;
 mod lists;
 mod modes;
 mod rate_limits;
+mod transports;
 
 use std::sync::atomic::Ordering;
 
@@ -81,6 +82,7 @@ metrics! {
         pub audience: audience::AudienceMetrics = nested,
         /// Open sessions.
         pub sessions: Gauge = "sessions",
+        pub transports: transports::TransportCounts = nested,
         /// Subscriptions of all sessions.
         pub subscriptions: Gauge = "subscriptions",
         /// Client requests, by kind.

@@ -148,6 +148,7 @@ impl Connection {
         };
         if self.requests.is_some() {
             self.context.metrics.sessions.dec();
+            self.context.metrics.transports.add(self.link.kind(), -1);
         }
         match end {
             End::Gone => {}
@@ -504,6 +505,7 @@ impl Connection {
         };
         tracing::debug!(%session, app = %who.app, number = %who.number, "session opened");
         self.context.metrics.sessions.inc();
+        self.context.metrics.transports.add(self.link.kind(), 1);
         let (context, worker) = (&self.context, self.worker.number);
         let seat = Seat { worker, session };
         let member = Member::new(Arc::clone(&context.live), seat, who, login, slot, |member| {

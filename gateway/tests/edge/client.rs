@@ -15,7 +15,9 @@ use throng_protocol::message::{
     SubscribeOptions, Subscribed, Welcome,
 };
 use throng_protocol::session::STREAM_LIVE;
-use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf};
+use throng_transport::{
+    ClientEndpoint, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf, Trust, WebSocketTarget,
+};
 use tokio::sync::mpsc;
 
 use crate::frames::{self, expect_frame};
@@ -89,6 +91,27 @@ impl Client {
 
     async fn connect_from(endpoint: ClientEndpoint, edge: &Edge) -> Self {
         let link = endpoint.connect(edge.addr, "localhost").await.unwrap();
+        Self::over(link, endpoint).await
+    }
+
+    /// Like [`Self::silent`], by WebSocket.
+    pub async fn by_web_socket(edge: &Edge, user: &str) -> Self {
+        let (endpoint, addr) = (edge.client_endpoint(), edge.gateway().web_socket_addr().unwrap());
+        let target = WebSocketTarget {
+            url: &format!("ws://{addr}/"),
+            host: "127.0.0.1",
+            server_name: None,
+        };
+        let link = endpoint
+            .connect_web_socket(addr, target, &Trust::nobody().unwrap())
+            .await;
+        let mut client = Self::over(link.unwrap(), endpoint).await;
+        client.hello().await;
+        client.log_in(user).await;
+        client
+    }
+
+    async fn over(link: Arc<dyn Link>, endpoint: ClientEndpoint) -> Self {
         let (send, recv) = link.open_bi().await.unwrap();
         Self {
             link,

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use throng_protocol::code::CLOSE_NORMAL;
 use throng_protocol::ids::ChannelNumber;
 use throng_protocol::message::{ClientAck, Message};
 use tokio::time::{Duration, Instant, sleep, timeout};
@@ -20,6 +21,31 @@ pub fn metric(metrics: &str, name: &str) -> f64 {
     line.unwrap_or_else(|| panic!("{name} is not in\n{metrics}"))
         .parse()
         .unwrap()
+}
+
+#[tokio::test]
+async fn sessions_are_counted_by_transport_and_a_path_probe_is_neither_a_session_nor_a_failure() {
+    let edge = Edge::with_workers(2).await;
+    let sessions_at = async |connections: f64| {
+        let deadline = Instant::now() + wait_max();
+        while metric(&edge.metrics().await, "throng_gateway_connections") != connections {
+            assert!(Instant::now() < deadline, "never {connections} connections");
+        }
+        let metrics = edge.metrics().await;
+        assert_eq!(metric(&metrics, "throng_gateway_handshakes_failed_total"), 0.0);
+        assert!(!metrics.contains("throng_gateway_refusals_total{"), "{metrics}");
+        let series = |name| format!("throng_gateway_sessions_by_transport{{transport=\"{name}\"}}");
+        ["quic", "webtransport", "websocket"].map(|name| metric(&metrics, &series(name)))
+    };
+    assert_eq!(sessions_at(0.0).await, [0.0; 3]);
+    let ann = Client::by_web_socket(&edge, "ann").await;
+    let probe = Client::greet(&edge).await;
+    assert_eq!(sessions_at(2.0).await, [0.0, 0.0, 1.0]);
+    probe.link.close(CLOSE_NORMAL, "path probe");
+    assert_eq!(sessions_at(1.0).await, [0.0, 0.0, 1.0]);
+    let _bob = Client::silent(&edge, "bob").await;
+    ann.link.close(CLOSE_NORMAL, "");
+    assert_eq!(sessions_at(1.0).await, [1.0, 0.0, 0.0]);
 }
 
 #[tokio::test]

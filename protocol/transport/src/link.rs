@@ -58,6 +58,20 @@ pub trait Link: Send + Sync + fmt::Debug + 'static {
     fn signals(&self) -> u64 {
         0
     }
+
+    #[doc(hidden)]
+    fn kind(&self) -> LinkKind {
+        LinkKind::Quic
+    }
+}
+
+/// The transport of a link.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkKind {
+    Quic,
+    WebTransport,
+    WebSocket,
 }
 
 /// The sending half of a stream. Dropping it finishes the stream.

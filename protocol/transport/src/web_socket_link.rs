@@ -25,7 +25,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 use self::frames::Frames;
 use self::queue::{Priority, Queue};
 use crate::link::{
-    BiStream, DatagramError, Link, LinkClosed, LinkStats, ReadError, RecvHalf, SendHalf, WriteError,
+    BiStream, DatagramError, Link, LinkClosed, LinkKind, LinkStats, ReadError, RecvHalf, SendHalf, WriteError,
 };
 
 /// The WebSocket subprotocol name.
@@ -285,6 +285,10 @@ impl Shared {
 }
 
 impl Link for WebSocketLink {
+    fn kind(&self) -> LinkKind {
+        LinkKind::WebSocket
+    }
+
     fn open_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
         self.accept_bi()
     }

@@ -25,7 +25,9 @@ use web_transport_proto::{
     Capsule, CapsuleError, ConnectError, ConnectRequest, ConnectResponse, Frame, Settings, VarInt,
 };
 
-use crate::link::{BiStream, DatagramError, Link, LinkClosed, LinkStats, RecvHalf, SendHalf, WriteError};
+use crate::link::{
+    BiStream, DatagramError, Link, LinkClosed, LinkKind, LinkStats, RecvHalf, SendHalf, WriteError,
+};
 use crate::origins::Origins;
 use crate::server::HandshakeError;
 
@@ -219,6 +221,10 @@ impl WebTransport {
 }
 
 impl Link for WebTransport {
+    fn kind(&self) -> LinkKind {
+        LinkKind::WebTransport
+    }
+
     fn open_bi(&self) -> BoxFuture<'_, Result<BiStream, LinkClosed>> {
         Box::pin(async {
             let (mut send, recv) = self.link.open_bi().await?;

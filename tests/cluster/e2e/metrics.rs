@@ -55,6 +55,7 @@ const GAUGES: &[&str] = &[
     "throng_gateway_ready",
     "throng_gateway_ring_bytes",
     "throng_gateway_sessions",
+    "throng_gateway_sessions_by_transport",
     "throng_gateway_subscriptions",
     "throng_gateway_unacked_max",
     "throng_gateway_unreached_shards",

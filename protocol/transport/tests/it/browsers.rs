@@ -8,6 +8,7 @@ use throng_protocol::code::Code;
 use throng_protocol::frame;
 use throng_protocol::limits::FRAME_BYTES_MAX;
 use throng_transport::dev_ca::DevCa;
+use throng_transport::link::LinkKind;
 use throng_transport::tcp::TcpTls;
 use throng_transport::web_socket::{SUBPROTOCOL, WebSocketListener, WebSocketPort};
 use throng_transport::{FrameReader, FrameWriter, HandshakeError, Limits, Link, LinkClosed};
@@ -108,6 +109,7 @@ async fn web_transport_carries_frames_lanes_datagrams_and_the_close_reason() {
     };
     let ((browser, _send, mut recv), link) = tokio::join!(browser, taken(&pair));
     let link = link.unwrap();
+    assert_eq!(link.kind(), LinkKind::WebTransport);
     let (send, from_browser) = link.accept_bi().await.unwrap();
     let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(from_browser));
     assert_eq!(reader.next().await.unwrap().unwrap().payload, b"hello"[..]);
