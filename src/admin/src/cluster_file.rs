@@ -27,7 +27,7 @@ pub const CA_CERT_SOURCE: &str = "the path is set by `ca_cert` in cluster.json";
 pub struct ClusterFile {
     /// The edges' client addresses, as `host:port`.
     pub edges: Vec<String>,
-    /// The edges' WebSocket URLs. Only `throng up` writes them.
+    /// The edges' WebSocket URLs. An operator may add others, so a writer must keep those that it finds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub web_sockets: Vec<String>,
     /// Hex SHA-256 hashes by which browsers pin the edges' development certificate, newest first. Only `throng up` writes them.

@@ -9,6 +9,8 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::{own_folder, tell};
 use throng_server_api::Key;
 
+use crate::web_sockets::{self, WebSocketArgs};
+
 /// The arguments of `throng ctl adopt`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct AdoptArgs {
@@ -27,6 +29,8 @@ pub struct AdoptArgs {
     /// An edge's client address, as `host:port`; repeat for every edge
     #[arg(long = "edge", value_name = "ADDRESS", required = true)]
     edges: Vec<HostPort>,
+    #[command(flatten)]
+    web_sockets: WebSocketArgs,
     /// Name in the edges' certificate, if it is neither the --edge host nor localhost
     #[arg(long)]
     server_name: Option<String>,
@@ -47,6 +51,7 @@ pub struct AdoptArgs {
 /// before the cluster gets a new secret, to detect a full disk early. An existing app keeps its keys, so earlier files stay valid.
 pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let mut file = adopted(&args)?;
+    let urls = args.web_sockets.urls()?;
     let key = match args.server_apis.is_empty() {
         true => None,
         // Use a new key id, so that the key in an earlier `cluster.json`, which may still be in use, stays valid.
@@ -62,6 +67,10 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let admin = Admin::connect(&file).await?.discover_all().await;
     let file_before = ClusterFile::read(dir).ok();
     file.clone_from(admin.file());
+    if let Some(before) = &file_before {
+        keep_web_sockets(before, &mut file);
+    }
+    web_sockets::add(&mut file.web_sockets, urls);
     let is_new = admin.app_keys(&file.app_id).await?.is_none();
     if is_new {
         drop(file.prepare(dir)?);
@@ -104,6 +113,17 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
         counted(args.edges.len(), "edge")
     ));
     Ok(Exit::Holds)
+}
+
+/// Keeps the URLs of the previous file. Only the operator knows which of them lead to a removed edge.
+fn keep_web_sockets(before: &ClusterFile, file: &mut ClusterFile) {
+    file.web_sockets.clone_from(&before.web_sockets);
+    if !file.web_sockets.is_empty() && before.edges.iter().any(|edge| !file.edges.contains(edge)) {
+        tell::note(format_args!(
+            "the edges have changed; remove any outdated URL from `web_sockets` in cluster.json: {}",
+            file.web_sockets.join(", ")
+        ));
+    }
 }
 
 fn counted(count: usize, noun: &str) -> String {

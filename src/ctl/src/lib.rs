@@ -25,6 +25,7 @@ mod status;
 mod upgrade;
 mod user;
 mod verify;
+mod web_sockets;
 
 use clap::Subcommand;
 use futures_util::future::LocalBoxFuture;

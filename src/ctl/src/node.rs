@@ -24,6 +24,7 @@ use throng_protocol::ids::NodeId;
 use self::change::Change;
 use super::leaders::core_node;
 use crate::roles::{self, RoleFields};
+use crate::web_sockets::{self, WebSocketArgs};
 
 /// The subcommands of `throng ctl node`.
 #[derive(Debug, Clone, Subcommand)]
@@ -40,11 +41,13 @@ pub enum NodeCommand {
     Drain(DrainArgs),
     /// Cancel an unfinished `add` or `replace`: the new node leaves, and the node that it was to replace stays
     Cancel(CancelArgs),
-    /// Write the current core nodes and their addresses into cluster.json
+    /// Write the current core nodes and their addresses into cluster.json, and add WebSocket URLs to it
     Refresh {
         /// Directory that contains cluster.json
         #[arg(long, value_name = "DIR")]
         cluster: PathBuf,
+        #[command(flatten)]
+        web_sockets: WebSocketArgs,
     },
 }
 
@@ -158,22 +161,24 @@ pub async fn run(command: NodeCommand) -> Result<Exit, Failure> {
         }
         NodeCommand::Cancel(CancelArgs { common, node }) => change::run(common, node, Change::Cancel).await,
         NodeCommand::Drain(args) => drain(args).await,
-        NodeCommand::Refresh { cluster } => refresh(&cluster).await,
+        NodeCommand::Refresh { cluster, web_sockets } => refresh(&cluster, web_sockets.urls()?).await,
     }
 }
 
-async fn refresh(dir: &Path) -> Result<Exit, Failure> {
+async fn refresh(dir: &Path, urls: Vec<String>) -> Result<Exit, Failure> {
     let admin = Admin::connect(&ClusterFile::read(dir)?)
         .await?
         .discover_all()
         .await;
     let seen = admin.core_nodes().await?;
-    tell::say(
-        match admin.update_file(dir, |file| file::align(file, &seen, None))? {
-            true => "cluster.json was updated",
-            false => "cluster.json is up to date; nothing was changed",
-        },
-    );
+    let is_changed = admin.update_file(dir, |file| {
+        file::align(file, &seen, None);
+        web_sockets::add(&mut file.web_sockets, urls);
+    })?;
+    tell::say(match is_changed {
+        true => "cluster.json was updated",
+        false => "cluster.json is up to date; nothing was changed",
+    });
     Ok(Exit::Holds)
 }
 

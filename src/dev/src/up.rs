@@ -330,6 +330,7 @@ impl System {
             if let Some(name) = name {
                 tell::note(name);
             }
+            self.file.web_sockets = web_sockets(held);
             self.file.write(&held.dir)?;
         }
     }
@@ -474,6 +475,13 @@ fn url(addr: SocketAddr) -> String {
     format!("https://{addr}")
 }
 
+/// The edges' WebSocket URLs, followed by those that were added to `cluster.json`.
+fn web_sockets(held: &LockedDir) -> Vec<String> {
+    let own = held.layout.edges.iter().filter_map(|edge| edge.web_socket);
+    let stored = ClusterFile::read(&held.dir).map(|file| file.web_sockets);
+    web::web_socket_urls(own, stored.unwrap_or_default())
+}
+
 fn file(held: &LockedDir, tls: &Path) -> ClusterFile {
     let layout = &held.layout;
     let record = |prefix: &str, place: usize, process: &Process, roles: &[&str]| NodeRecord {
@@ -497,10 +505,9 @@ fn file(held: &LockedDir, tls: &Path) -> ClusterFile {
         .iter()
         .enumerate()
         .map(|(n, process)| record("edge", n, process, &["edge"]));
-    let web_sockets = layout.edges.iter().filter_map(|edge| edge.web_socket);
     ClusterFile {
         edges: layout.edges.iter().map(|edge| edge.addr.to_string()).collect(),
-        web_sockets: web_sockets.map(|addr| format!("ws://{addr}/")).collect(),
+        web_sockets: web_sockets(held),
         // An edge that cannot read its certificate fails to start, and reports why.
         certificate_hashes: web::certificate_hash(tls).into_iter().collect(),
         server_name: None,

@@ -14,6 +14,7 @@ mod push;
 mod reference;
 mod schema;
 mod variables;
+mod web_sockets;
 
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
@@ -30,6 +31,8 @@ pub use push::{Literal, ProviderKind, ProviderSettings, PushSettings};
 pub(crate) use schema::NodeFile;
 pub(crate) use variables::without_effect;
 pub use variables::{for_nodes, is_for_nodes};
+#[doc(hidden)]
+pub use web_sockets::web_socket_urls;
 
 /// The subcommands of `throng config`.
 #[derive(Debug, clap::Subcommand)]

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::layout::{self, Layout, LockedDir, Process};
 
 /// The range to allocate from: below the ephemeral ports, which any program may get later, and above those of most services.
-const PORT_RANGE: RangeInclusive<u16> = 20_000..=29_999;
+pub(super) const PORT_RANGE: RangeInclusive<u16> = 20_000..=29_999;
 
 /// The file with Linux's ephemeral port range, which is configurable.
 const EPHEMERAL_RANGE_FILE: &str = "/proc/sys/net/ipv4/ip_local_port_range";

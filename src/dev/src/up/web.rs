@@ -1,11 +1,14 @@
-//! Access for a developer's own web pages: their origins, and the certificate hashes that browsers pin.
+//! Access for a developer's own web pages: their origins, the WebSocket URLs, and the certificate hashes that browsers pin.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
 use throng_protocol::hex;
 use throng_transport::tls::{TlsError, fingerprint};
 use url::Url;
+
+use super::ports::PORT_RANGE;
 
 /// Polling interval for the edges' certificate, which they renew on their own.
 pub const CERTIFICATE_POLL: Duration = Duration::from_secs(1);
@@ -47,9 +50,36 @@ pub fn refresh_hashes(hashes: &mut Vec<String>, tls: &Path) -> bool {
     }
 }
 
+/// The URLs of the `own` ports, and the `stored` ones that `throng up` cannot have written: its earlier ports may be gone.
+pub fn web_socket_urls(own: impl Iterator<Item = SocketAddr>, stored: Vec<String>) -> Vec<String> {
+    let mut urls: Vec<String> = own.map(|addr| format!("ws://{addr}/")).collect();
+    for url in stored {
+        let addr = url
+            .strip_prefix("ws://")
+            .and_then(|rest| rest.strip_suffix('/')?.parse().ok());
+        let is_own = |addr: SocketAddr| addr.ip() == Ipv4Addr::LOCALHOST && PORT_RANGE.contains(&addr.port());
+        if !addr.is_some_and(is_own) && !urls.contains(&url) {
+            urls.push(url);
+        }
+    }
+    urls
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_url_of_an_earlier_port_is_replaced_and_added_urls_are_kept() {
+        let stored = [
+            "ws://127.0.0.1:20001/",
+            "wss://tunnel.example/",
+            "ws://127.0.0.1:8080/",
+        ];
+        let own = [SocketAddr::from((Ipv4Addr::LOCALHOST, 20_002))];
+        let urls = web_socket_urls(own.into_iter(), stored.map(String::from).into());
+        assert_eq!(urls, ["ws://127.0.0.1:20002/", stored[1], stored[2]]);
+    }
 
     #[test]
     fn an_origin_is_normalized_as_in_a_browser() {

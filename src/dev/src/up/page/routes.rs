@@ -73,7 +73,8 @@ impl BackEnd {
         Ok(json!({
             "edges": cluster.edges,
             "certificate": hash,
-            "webSockets": cluster.web_sockets,
+            // The page's content security policy blocks other URLs.
+            "webSockets": cluster.web_sockets.iter().filter(|url| url.starts_with("ws://127.0.0.1:")).collect::<Vec<_>>(),
             "demo": self.demo.is_some(),
             "web_push_key": self.web_push_key_file.as_ref().and_then(|path| vapid::public_key(path).ok()),
         }))
