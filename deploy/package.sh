@@ -57,6 +57,8 @@ for kind in core gateway; do
     "$binary" config "$kind" |
         sed -e 's|"throng-data-by-hand/core-{id}"|"/var/lib/throng/core-{id}"|' -e 's|"throng-data/tls"|"/var/lib/throng/tls"|' >"$root/usr/share/throng/$kind.toml"
 done
+# The edge's unit may bind port 443. Like every other address of the examples, it is on loopback until the operator lists the machines.
+sed -i -e 's|^# web_socket = .*|web_socket = "127.0.0.1:443"|' -e '/^listen = "127.0.0.1:7444"/a web_socket = "127.0.0.2:443"' "$root/usr/share/throng/gateway.toml"
 
 mkdir -p "$out"
 machine=$(uname -m)

@@ -96,6 +96,10 @@ fn an_unprivileged_user_runs_a_cluster_and_chats_with_the_package() {
         assert!(config.contains(setting), "{config}");
     }
 
+    let edges = fs::read_to_string(root.join("etc/throng/gateway.toml")).expect("a configuration");
+    let on_443 = |line: &&str| line.starts_with("web_socket = ") && line.ends_with(":443\"");
+    assert_eq!(edges.lines().filter(on_443).count(), 2, "{edges}");
+
     let home = dir.path().join("home");
     fs::create_dir(&home).expect("made");
     let is_nobody = give_to_nobody(&home);

@@ -192,9 +192,16 @@ pub fn server_api_unusable(addr: SocketAddr, why: &str) -> Failure {
 /// The advice when a bind fails although the address is free.
 const NEXT: &str = "set that key to an address of this machine and a port that this user may bind";
 
+/// The advice when the system reserves the port.
+const PRIVILEGED: &str = "a port below 1024 needs the capability CAP_NET_BIND_SERVICE, as in the unit throng-edge@.service: grant it, \
+    or set that key to a higher port";
+
 fn unusable(protocol: Protocol, addr: SocketAddr, key: &str, why: &str) -> Failure {
+    // The nodes report a bind error only as text.
+    let is_privileged = addr.port() < 1024 && why.contains("Permission denied");
+    let next = if is_privileged { PRIVILEGED } else { NEXT };
     let what = format!("cannot listen on the address: {why}");
-    Failure::new(what, format!("{protocol} {addr} ({key})"), NEXT)
+    Failure::new(what, format!("{protocol} {addr} ({key})"), next)
 }
 
 /// Whether two addresses of one protocol are known to conflict without resolving a host name.
@@ -308,6 +315,14 @@ mod tests {
         assert_eq!(advice("core-1.example:7101", "10.0.0.1:7101"), None);
         assert_eq!(advice("127.0.0.1:7101", "127.0.0.1:7101"), None);
         assert_eq!(advice("localhost:7101", "[::1]:7101"), None);
+    }
+
+    #[test]
+    fn a_reserved_port_is_reported_with_the_capability() {
+        let denied = std::io::Error::from_raw_os_error(13).to_string();
+        let next = |port, why| unusable(Protocol::Tcp, ([127, 0, 0, 1], port).into(), WEB_SOCKET, why).next;
+        assert_eq!(next(443, &denied), PRIVILEGED);
+        assert_eq!([next(8443, &denied), next(443, "not local")], [NEXT; 2]);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Instant;
 
+use serde_json::{Value, json};
 use throng_cluster::process::Running;
 
 use super::page::{self, Example};
@@ -29,11 +30,12 @@ impl Site {
         self.dir.path().join(format!("machine-{machine}"))
     }
 
-    /// Substitutes a machine's paths, and loopback addresses that only this process uses.
+    /// Substitutes a machine's paths, loopback addresses that only this process uses, and an unprivileged port for 443.
     fn on(&self, machine: u8, text: &str) -> String {
         let [_, _, high, low] = std::process::id().to_be_bytes();
         let (state, operator) = (self.state(machine), self.dir.path().join("operator"));
         text.replace("10.0.0.", &format!("127.{}.{low}.", 128 | high))
+            .replace(":443", ":8443")
             .replace("/var/lib/throng", &state.display().to_string())
             .replace("/etc/throng", &state.display().to_string())
             .replace("/root/throng", &operator.display().to_string())
@@ -54,7 +56,7 @@ impl Site {
                 lines.push(format!("[[nodes]]\nid = {id}\naddr = \"10.0.0.{id}:7101\""));
                 lines.push(match kind {
                     "core" => format!("observe = \"10.0.0.{id}:7201\"\nserver_api = \"10.0.0.{id}:7401\""),
-                    _ => format!("[[edges]]\nid = {id}\nlisten = \"10.0.0.{id}:7443\""),
+                    _ => format!("[[edges]]\nid = {id}\nlisten = \"10.0.0.{id}:7443\"\nweb_socket = \"10.0.0.{id}:443\""),
                 });
             }
             let path = self.state(machine).join(format!("{kind}.toml"));
@@ -104,6 +106,25 @@ impl Site {
         assert!(output.status.success(), "{commands}: {output:?}");
         String::from_utf8(output.stdout).expect("text")
     }
+
+    /// Checks that `adopt` has derived the WebSocket URLs, that `add` adds them to a file without any, and that both keep other URLs.
+    fn check_web_sockets(&self, adopt: &Example, add: &Example) {
+        let path = self.dir.path().join("operator/cluster.json");
+        let read = || serde_json::from_slice::<Value>(&fs::read(&path).expect("readable")).expect("JSON");
+        let mut expected = [1, 2, 3]
+            .map(|id| self.on(1, &format!("ws://10.0.0.{id}:443/")))
+            .to_vec();
+        let mut file = read();
+        let derived = file.as_object_mut().expect("an object").remove("web_sockets");
+        assert_eq!(derived, Some(json!(expected)));
+        fs::write(&path, file.to_string()).expect("written");
+        self.output("throng ctl node refresh --cluster /root/throng --web-socket wss://chat.example");
+        expected.insert(0, "wss://chat.example/".to_owned());
+        for step in [add, adopt] {
+            self.output(&step.commands);
+            assert_eq!(read()["web_sockets"], json!(expected));
+        }
+    }
 }
 
 #[test]
@@ -117,7 +138,7 @@ fn the_install_guide_leads_to_unread_counts_and_survives_a_lost_machine() {
     let steps: Vec<&Example> = steps
         .filter(|step| step.commands.contains("systemctl") || step.commands.contains("/root/throng"))
         .collect();
-    let [start, adopt, check, start_new, replace] = steps[..] else {
+    let [start, adopt, check, add_urls, start_new, replace] = steps[..] else {
         panic!("the guide has other steps: {steps:#?}")
     };
     let mut site = Site {
@@ -135,6 +156,7 @@ fn the_install_guide_leads_to_unread_counts_and_survives_a_lost_machine() {
         assert!(shown::is_match(&expected, &answer), "{printed}");
     };
     assert_unread(site.output(&check.commands));
+    site.check_web_sockets(adopt, add_urls);
 
     let path = site.dir.path().join("operator/cluster.json");
     let first_file = fs::read_to_string(&path).expect("readable");
@@ -150,7 +172,7 @@ fn the_install_guide_leads_to_unread_counts_and_survives_a_lost_machine() {
     site.output(&replace.commands);
     assert!(site.output(command).ends_with("nothing was changed\n"));
     let file = fs::read_to_string(&path).expect("readable");
-    for address in ["https://10.0.0.4:7401", "10.0.0.4:7201"] {
+    for address in ["https://10.0.0.4:7401", "10.0.0.4:7201", "wss://chat.example/"] {
         assert!(file.contains(&site.on(1, address)), "{address} in {file}");
     }
 
