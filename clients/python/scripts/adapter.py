@@ -193,7 +193,7 @@ async def read() -> Json | None:
 
 
 async def main() -> None:
-    emit(adapter=1, name="throng-python", transports=["quic"], features=FEATURES)
+    emit(adapter=1, name="throng-python", transports=["quic", "websocket"], features=FEATURES)
     while command := await read():
         client = Client(command["edges"], command["ca_file"], command["token"])
         await client.start()

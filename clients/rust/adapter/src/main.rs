@@ -28,7 +28,8 @@ macro_rules! emit {
 async fn main() -> Result<()> {
     let features = "history changes drafts members chat list mentions inbox signals review".split(' ');
     let features: Value = features.collect();
-    let hello = json!({"adapter": 1, "name": "throng-rust", "transports": ["quic"], "features": features});
+    let transports = ["quic", "websocket"];
+    let hello = json!({"adapter": 1, "name": "throng-rust", "transports": transports, "features": features});
     println!("{hello}");
     while let Some(open) = read().await? {
         let trust = Trust::ca_file(&get::<PathBuf>(&open, "ca_file")?)?;

@@ -208,7 +208,7 @@ func emit(_ line: Object) {
 let features = [
     "history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "push", "review",
 ]
-emit(["adapter": 1, "name": "throng-swift", "transports": ["quic"], "features": features])
+emit(["adapter": 1, "name": "throng-swift", "transports": ["quic", "websocket"], "features": features])
 
 // `readLine` blocks, so it has a thread of its own.
 let lines = AsyncStream<String> { continuation in

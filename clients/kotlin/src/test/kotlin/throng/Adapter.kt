@@ -44,7 +44,7 @@ private val input = System.`in`.bufferedReader()
 
 fun main() =
     runBlocking {
-        emit("adapter" to 1, "name" to "throng-kotlin", "transports" to listOf("quic"), "features" to FEATURES)
+        emit("adapter" to 1, "name" to "throng-kotlin", "transports" to listOf("quic", "websocket"), "features" to FEATURES)
         while (true) {
             val open = Command(read() ?: break)
             val client = Client(open.list("edges"), Path.of(open.string("ca_file"))) { open.string("token") }
