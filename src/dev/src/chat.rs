@@ -89,7 +89,7 @@ async fn run_chat(args: ChatArgs) -> Result<Exit, Failure> {
         ),
     };
     let file = ClusterFile::read(&args.cluster)?;
-    let sdk = Sdk::new(&args.cluster, &file, RETRY_TIMEOUT)?;
+    let sdk = Sdk::new(&args.cluster, &file, RETRY_TIMEOUT)?.with_fallback();
     let client = sdk.start(user.as_str(), args.token.as_deref(), &device_name())?;
     let mut waiting = Waiting::new(&client, &file.edges);
     let allow_skip = is_interactive() && !args.no_skip;

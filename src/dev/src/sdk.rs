@@ -33,6 +33,8 @@ pub struct Sdk {
     endpoints: Vec<Arc<ClientEndpoint>>,
     turn: AtomicUsize,
     patience: Duration,
+    /// The WebSocket URLs that [`Self::start`] adds to the edges.
+    fallback: Vec<String>,
 }
 
 impl Sdk {
@@ -54,7 +56,14 @@ impl Sdk {
             endpoints,
             turn: AtomicUsize::new(0),
             patience,
+            fallback: Vec::new(),
         })
+    }
+
+    /// Lets the clients of [`Self::start`] fall back to WebSocket. Tools that generate load stay on QUIC.
+    pub(crate) fn with_fallback(mut self) -> Self {
+        self.fallback = self.file.web_sockets.clone();
+        self
     }
 
     /// Connects a user with tokens signed here.
@@ -133,7 +142,8 @@ impl Sdk {
             Some(token) => Arc::new(StaticToken(token.to_owned())),
             None => self.tokens(user)?,
         };
-        let config = self.config(self.file.edges.clone(), tokens, device)?;
+        let edges = [&self.file.edges[..], &self.fallback].concat();
+        let config = self.config(edges, tokens, device)?;
         Client::start(config).map_err(|error| self.refused(&error))
     }
 
@@ -165,7 +175,10 @@ impl Sdk {
             }
             ConnectError::Unreachable { seconds: 0, last, .. } => Failure::usage(
                 last,
-                "`edges` in cluster.json",
+                match self.fallback.iter().any(|url| last.contains(url)) {
+                    true => "`web_sockets` in cluster.json",
+                    false => "`edges` in cluster.json",
+                },
                 "correct it; `throng up` regenerates the file when it starts",
             ),
             ConnectError::Unreachable { last, .. } if last.contains(Code::RateLimited.name()) => Failure::new(

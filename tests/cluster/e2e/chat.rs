@@ -33,6 +33,7 @@ fn chat_works_with_files_pipes_and_terminals() {
     a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town("hot"));
     notification_settings_are_set_shown_and_listed(town("quiet"));
     direct_chats_are_opened_by_name_listed_and_blocked(cluster);
+    chat_falls_back_to_web_socket_and_reports_it(town("blocked"));
     chat_reports_an_outage_and_its_end(town("waiting"));
 }
 
@@ -85,6 +86,21 @@ fn direct_chats_are_opened_by_name_listed_and_blocked(cluster: &Cluster) {
     let town = Town { cluster, group };
     chat(town, "ida", "hall", "").fails("only channel of a direct chat is `chat`");
     open_default(town, "ann").fails("no such direct chat");
+}
+
+fn chat_falls_back_to_web_socket_and_reports_it(town: Town<'_>) {
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").expect("a port");
+    let dir = tempfile::tempdir().expect("a directory");
+    let chat_with = |key: &str, address: String| {
+        let mut file = town.cluster.file();
+        file[key] = json!([address]);
+        let cluster = &Cluster::with_file(dir.path(), &file);
+        chat(Town { cluster, ..town }, "ann", "hall", "hello\n")
+    };
+    let blocked = chat_with("edges", silent.local_addr().expect("bound").to_string());
+    let notes = blocked.exits(0).stderr;
+    assert_eq!(notes.matches("connected by WebSocket").count(), 1, "{notes}");
+    chat_with("web_sockets", "wss://127.0.0.1:0/".to_owned()).fails("`web_sockets` in cluster.json");
 }
 
 fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {

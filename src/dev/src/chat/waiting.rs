@@ -1,4 +1,4 @@
-//! Reports connection problems that persist, their recovery, and waits for rate limits.
+//! Reports connection problems that persist, their recovery, changes of transport, and waits for rate limits.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -6,7 +6,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use throng_admin::when;
-use throng_client::{ChannelId, Client, ClientMessageId, GroupId, LimitKind, RateLimit, State, Trouble};
+use throng_client::{
+    ChannelId, Client, ClientMessageId, GroupId, LimitKind, RateLimit, State, Transport, Trouble,
+};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -29,6 +31,8 @@ pub(super) struct Waiting {
     rate_limits: watch::Receiver<Vec<RateLimit>>,
     /// Whether the current wait for a rate limit was reported.
     is_limit_reported: bool,
+    /// The transport of the latest session; QUIC before the first, so that only a fallback is reported.
+    transport: Transport,
     edges: String,
     /// The time of the last report, and the reasons already reported in this outage.
     reported: Option<(Instant, BTreeSet<String>)>,
@@ -41,6 +45,7 @@ impl Waiting {
             state: client.state(),
             rate_limits: client.rate_limits(),
             is_limit_reported: false,
+            transport: Transport::Quic,
             edges: edges.join(", "),
             reported: None,
         }
@@ -51,6 +56,7 @@ impl Waiting {
         loop {
             let now = self.trouble.borrow_and_update().clone();
             self.report_recovery();
+            self.report_transport();
             self.report_limit();
             let due = match (&now, &self.reported) {
                 (None, _) => None,
@@ -71,6 +77,7 @@ impl Waiting {
                     std::future::pending::<()>().await;
                 },
                 Ok(()) = self.rate_limits.changed() => {}
+                Ok(()) = self.state.changed() => {}
                 () = due => self.report_trouble(now.as_ref().map_or("", |trouble| &*trouble.why)),
             }
         }
@@ -93,6 +100,18 @@ impl Waiting {
                     limit.scope
                 )),
             }
+        }
+    }
+
+    fn report_transport(&mut self) {
+        let transport = self.state.borrow_and_update().transport();
+        if let Some(transport) = transport
+            && std::mem::replace(&mut self.transport, transport) != transport
+        {
+            note(match transport {
+                Transport::WebSocket => "connected by WebSocket",
+                _ => "connected by QUIC again",
+            });
         }
     }
 
@@ -131,6 +150,7 @@ impl Waiting {
             let _ = timeout(REPORT_AFTER, self.trouble.wait_for(Option::is_none)).await;
         }
         self.report_recovery();
+        self.report_transport();
         done
     }
 }
