@@ -23,7 +23,7 @@ use crate::inside::runtime;
 use crate::notices::{Notices, Source};
 use crate::rate_limits::{self, RateLimit};
 use crate::requests::{Answer, Request};
-use crate::state::{self, SessionState};
+use crate::state::{self, SessionState, Transport};
 use crate::types::Place;
 use crate::types::named;
 use crate::unsent::Unsent;
@@ -38,7 +38,7 @@ pub trait Tokens: Send + Sync {
 /// The configuration of a client.
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct Config {
-    /// The addresses of all edges, as `HOST:PORT`.
+    /// The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
     pub edges: Vec<String>,
     /// The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
     pub ca: String,
@@ -263,6 +263,11 @@ impl Client {
         state::after(&self.session.client, last.as_ref()).await
     }
 
+    /// Returns the transport in use, or nothing without a session.
+    pub fn transport(&self) -> Option<Transport> {
+        self.session.client.transport().map(Transport::from)
+    }
+
     /// Returns the rate limits that requests are waiting for as soon as they differ from `last`, or nothing once the client
     /// is closed.
     pub async fn rate_limits(&self, last: Option<Vec<RateLimit>>) -> Option<Vec<RateLimit>> {
@@ -279,7 +284,7 @@ impl Client {
         Ok(self.session.client.foreground().await?)
     }
 
-    /// Migrates the connection. Call it when the operating system reports a network change.
+    /// Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
     pub async fn network_changed(&self) -> Result<(), Failure> {
         Ok(self.session.client.rebind().await?)
     }

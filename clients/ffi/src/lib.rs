@@ -53,7 +53,7 @@ pub use push::ShownMessage;
 pub use rate_limits::{RateLimit, rate_limit_of};
 pub use records::{ChannelUnread, Fence, GroupChannel, GroupUnread, Mention, MentionPage, Rights};
 pub use requests::{Answer, Request};
-pub use state::SessionState;
+pub use state::{SessionState, Transport};
 pub use stream::{Received, Signal, Skip, SkipReason, StreamEvent};
 pub use subscriber::Subscriber;
 pub use types::{Ack, Entry, Event, Page, Place, Unread};

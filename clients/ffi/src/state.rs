@@ -21,6 +21,25 @@ pub enum SessionState {
     },
 }
 
+/// The protocol of a connection to an edge.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
+#[non_exhaustive]
+pub enum Transport {
+    /// QUIC, over UDP.
+    Quic,
+    /// WebSocket, over TCP: the fallback for networks that block UDP.
+    WebSocket,
+}
+
+impl From<throng_client::Transport> for Transport {
+    fn from(transport: throng_client::Transport) -> Self {
+        match transport {
+            throng_client::Transport::WebSocket => Self::WebSocket,
+            _ => Self::Quic,
+        }
+    }
+}
+
 fn now(client: &throng_client::Client) -> SessionState {
     let trouble = client.trouble().borrow().clone();
     let why = trouble.map(|trouble| trouble.why.to_string());

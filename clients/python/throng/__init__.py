@@ -41,7 +41,7 @@ from ._notifications import (
 )
 from ._presence import Audience, OnlineState
 from ._rate_limits import RateLimit
-from ._session import State, Status, Token, Unsent
+from ._session import State, Status, Token, Transport, Unsent
 from ._streams import Chat, Entries, Stream
 from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
 
@@ -103,5 +103,6 @@ __all__ = [
     "Status",
     "Stream",
     "Token",
+    "Transport",
     "Unsent",
 ]

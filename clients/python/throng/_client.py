@@ -56,7 +56,7 @@ from ._notifications import (
 )
 from ._presence import OnlineState
 from ._rate_limits import RateLimit, rate_limit
-from ._session import State, Status, Token, TokenSource, Unsent
+from ._session import State, Status, Token, TokenSource, Transport, Unsent
 from ._streams import Chat, Entries, Stream
 from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
@@ -82,7 +82,7 @@ class Client:
         send_for: int | timedelta | None = None,
     ) -> None:
         """
-        - `edges`: the addresses of all edges, as `HOST:PORT`.
+        - `edges`: the addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
         - `ca`: the certificate file of the CA that signed the edges' certificates; by default, the system's CAs.
         - `token`: required.
         - `device`: the name of this installation. `register_device` needs a stable, unique one, such as a stored UUID.
@@ -171,6 +171,11 @@ class Client:
         """The authenticated user; until the session first opens, the argument `user`."""
         name: str | None = self._config.user if self._client is None else self._client.user()
         return name
+
+    @property
+    def transport(self) -> Transport | None:
+        """The transport in use; `None` without a session."""
+        return None if self._client is None else _session.transport(self._client.transport())
 
     async def state(self) -> State:
         """Returns the current state of the session."""

@@ -60,6 +60,14 @@ class Status(Enum):
     """Closed permanently."""
 
 
+class Transport(Enum):
+    """The protocol of a connection to an edge."""
+
+    QUIC = "quic"
+    WEB_SOCKET = "websocket"
+    """The fallback for networks that block UDP."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class State:
     """The state of a session."""
@@ -77,6 +85,10 @@ def state(of: Any) -> State:
     if isinstance(of, ffi.SessionState.CLOSED):
         return State(status=Status.CLOSED, why=of.why, code=of.code)
     return State(status=Status.OPEN)
+
+
+def transport(of: Any) -> Transport | None:
+    return None if of is None else Transport[of.name]
 
 
 class Unsent:

@@ -15,7 +15,7 @@ public final class Client: Sendable {
     /// Starts a session.
     ///
     /// - Parameters:
-    ///   - edges: The addresses of all edges, as `HOST:PORT`.
+    ///   - edges: The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
     ///   - ca: The certificate file of the CA that signed the edges' certificates. By default, the system's CAs.
     ///   - device: The name of this installation. `registerDevice` needs a stable, unique one, such as a stored UUID.
     ///   - store: A local database file, one per user, which persists unacknowledged messages, the channel list and the
@@ -45,6 +45,9 @@ public final class Client: Sendable {
 
     /// The session state and its changes. Ends after `closed`.
     public var state: States { States(native: native) }
+
+    /// The transport in use; `nil` without a session.
+    public var transport: Transport? { native.transport().map { Transport($0) } }
 
     /// The rate limits that requests are waiting for, and their changes, such as for a slow mode countdown.
     public var rateLimits: RateLimits { RateLimits(native: native) }

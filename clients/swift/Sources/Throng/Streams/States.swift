@@ -18,6 +18,21 @@ public enum SessionState: Hashable, Sendable {
     }
 }
 
+/// The protocol of a connection to an edge.
+public enum Transport: String, Hashable, Sendable {
+    /// QUIC, over UDP.
+    case quic
+    /// WebSocket, over TCP: the fallback for networks that block UDP.
+    case webSocket = "websocket"
+
+    init(_ native: ThrongFFI.Transport) {
+        switch native {
+        case .quic: self = .quic
+        case .webSocket: self = .webSocket
+        }
+    }
+}
+
 /// Successive states of a session. Iteration ends after `closed`, or when its task is cancelled.
 public struct States: AsyncSequence, Sendable {
     let native: ThrongFFI.Client

@@ -33,7 +33,7 @@ import kotlin.time.Duration.Companion.days
  * Requests throw [ThrongException] when they fail. A request is queued before its function first suspends, so requests keep their
  * call order. Cancelling the caller ends the wait, but not a request that is already queued.
  *
- * @param edges the addresses of all edges, as `HOST:PORT`
+ * @param edges the addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP
  * @param ca the certificate file of the CA that signed the edges' certificates; by default, the operating system's CAs
  * @param device the name of this installation; [registerDevice] needs a stable, unique one, such as a stored UUID
  * @param store a local database file, one per user, which persists unacknowledged messages, the channel list and the newest messages
@@ -62,6 +62,9 @@ class Client(
 
     /** The authenticated user; until the session first opens, the constructor's argument. */
     val user: String? get() = native.user()
+
+    /** The transport in use; null without a session. */
+    val transport: Transport? get() = native.transport()?.translated()
 
     /** The session state and its changes. Completes after [State.Closed]. */
     val state: Flow<State> =

@@ -102,6 +102,12 @@ internal fun throng.ffi.OnlineState.translated() =
         throng.ffi.OnlineState.UNKNOWN -> OnlineState.UNKNOWN
     }
 
+internal fun throng.ffi.Transport.translated() =
+    when (this) {
+        throng.ffi.Transport.QUIC -> Transport.QUIC
+        throng.ffi.Transport.WEB_SOCKET -> Transport.WEB_SOCKET
+    }
+
 internal fun throng.ffi.Audience.translated() = Audience(typists, typing.toInt(), viewers?.toInt())
 
 internal fun throng.ffi.Skip.translated() = Skip(reason.translated(), messages.toLong(), changed.map { it.toLong() }, revalidate)

@@ -26,6 +26,14 @@ sealed interface State {
     ) : State
 }
 
+/** The protocol of a connection to an edge. */
+enum class Transport {
+    QUIC,
+
+    /** The fallback for networks that block UDP. */
+    WEB_SOCKET,
+}
+
 /** An unacknowledged message from an earlier run. */
 class UnsentMessage internal constructor(
     private val native: throng.ffi.Unsent,
