@@ -18,7 +18,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let (group, channel) = (GroupId::new(group)?, ChannelId::new(channel)?);
 
     let cluster: serde_json::Value = serde_json::from_slice(&std::fs::read(cluster)?)?;
-    let edges = serde_json::from_value(cluster["edges"].clone())?;
+    // The URLs are for networks that block UDP.
+    let lists = ["edges", "web_sockets"].map(|key| cluster[key].as_array());
+    let edges = lists.into_iter().flatten().flatten();
+    let edges = edges
+        .filter_map(|edge| edge.as_str().map(str::to_owned))
+        .collect();
     let trust = match cluster["ca_cert"].as_str() {
         Some(ca) => Trust::ca_file(Path::new(ca))?,
         None => Trust::system()?,

@@ -7,14 +7,15 @@ use throng_client::{ChannelId, Client, ClientConfig, DeviceId, From, GroupId, St
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [edge, ca, token] = &args[..] else {
-        return Err("usage: hello-throng EDGE CA.pem TOKEN".into());
+    let [edges, ca, token] = &args[..] else {
+        return Err("usage: hello-throng EDGES CA.pem TOKEN".into());
     };
     let (group, channel) = (GroupId::new("lobby")?, ChannelId::new("general")?);
 
     let trust = Trust::ca_file(Path::new(ca))?;
     let token = Arc::new(StaticToken(token.clone()));
-    let config = ClientConfig::new(vec![edge.clone()], trust, token, DeviceId::new("hello")?);
+    let edges = edges.split(',').map(str::to_owned).collect();
+    let config = ClientConfig::new(edges, trust, token, DeviceId::new("hello")?);
     let client = Client::connect(config).await?; // waits for the session
 
     client.create_group(&group).await?; // idempotent for its creator

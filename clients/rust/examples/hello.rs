@@ -1,6 +1,8 @@
 //! Connects, joins, subscribes, sends, prints the deliveries, closes.
 //!
-//! `cargo run -p throng-client --example hello -- EDGE CA.pem TOKEN GROUP CHANNEL TEXT`
+//! `cargo run -p throng-client --example hello -- EDGES CA.pem TOKEN GROUP CHANNEL TEXT`
+//!
+//! EDGES is `edges` followed by `web_sockets` of `cluster.json`, separated by commas.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +14,14 @@ use throng_client::{ChannelId, Client, ClientConfig, DeviceId, From, GroupId, St
 async fn main() -> anyhow::Result<()> {
     let mut args = std::env::args().skip(1);
     let mut next = |name: &str| args.next().with_context(|| format!("argument {name} is missing"));
-    let (edge, ca, token) = (next("EDGE")?, next("CA.pem")?, next("TOKEN")?);
+    let (edges, ca, token) = (next("EDGES")?, next("CA.pem")?, next("TOKEN")?);
     let (group, channel) = (GroupId::new(&next("GROUP")?)?, ChannelId::new(&next("CHANNEL")?)?);
     let text = next("TEXT")?;
 
     let trust = Trust::ca_file(Path::new(&ca))?;
     let device = DeviceId::new("hello")?;
-    let config = ClientConfig::new(vec![edge], trust, Arc::new(StaticToken(token)), device);
+    let edges = edges.split(',').map(str::to_owned).collect();
+    let config = ClientConfig::new(edges, trust, Arc::new(StaticToken(token)), device);
     let client = Client::connect(config).await?;
     client.join(&group).await?;
     let mut entries = client.subscribe(&group, &channel, From::Head).await?;

@@ -184,7 +184,7 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
     (
         "clients/rust/README.md",
-        "cargo run -- EDGE CA.pem",
+        "cargo run -- EDGES CA.pem",
         "nowhere: it runs the program that the reader has written by then",
     ),
     (

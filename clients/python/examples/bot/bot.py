@@ -34,7 +34,8 @@ async def answer(client: Client, group: str, channel: str, message: Entry, name:
 
 
 async def main(cluster: dict[str, Any], token: str, group: str, channel: str) -> Error | None:
-    async with Client(cluster["edges"], cluster["ca_cert"], token) as client:
+    edges = cluster["edges"] + cluster.get("web_sockets", [])  # the URLs are for networks that block UDP
+    async with Client(edges, cluster["ca_cert"], token) as client:
         await client.join(group)
         typing = asyncio.create_task(print_typing(client))
         entries = await client.subscribe(group, channel)

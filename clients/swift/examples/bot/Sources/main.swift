@@ -5,6 +5,8 @@ import Throng
 /// The fields of `cluster.json` that a client needs.
 struct Cluster: Decodable {
     let edges: [String]
+    /// The fallback for networks that block UDP.
+    let webSockets: [String]?
     let caCert: String
 }
 
@@ -80,7 +82,8 @@ do {
     let decoder = JSONDecoder()
     decoder.keyDecodingStrategy = .convertFromSnakeCase
     let cluster = try decoder.decode(Cluster.self, from: Data(contentsOf: URL(fileURLWithPath: arguments[1])))
-    let client = try Client(edges: cluster.edges, ca: URL(fileURLWithPath: cluster.caCert)) { arguments[2] }
+    let edges = cluster.edges + (cluster.webSockets ?? [])
+    let client = try Client(edges: edges, ca: URL(fileURLWithPath: cluster.caCert)) { arguments[2] }
     try await Bot(client: client, group: arguments[3], channel: arguments[4]).run()
 } catch {
     log(error.localizedDescription, to: .standardError)

@@ -1,8 +1,8 @@
 import Foundation
 import Throng
 
-let (edge, ca, token) = (CommandLine.arguments[1], CommandLine.arguments[2], CommandLine.arguments[3])
-let client = try Client(edges: [edge], ca: URL(fileURLWithPath: ca)) { token }
+let (edges, ca, token) = (CommandLine.arguments[1], CommandLine.arguments[2], CommandLine.arguments[3])
+let client = try Client(edges: edges.components(separatedBy: ","), ca: URL(fileURLWithPath: ca)) { token }
 try await client.createGroup("lobby")
 try await client.createChannel(group: "lobby", channel: "general")
 let subscription = try await client.subscribe(group: "lobby", channel: "general")

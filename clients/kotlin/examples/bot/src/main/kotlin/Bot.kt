@@ -25,7 +25,8 @@ fun main(args: Array<String>) {
     require(args.size == 4) { "arguments: CLUSTER_JSON TOKEN GROUP CHANNEL" }
     val (file, token, group, channel) = args
     val cluster = Json.parseToJsonElement(Path.of(file).readText()).jsonObject
-    val edges = cluster.getValue("edges").jsonArray.map { it.jsonPrimitive.content }
+    // The URLs are for networks that block UDP.
+    val edges = listOf("edges", "web_sockets").flatMap { cluster[it]?.jsonArray.orEmpty() }.map { it.jsonPrimitive.content }
     val ca = Path.of(cluster.getValue("ca_cert").jsonPrimitive.content)
     Client(edges, ca) { token }.use { client -> runBlocking { Bot(client, group, channel).run() } }
 }
