@@ -24,6 +24,7 @@ build() {
 # shellcheck disable=SC2034
 long_tests=(
     conformance::the_wrappers_of_the_rust_sdk_pass_a_sample
+    fallback::the_native_sdks_pass_the_scenario_over_wss
     gathered_backup::a_backup_during_a_replay_and_a_move
     kotlin::the_page_the_example_and_the_tests_of_the_library_run
     row_requests::an_idle_edge_replays_no_updates

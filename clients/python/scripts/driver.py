@@ -191,6 +191,9 @@ class Driver:
         is_change = isinstance(result, throng.Ack) and op != "send"
         return None if is_change or isinstance(result, throng.Fence) else result
 
+    async def transport(self) -> str | None:
+        return None if self.client.transport is None else self.client.transport.value
+
     async def rate_limits(self) -> list[throng.RateLimit]:
         return await anext(self.client.rate_limits())
 

@@ -26,7 +26,7 @@ fn una(stage: &Stage) -> Client {
 
 /// Starts the bot of docs/direct-chats.md, given without its arguments, kills it and starts it again.
 pub async fn echoes_across_a_restart(stage: &Stage, mut bot: Command) {
-    bot.args([&stage.edge, &stage.ca, &stage.token("echo")]);
+    bot.args([&stage.addresses(), &stage.ca, &stage.token("echo")]);
     bot.current_dir(stage.dir());
     let (una, echo) = (una(stage), UserId::new("echo").expect("a name"));
     stage.call("PUT", "direct/una/echo", &serde_json::json!({}));
@@ -64,7 +64,7 @@ pub async fn echoes_across_a_restart(stage: &Stage, mut bot: Command) {
     assert_eq!(next_echo().await, "three");
 }
 
-/// Starts a bot, given without its arguments, and mentions it.
+/// Starts a bot, given without its arguments, on a network that drops UDP, and mentions it.
 pub async fn answers_a_mention(stage: &Stage, bot: Command) {
     let una = una(stage);
     let conversation = tokio::time::timeout(TIMEOUT, converse(stage, &una, bot));
@@ -81,7 +81,7 @@ async fn converse(stage: &Stage, una: &Client, mut bot: Command) {
     let mut signals = una.signals();
     let mut entries = una.subscribe(group, channel, From::Head).await.expect("entries");
 
-    bot.arg(stage.cluster_file());
+    bot.arg(stage.cluster_file_without_udp());
     bot.args([&stage.token("bot"), "example", "hall"]);
     let mut bot = Running::start(&mut bot).expect("it starts");
     let mut prints = |line: &str| bot.wait_for_line(line, TIMEOUT).expect("the bot's output");

@@ -67,7 +67,7 @@ async fn the_page_the_example_and_the_tests_of_the_library_run() {
         return;
     }
     let stage = Stage::set();
-    let output = stdout_of(java("ProgramKt").args([&stage.edge, &stage.ca, &stage.token("ann")]));
+    let output = stdout_of(java("ProgramKt").args([&stage.addresses(), &stage.ca, &stage.token("ann")]));
     assert!(output.ends_with(" ann hello\n"), "{output}");
 
     let mut tests = maven(&BUILD);

@@ -2,6 +2,7 @@
 
 mod conformance;
 mod example;
+mod fallback;
 mod kotlin;
 mod python;
 mod replay;

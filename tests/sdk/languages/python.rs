@@ -125,7 +125,7 @@ async fn the_page_the_example_and_the_tests_of_the_package_run() {
     };
     let page = stage.dir().join("program.py");
     fs::write(&page, first_program("python")).expect("written");
-    let output = run(&page, &[]);
+    let output = stdout_of(python(&page).args([&stage.addresses(), &stage.ca, &stage.token("ann")]));
     assert!(output.ends_with(" ann hello\n"), "{output}");
 
     let directory = stage.dir().display().to_string();

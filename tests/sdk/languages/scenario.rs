@@ -16,6 +16,7 @@ mod rate_limits;
 
 use std::collections::BTreeSet;
 use std::env;
+use std::ffi::OsString;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -27,10 +28,25 @@ use crate::{kotlin, python, rust, swift, typescript};
 /// The group that all peers share.
 const TOWN: &str = "town";
 
+/// The network between the drivers and the edge.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Network {
+    Open,
+    DropsUdp,
+}
+
+impl Network {
+    /// The TypeScript driver, which uses WebSocket on any network and so plays only on the open one.
+    fn typescript(self) -> Option<Command> {
+        (self == Self::Open).then(typescript::driver).flatten()
+    }
+}
+
 /// The peers and their cluster.
 struct Cast {
     peers: Vec<Peer>,
     stage: Stage,
+    network: Network,
 }
 
 impl Cast {
@@ -93,7 +109,7 @@ fn contains(array: &Value, wanted: &Value) -> bool {
 }
 
 /// The drivers by user name. `THRONG_DRIVER` replaces them with three instances of one command.
-fn drivers() -> Vec<(&'static str, Command)> {
+fn drivers(network: Network) -> Vec<(&'static str, Command)> {
     if let Ok(command) = env::var("THRONG_DRIVER") {
         let instance = |user| {
             let mut shell = Command::new("sh");
@@ -105,7 +121,7 @@ fn drivers() -> Vec<(&'static str, Command)> {
     // A user's name is also the device name, which must differ from the SDK's default.
     let all = [
         ("rust-sdk", rust::driver()),
-        ("typescript-sdk", typescript::driver()),
+        ("typescript-sdk", network.typescript()),
         ("kotlin-sdk", kotlin::driver()),
         ("swift-sdk", swift::driver()),
         ("python-sdk", python::driver()),
@@ -131,16 +147,43 @@ fn methods() -> BTreeSet<String> {
         .collect()
 }
 
+/// The native drivers pass only `edges`, so a slow QUIC handshake cannot change the result.
+fn report_their_transport(cast: &Cast) {
+    for peer in &cast.peers {
+        let transport = peer.call("transport", &json!({}));
+        let is_web_socket = cast.network == Network::DropsUdp || peer.user == "typescript-sdk";
+        if env::var_os("THRONG_DRIVER").is_none() {
+            assert_eq!(
+                transport,
+                if is_web_socket { "websocket" } else { "quic" },
+                "{}",
+                peer.user
+            );
+        }
+    }
+}
+
 /// With `THRONG_RELEASED`, the path of the binary of `524a827`, the SDKs play against that release.
 #[test]
 fn all_sdks_use_every_feature_and_see_each_other() {
-    let drivers = drivers();
-    let released = env::var_os("THRONG_RELEASED");
-    let stage = released.as_ref().map_or_else(Stage::set, Stage::of_release);
+    play(Network::Open, env::var_os("THRONG_RELEASED"));
+}
+
+pub fn play(network: Network, released: Option<OsString>) {
+    let drivers = drivers(network);
+    let stage = match network {
+        Network::Open => released.as_ref().map_or_else(Stage::set, Stage::of_release),
+        Network::DropsUdp => Stage::without_udp(),
+    };
     let start = |(user, driver)| Peer::start(user, driver, &stage);
     let peers = drivers.into_iter().map(start).collect();
-    let cast = Cast { peers, stage };
+    let cast = Cast {
+        peers,
+        stage,
+        network,
+    };
 
+    report_their_transport(&cast);
     groups::join(&cast);
     let hall = messages::send_with_options(&cast);
     if released.is_none() {

@@ -113,7 +113,8 @@ async fn the_package_passes_its_tests_and_its_first_program_and_example_run() {
 
     let source = format!("{ROOT}/clients/swift/tests/Sources/FirstProgram/main.swift");
     assert_eq!(fs::read_to_string(source).expect("read"), first_program("swift"));
-    let printed = stdout_of(program("FirstProgram").args([&stage.edge, &stage.ca, &stage.token("ann")]));
+    let printed =
+        stdout_of(program("FirstProgram").args([&stage.addresses(), &stage.ca, &stage.token("ann")]));
     assert!(printed.ends_with(" ann hello\n"), "{printed}");
 
     example::answers_a_mention(&stage, program("bot")).await;

@@ -44,6 +44,7 @@ async fn of_user(client: &Client, request: Arguments<'_>) -> Result<Value> {
             State::Connecting { .. } => json!("waiting"),
             State::Closed(_) => json!("closed"),
         },
+        "transport" => json!(client.transport().map(|transport| transport.name())),
         "rate_limits" => client
             .rate_limits()
             .borrow()

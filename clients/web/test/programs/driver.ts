@@ -244,6 +244,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   keep_draft: (r) => client.keepDraft(r.group, r.channel, r.text),
   draft: (r) => client.draft(r.group, r.channel),
   state: () => (client.state.is === 'connecting' ? 'waiting' : client.state.is),
+  transport: () => (client.state.is === 'open' ? client.state.by.toLowerCase() : null),
   rate_limits: () => client.rateLimits.map(limitOf),
   async members(r) {
     const { members, next, count } = await client.members(r.group, { channel: r.channel, cursor: r.cursor, limit: r.limit });

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::peer::{Peer, TIMEOUT};
 use super::{Cast, each, matches, with};
-use crate::{rust, typescript};
+use crate::rust;
 
 /// A valid public key: the generator of P-256, uncompressed.
 const GENERATOR: &str = "046b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296\
@@ -81,7 +81,7 @@ pub fn report_activity(cast: &Cast) {
 
 /// A sign-out by the back end closes a client permanently. Only Rust and TypeScript are tested: the other SDKs wrap the Rust SDK's session.
 pub fn are_signed_out(cast: &Cast) {
-    let drivers = [rust::driver(), typescript::driver()].into_iter().flatten();
+    let drivers = [rust::driver(), cast.network.typescript()].into_iter().flatten();
     let peers: Vec<Peer> = drivers
         .map(|driver| Peer::start("zoe", driver, &cast.stage))
         .collect();

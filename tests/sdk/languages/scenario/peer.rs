@@ -34,12 +34,13 @@ pub struct Peer {
 
 impl Peer {
     pub fn start(user: &'static str, mut driver: Command, stage: &Stage) -> Self {
-        driver.arg(stage.cluster_file()).args([user, &stage.token(user)]);
+        driver.arg(&stage.drivers_file).args([user, &stage.token(user)]);
         // The first program of each SDK's page passes the CA explicitly.
         driver
             .env("THRONG_SYSTEM_CA", "1")
             .env("SSL_CERT_FILE", &stage.ca);
         let driver = driver.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let began = Instant::now();
         let mut process = driver.spawn().expect("the driver starts");
         let stdout = BufReader::new(process.stdout.take().expect("a pipe"));
         let (sender, lines) = mpsc::sync_channel(LINES_MAX);
@@ -55,6 +56,10 @@ impl Peer {
             used: RefCell::default(),
         };
         assert_eq!(peer.reply("ready"), json!({"ready": true}), "{user}");
+        println!(
+            "{user}: connected {:.2?} after the start of its process",
+            began.elapsed()
+        );
         peer
     }
 

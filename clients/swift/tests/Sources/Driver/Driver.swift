@@ -30,6 +30,7 @@ final class Driver {
         let op: String = a.required("op")
         switch op {
         case "state": return await client.state.first { @Sendable _ in true }.map(name)
+        case "transport": return client.transport?.rawValue
         case "rate_limits": return await client.rateLimits.first { @Sendable _ in true }?.map { json($0) }
         case "groups": return try await client.groups()
         case "open_direct":

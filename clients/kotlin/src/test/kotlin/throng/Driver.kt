@@ -122,6 +122,7 @@ private class Driver(
                 "channel_list" -> follow(client.channelList()) { report("event" to "list", "rows" to it) }
                 "mark_all_read" -> client.markAllRead()
                 "state" -> client.state.first()
+                "transport" -> client.transport?.let { it.name.replace("_", "").lowercase() }
                 "rate_limits" -> client.rateLimits.first()
                 "members" -> client.members(group, optional("channel"), cursor, limit)
                 "member_count" -> client.memberCount(group)
