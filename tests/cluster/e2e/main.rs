@@ -21,6 +21,7 @@ mod erasure;
 mod errors;
 mod events;
 mod events_ctl;
+mod fallback;
 mod first_day;
 mod gathered_backup;
 mod hangup;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use rustix::process::Signal;
 use throng_client::{Client, ClientConfig, DeviceId, StaticToken};
 
 use crate::ctl::{Addresses, Ctl};
-use crate::process::{Binary, Running, log_file};
+use crate::process::{Binary, NODE_PATIENCE, Running, log_file};
 use crate::system::{AddressPlan, blocking};
 use crate::{PATIENCE, sdk};
 
@@ -91,15 +92,23 @@ impl Deployment {
     /// Starts the edges, each with its own top-level settings.
     pub fn start_edges(&mut self, settings: [&str; EDGES]) -> Result<()> {
         for (id, own) in (1..).zip(settings) {
-            // Each edge's configuration lists no other edge, so that its clients do not move.
-            let listen = self.addresses.at(EDGE_PORTS + id);
-            let mut text = format!("{own}\n[[edges]]\nid = {id}\nlisten = '{listen}'\n");
-            for id in 1..=self.roles.len() {
-                writeln!(text, "[[nodes]]\nid = {id}\naddr = '{}'", self.addresses.at(id))?;
-            }
-            self.edges.push(self.spawn("gateway", id, &text)?);
+            self.edges.push(self.spawn_edge(id, own, "")?);
         }
         self.edges.iter_mut().try_for_each(Running::await_ready)
+    }
+
+    /// Drains and stops the running edges, and starts only the first, with `wss://`. Returns its address, for both UDP and TCP.
+    pub fn restart_web_socket_edge(&mut self) -> Result<SocketAddr> {
+        for mut edge in self.edges.drain(..) {
+            edge.stop_cleanly(NODE_PATIENCE).context("draining an edge")?;
+        }
+        let address = self.addresses.at(EDGE_PORTS + 1);
+        // An edge omits TLS on a loopback address, but not on its IPv4-mapped form.
+        let entry = format!("web_socket = '[::ffff:{}]:{}'", address.ip(), address.port());
+        let mut edge = self.spawn_edge(1, "", &entry)?;
+        edge.await_ready()?;
+        self.edges.push(edge);
+        Ok(address)
     }
 
     /// Kills core nodes with SIGKILL, and waits until they are gone.
@@ -143,6 +152,17 @@ impl Deployment {
         let dir = self.dir.clone();
         drop(self);
         crate::clean_up(&dir, has_passed)
+    }
+
+    /// `own` has top-level settings, and `entry` those of the edge's entry in `edges`.
+    fn spawn_edge(&self, id: usize, own: &str, entry: &str) -> Result<Running> {
+        // Each edge's configuration lists no other edge, so that its clients do not move.
+        let listen = self.addresses.at(EDGE_PORTS + id);
+        let mut text = format!("{own}\n[[edges]]\nid = {id}\nlisten = '{listen}'\n{entry}\n");
+        for id in 1..=self.roles.len() {
+            writeln!(text, "[[nodes]]\nid = {id}\naddr = '{}'", self.addresses.at(id))?;
+        }
+        self.spawn("gateway", id, &text)
     }
 
     fn spawn(&self, kind: &str, id: usize, settings: &str) -> Result<Running> {

@@ -9,6 +9,7 @@ pub mod crash;
 mod deployment;
 pub mod devices;
 pub mod disk;
+pub mod fallback;
 pub mod figures;
 pub mod leader_kill;
 pub mod ledger;

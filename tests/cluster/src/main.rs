@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use clap::error::ErrorKind;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 use serde::Serialize;
 use throng_cluster::crash::{self, Fault};
 use throng_cluster::devices;
+use throng_cluster::fallback;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
 use throng_cluster::operate;
@@ -97,6 +98,17 @@ enum Command {
     Pools(Pools),
     /// Lose the disks of a shard's quorum under load; recover the shard online, and check that no other is affected
     ShardLoss(ShardLoss),
+    /// Block UDP and disturb TCP in front of an edge; check the Rust SDK's fallback to WebSocket
+    Fallback(Fallback),
+}
+
+#[derive(Debug, Args)]
+struct Fallback {
+    /// Checks to run [default: all]
+    #[arg(long = "only", value_name = "CHECK", value_delimiter = ',')]
+    checks: Vec<fallback::Check>,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -286,6 +298,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Planes(args) => runtime.block_on(args.run()),
         Command::Pools(args) => runtime.block_on(args.run()),
         Command::ShardLoss(args) => runtime.block_on(args.run()),
+        Command::Fallback(args) => runtime.block_on(args.run()),
     }
 }
 
@@ -410,6 +423,20 @@ impl ShardLoss {
         };
         let report = shard_loss::run(&orders).await?;
         conclude(&report, self.common.json, report.holds(orders.rounds))
+    }
+}
+
+impl Fallback {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = fallback::Orders {
+            binary: self.common.binary()?,
+            checks: some_or_all(self.checks, fallback::Check::value_variants()),
+            timed: true,
+            unread_megabytes: 50,
+            dir: self.common.dir()?,
+        };
+        let report = fallback::run(&orders).await?;
+        conclude(&report, self.common.json, report.holds())
     }
 }
 

@@ -6,9 +6,10 @@
 //! return. So each direction between two parties has its own link conditions ([`Weather`]).
 //! Each edge also has one front per region. All clients of a region count as one party.
 //!
-//! The proxy never inspects packets, and injects no faults for unknown senders.
+//! The proxy reads only the header form of a packet, and injects no faults for unknown senders.
 
 mod link;
+pub(crate) mod tcp;
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -29,6 +30,9 @@ mod delay_queue;
 use self::delay_queue::{DelayQueue, DelayedPacket};
 
 const PACKET_BYTES_MAX: usize = 65_536;
+
+/// The header form bit in the first byte of a QUIC packet (RFC 9000, section 17.2).
+const LONG_HEADER: u8 = 0x80;
 
 /// A front with this many senders forgets them all when a new one arrives. There are few processes, but each restarted edge has a new
 /// address.
@@ -172,7 +176,13 @@ impl Shared {
         packet: &[u8],
     ) {
         let fate = match (from, to) {
-            (Some(from), Some(to)) => self.link(from, to, Link::judge),
+            (Some(from), Some(to)) => self.link(from, to, |link| {
+                let is_short = packet.first().is_some_and(|first| first & LONG_HEADER == 0);
+                match link.weather.handshake_only && is_short {
+                    true => Fate::Lost,
+                    false => link.judge(),
+                }
+            }),
             _ => Fate::Arrives(Duration::ZERO),
         };
         let counter = if fate == Fate::Lost {

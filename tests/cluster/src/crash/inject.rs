@@ -199,6 +199,7 @@ impl Injector<'_> {
     async fn rough(&mut self) -> Result<()> {
         let weather = Weather {
             cut: false,
+            handshake_only: false,
             loss: self.random.random_range(20..150),
             twice: self.random.random_range(0..50),
             delay: Duration::from_millis(self.random.random_range(0..20)),

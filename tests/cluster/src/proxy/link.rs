@@ -11,6 +11,8 @@ use rand::{Rng, SeedableRng};
 pub struct Weather {
     /// Drops all packets.
     pub cut: bool,
+    /// Drops the datagrams that begin with a short QUIC header, as a firewall that passes only the handshake does.
+    pub handshake_only: bool,
     /// The loss rate, in packets per 1,000.
     pub loss: u16,
     /// The duplication rate, in packets per 1,000 that are not lost.
@@ -25,6 +27,7 @@ impl Weather {
     /// A partition.
     pub const CUT: Self = Self {
         cut: true,
+        handshake_only: false,
         loss: 0,
         twice: 0,
         delay: Duration::ZERO,
@@ -68,6 +71,7 @@ impl Link {
             twice,
             delay,
             jitter,
+            ..
         } = self.weather;
         let per_mille = |die: u64| die % 1_000;
         let after = |die: u64| delay + jitter.mul_f64((die % 1_000) as f64 / 1_000.0);
@@ -87,6 +91,7 @@ mod tests {
 
     const ROUGH: Weather = Weather {
         cut: false,
+        handshake_only: false,
         loss: 200,
         twice: 100,
         delay: Duration::from_millis(10),
