@@ -77,6 +77,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests a client's behaviour over minutes and hours; the clock is paused",
     ),
     (
+        "clients/rust/tests/sdk/fallback.rs",
+        "tests a client's behaviour over minutes and hours; the clock is paused",
+    ),
+    (
         "clients/rust/tests/sdk/mobile.rs",
         "tests a client's behaviour over minutes and hours; the clock is paused",
     ),

@@ -148,7 +148,12 @@ impl Driver {
         };
         // A notice over QUIC shows that UDP works.
         if must_move && (silent || on_web_socket) {
+            let quic = candidates.len();
             candidates = self.with_web_sockets(candidates, silent);
+            // A draining edge must not wait for a race that only blocked UDP could win.
+            if self.machine.is_leaving() && on_web_socket && candidates.len() == quic {
+                candidates.clear();
+            }
         }
         if candidates.is_empty() {
             // Prevents an immediate retry. A `Service` notice, which can name other edges, resets the count.

@@ -101,7 +101,7 @@ fn a_parked_subscription_is_closed_at_the_edge_and_resumes_after_its_position() 
         feed(
             &mut machine,
             0,
-            message::Done {
+            Done {
                 request: closing.request,
             },
         );
