@@ -86,6 +86,7 @@ impl Driver {
         self.edges.go_to(&won.address);
         self.address = Arc::from(won.address);
         self.fallback.link_opened();
+        self.mobility.moved = false;
         won.link
     }
 

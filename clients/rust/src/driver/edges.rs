@@ -63,11 +63,11 @@ impl Edges {
         }
     }
 
-    /// Replaces the alternatives with those of a notice.
+    /// Replaces the alternatives with those of a notice. Only the application may name a URL, which can be unencrypted.
     pub(super) fn set_alternatives(&mut self, edges: Vec<String>) {
         self.named = edges
             .into_iter()
-            .filter(|edge| !self.excluded.contains(edge))
+            .filter(|edge| Transport::of(edge) == Transport::Quic && !self.excluded.contains(edge))
             .take(NAMED_MAX)
             .collect();
     }
@@ -352,8 +352,8 @@ mod tests {
         assert_eq!(edges.nearer(&mut StdRng::seed_from_u64(1))[0].address, "near");
         // No edge can be clearly faster than one at 3 ms, not even an unmeasured one.
         edges.go_to("near");
-        edges.set_alternatives(vec!["new".to_owned()]);
-        assert!(!edges.has_nearer());
+        edges.set_alternatives(vec!["new".to_owned(), "ws://localhost/".to_owned()]);
+        assert!(!edges.has_nearer() && !edges.has(Transport::WebSocket));
     }
 
     #[test]

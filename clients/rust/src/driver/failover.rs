@@ -171,7 +171,10 @@ impl Driver {
         }
         self.failover.racing = Some(match must_move {
             true => self.race(candidates, self.failover.failed, None),
-            false if on_web_socket => Box::pin(probe_quic(self.dialler.clone(), candidates)),
+            false if on_web_socket => {
+                self.fallback.probes += 1;
+                Box::pin(probe_quic(self.dialler.clone(), candidates))
+            }
             false => Box::pin(compare(
                 self.dialler.clone(),
                 self.edges.current(),

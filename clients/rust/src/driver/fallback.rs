@@ -41,7 +41,7 @@ pub(super) struct Fallback {
     /// Whether the previous QUIC connection fell silent too.
     was_silent: bool,
     /// The probes for QUIC since the last lasting session on it.
-    probes: u32,
+    pub(super) probes: u32,
     /// The entries since the last check of a pause.
     entries: usize,
     /// The time at which a flow of entries counts as paused.
@@ -70,11 +70,10 @@ impl Fallback {
     }
 
     /// The time of the next probe for QUIC. `jitter` is from 0.75 to 1.
-    pub(super) fn next_probe(&mut self, jitter: f64) -> Instant {
+    pub(super) fn next_probe(&self, jitter: f64) -> Instant {
         let interval = RETURN_MIN
             .saturating_mul(1 << self.probes.min(10))
             .min(RETURN_MAX);
-        self.probes += 1;
         let at = Instant::now() + interval.mul_f64(jitter);
         at.max(self.preferred_until.unwrap_or(at))
     }

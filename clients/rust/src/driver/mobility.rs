@@ -28,7 +28,7 @@ pub(super) struct Mobility {
     pub(super) background_reply: Option<oneshot::Sender<()>>,
     /// The client is suspended in the background.
     pub(super) is_suspended: bool,
-    /// The client has moved to a new socket, and nothing has been received from the edge since.
+    /// The client has moved to a new socket, and has neither received anything nor opened a link since.
     pub(super) moved: bool,
     /// The next connection attempt skips the backoff.
     pub(super) skips_backoff: bool,

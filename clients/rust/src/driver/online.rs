@@ -1,5 +1,6 @@
 //! The event loop of one connection, from opening its control stream to its close.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,6 +49,8 @@ struct Online {
     received: u64,
     /// The time until which a WebSocket may still be uploading. TCP does not show its acknowledgements.
     uploads_until: Instant,
+    /// The upload times of the latest large frames, at most one per unanswered request.
+    uploads: VecDeque<Duration>,
     writer: FrameWriter,
     control: FrameReader,
     streams: FuturesUnordered<BoxFuture<'static, StreamTurn>>,
@@ -88,6 +91,7 @@ impl Driver {
         let mut online = Online {
             received: link.stats().bytes_received,
             uploads_until: Instant::now(),
+            uploads: VecDeque::new(),
             link,
             writer: FrameWriter::new(send),
             control: FrameReader::new(recv),
@@ -125,6 +129,7 @@ impl Driver {
                 if frame.len() >= LARGE_FRAME_BYTES && self.is_on_web_socket() {
                     let upload = UPLOAD_PER_BYTE * u32::try_from(frame.len()).unwrap_or(u32::MAX);
                     online.uploads_until = online.uploads_until.max(Instant::now()) + upload;
+                    online.uploads.push_back(upload);
                 }
                 online.outgoing.push(frame);
             }
@@ -171,8 +176,14 @@ impl Driver {
             Input::Frame(Ok(Some(frame))) => {
                 let now_ms = self.now_ms();
                 self.machine.handle_frame(now_ms, &frame);
-                if self.machine.requests_in_flight() == 0 {
-                    online.uploads_until = self.epoch;
+                let answered = online
+                    .uploads
+                    .len()
+                    .saturating_sub(self.machine.requests_in_flight());
+                if answered > 0 {
+                    online.uploads.drain(..answered);
+                    let left: Duration = online.uploads.iter().sum();
+                    online.uploads_until = online.uploads_until.min(Instant::now() + left);
                 }
             }
             Input::Stream(Some((reader, Ok(frames)))) => {

@@ -43,6 +43,8 @@ pub(super) struct Sink {
     /// The sizes of the items in the queue and the overflow, and their sum.
     sizes: VecDeque<usize>,
     unread_bytes: usize,
+    /// The size of the last batch of entries, which the application has had no time to read.
+    batch_bytes: usize,
     is_parked: bool,
     /// The state machine has ended the subscription, so dropping the sink sends no `Unsubscribe`.
     ended: bool,
@@ -103,6 +105,7 @@ impl Driver {
             overflow: VecDeque::new(),
             sizes: VecDeque::new(),
             unread_bytes: 0,
+            batch_bytes: 0,
             is_parked: false,
             ended: false,
         };
@@ -171,7 +174,7 @@ impl Driver {
             let store = &*self.config.store;
             self.shared.removals.save_page(store, &key, None, page);
         }
-        let mut prev = batch.prev;
+        let (mut prev, before) = (batch.prev, sink.unread_bytes);
         for entry in batch.entries {
             let (channel, epoch, seq) = (batch.number, batch.epoch, entry.seq);
             let extension = entry.expansion.iter().map(|(key, value)| key.len() + value.len());
@@ -204,6 +207,7 @@ impl Driver {
             sink.push(Item::Delivery(delivery), bytes);
             prev = seq;
         }
+        sink.batch_bytes = sink.unread_bytes - before;
         self.flush_sink(&key);
     }
 
@@ -268,7 +272,7 @@ impl Driver {
             && if sink.is_parked {
                 unread_bytes > share / 2
             } else {
-                on_web_socket && unread_bytes > share
+                on_web_socket && unread_bytes > share + sink.batch_bytes
             };
         self.stalled |= !sink.overflow.is_empty() && !on_web_socket;
         self.awaits_room |= !sink.overflow.is_empty() || is_parked;

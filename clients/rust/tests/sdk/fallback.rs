@@ -62,6 +62,11 @@ async fn a_firewall_that_passes_only_handshakes_costs_one_wait_and_no_later_sess
     sleep(1_000 * SECOND).await;
     assert!(udp.handshakes() > handshakes, "it probes");
     assert_eq!(*client.state().borrow(), session);
+
+    let mut state = client.state();
+    client.rebind().await.unwrap();
+    let is_new = state.wait_for(|now| *now != session && now.transport() == Some(WebSocket));
+    tokio::time::timeout(4 * SECOND, is_new).await.unwrap().unwrap();
 }
 
 #[tokio::test(start_paused = true)]
