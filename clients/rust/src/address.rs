@@ -79,6 +79,9 @@ fn parse(text: &str) -> Result<Address, String> {
     if let Some((scheme, rest)) = text.split_once("://") {
         return parse_url(scheme, rest);
     }
+    if text.starts_with("ws:/") || text.starts_with("wss:/") {
+        return Err("a slash is missing; write wss://HOST:PORT/PATH".to_owned());
+    }
     if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
         return Err("the address contains whitespace or a control character".to_owned());
     }
@@ -248,6 +251,7 @@ mod tests {
             ),
             ("ws://edge-1/", "`ws://` is not encrypted"),
             ("ws://127.0.0.1.example/", "`ws://` is not encrypted"),
+            ("wss:/edge-1:443/", "a slash is missing"),
             ("wss://", "the host is missing; write wss://"),
             ("wss://edge-1:0/", "the port must be a number"),
             ("wss://user@edge-1/", "'@' is not allowed"),

@@ -173,12 +173,12 @@ impl Sdk {
             ConnectError::Closed(CloseReason::Token(error)) => {
                 Failure::new(error.to_string(), "throng token", "correct the user name")
             }
+            ConnectError::Unreachable { seconds: 0, last, .. } if self.fallback.iter().any(|url| last.contains(url)) => {
+                Failure::usage(last, "`web_sockets` in cluster.json", "correct or remove that URL")
+            }
             ConnectError::Unreachable { seconds: 0, last, .. } => Failure::usage(
                 last,
-                match self.fallback.iter().any(|url| last.contains(url)) {
-                    true => "`web_sockets` in cluster.json",
-                    false => "`edges` in cluster.json",
-                },
+                "`edges` in cluster.json",
                 "correct it; `throng up` regenerates the file when it starts",
             ),
             ConnectError::Unreachable { last, .. } if last.contains(Code::RateLimited.name()) => Failure::new(
