@@ -1295,7 +1295,7 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func inbox(cursor: String?, fromBeginning: Bool) throws  -> Notices
     
     /**
-     * Migrates the connection. Call it when the operating system reports a network change.
+     * Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
      */
     func networkChanged() async throws 
     
@@ -1339,6 +1339,11 @@ public protocol ClientProtocol: AnyObject, Sendable {
      * Subscribes to a channel.
      */
     func subscribe(group: String, channel: String, start: Start) async throws  -> Entries
+    
+    /**
+     * Returns the transport in use, or nothing without a session.
+     */
+    func transport()  -> Transport?
     
     /**
      * Takes the unacknowledged messages of an earlier run. The first call returns all of them.
@@ -1586,7 +1591,7 @@ open func inbox(cursor: String?, fromBeginning: Bool)throws  -> Notices  {
 }
     
     /**
-     * Migrates the connection. Call it when the operating system reports a network change.
+     * Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
      */
 open func networkChanged()async throws   {
     return
@@ -1740,6 +1745,17 @@ open func subscribe(group: String, channel: String, start: Start)async throws  -
             liftFunc: FfiConverterTypeEntries_lift,
             errorHandler: FfiConverterTypeFailure_lift
         )
+}
+    
+    /**
+     * Returns the transport in use, or nothing without a session.
+     */
+open func transport() -> Transport?  {
+    return try!  FfiConverterOptionTypeTransport.lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_client_transport(
+            self.uniffiCloneHandle(),$0
+    )
+})
 }
     
     /**
@@ -3403,7 +3419,7 @@ public func FfiConverterTypeChatView_lower(_ value: ChatView) -> RustBuffer {
  */
 public struct Config: Equatable, Hashable {
     /**
-     * The addresses of all edges, as `HOST:PORT`.
+     * The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
      */
     public let edges: [String]
     /**
@@ -3435,7 +3451,7 @@ public struct Config: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * The addresses of all edges, as `HOST:PORT`.
+         * The addresses of all edges, as `HOST:PORT`, and their `wss://` URLs for networks that block UDP.
          */edges: [String], 
         /**
          * The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
@@ -10549,6 +10565,82 @@ public func FfiConverterTypeStreamEvent_lower(_ value: StreamEvent) -> RustBuffe
 }
 
 
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
+ * The protocol of a connection to an edge.
+ */
+
+public enum Transport: Equatable, Hashable {
+    
+    /**
+     * QUIC, over UDP.
+     */
+    case quic
+    /**
+     * WebSocket, over TCP: the fallback for networks that block UDP.
+     */
+    case webSocket
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension Transport: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeTransport: FfiConverterRustBuffer {
+    typealias SwiftType = Transport
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Transport {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .quic
+        
+        case 2: return .webSocket
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: Transport, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case .quic:
+            writeInt(&buf, Int32(1))
+        
+        
+        case .webSocket:
+            writeInt(&buf, Int32(2))
+        
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeTransport_lift(_ buf: RustBuffer) throws -> Transport {
+    return try FfiConverterTypeTransport.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeTransport_lower(_ value: Transport) -> RustBuffer {
+    return FfiConverterTypeTransport.lower(value)
+}
+
+
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
@@ -11000,6 +11092,30 @@ fileprivate struct FfiConverterOptionTypeSessionState: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterTypeSessionState.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionTypeTransport: FfiConverterRustBuffer {
+    typealias SwiftType = Transport?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeTransport.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeTransport.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -11794,7 +11910,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_inbox() != 46657) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_network_changed() != 43228) {
+    if (uniffi_throng_ffi_checksum_method_client_network_changed() != 4183) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_opened() != 3229) {
@@ -11819,6 +11935,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_subscribe() != 51493) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_client_transport() != 38888) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_unsent() != 25804) {

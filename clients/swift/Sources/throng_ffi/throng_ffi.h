@@ -479,6 +479,11 @@ uint64_t uniffi_throng_ffi_fn_method_client_submit(uint64_t ptr, RustBuffer comm
 uint64_t uniffi_throng_ffi_fn_method_client_subscribe(uint64_t ptr, RustBuffer group, RustBuffer channel, RustBuffer start
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_TRANSPORT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_TRANSPORT
+RustBuffer uniffi_throng_ffi_fn_method_client_transport(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_UNSENT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_UNSENT
 RustBuffer uniffi_throng_ffi_fn_method_client_unsent(uint64_t ptr, RustCallStatus *_Nonnull out_status
@@ -1128,6 +1133,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_submit(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBSCRIBE
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBSCRIBE
 uint16_t uniffi_throng_ffi_checksum_method_client_subscribe(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_TRANSPORT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_TRANSPORT
+uint16_t uniffi_throng_ffi_checksum_method_client_transport(void
     
 );
 #endif
