@@ -42,6 +42,10 @@ pub(crate) use test_server::TestServer;
 /// The maximum number of datagrams per GSO batch, as in quinn.
 const SEGMENTS_MAX: usize = 10;
 
+/// The maximum number of handshakes begun between two turns of the driver: about 2 ms of CPU time. A storm then waits in the accept
+/// queue, and not in the socket's buffer, where it would delay the packets of open connections.
+const HANDSHAKES_PER_TURN: usize = 4;
+
 /// State shared by the driver and the carrier.
 struct Shared {
     core: Mutex<Core>,
@@ -60,6 +64,8 @@ struct Core {
     port_open: Arc<AtomicUsize>,
     /// The accept queue, with the size of each attempt's first datagram; bounded by `max_incoming`.
     incoming: VecDeque<(Incoming, usize)>,
+    /// Handshakes begun since the driver's last turn.
+    begun: usize,
     responses: VecDeque<(Transmit, Vec<u8>)>,
     /// The tasks that wait in `accept`.
     acceptors: Vec<Waker>,
@@ -81,6 +87,7 @@ impl Core {
             open: 0,
             port_open,
             incoming: VecDeque::new(),
+            begun: 0,
             responses: VecDeque::new(),
             acceptors: Vec::new(),
             idlers: Vec::new(),
@@ -102,6 +109,21 @@ impl Core {
         wake(&mut self.acceptors);
     }
 
+    /// The next connection attempt, unless the driver must take a turn first. Each handshake that begins schedules one.
+    fn next_incoming(&mut self) -> Option<(Incoming, usize)> {
+        match self.begun < HANDSHAKES_PER_TURN {
+            true => self.incoming.pop_front(),
+            false => None,
+        }
+    }
+
+    /// Allows the next [`HANDSHAKES_PER_TURN`] handshakes.
+    fn resume_accepting(&mut self) {
+        if std::mem::take(&mut self.begun) >= HANDSHAKES_PER_TURN {
+            wake(&mut self.acceptors);
+        }
+    }
+
     fn refuse(&mut self, incoming: Incoming) {
         let mut content = Vec::new();
         let transmit = self.endpoint.refuse(incoming, &mut content);
@@ -113,6 +135,7 @@ impl Core {
             self.connections.resize(key.0 + 1, None);
         }
         self.connections[key.0] = Some(connection);
+        self.begun += 1;
         self.open += 1;
         self.port_open.fetch_add(1, Ordering::Relaxed);
     }

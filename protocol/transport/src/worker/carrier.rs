@@ -95,7 +95,7 @@ impl Carrier for WorkerCarrier {
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Incoming>>> {
         Box::pin(poll_fn(|context| {
             let mut core = self.shared.core.lock();
-            if let Some((incoming, bytes)) = core.incoming.pop_front() {
+            if let Some((incoming, bytes)) = core.next_incoming() {
                 let incoming = WorkerIncoming {
                     shared: Arc::clone(&self.shared),
                     incoming: Some(incoming),

@@ -111,6 +111,7 @@ impl Driver {
 
     /// Drives ready connections; returns whether work may remain.
     fn turn(&mut self, context: &Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
+        core.resume_accepting();
         let mut notified = false;
         for _ in 0..TURNS {
             if self.batch.is_full() {

@@ -9,7 +9,7 @@ use super::*;
 use crate::client::Trust;
 use crate::dev_ca::DevCa;
 use crate::server::ServerTls;
-use crate::worker::Router;
+use crate::worker::{HANDSHAKES_PER_TURN, Router};
 use crate::{Limits, socket};
 
 /// A worker that only the test drives, and a client endpoint that connects to it.
@@ -43,8 +43,8 @@ impl Stage {
         }
     }
 
-    /// Delivers a new client's first datagram and accepts the connection.
-    fn connect(&mut self, now: Instant) -> Arc<Connection> {
+    /// Delivers a new client's first datagram.
+    fn dial(&mut self, now: Instant) {
         // Nothing is sent, so no socket needs this address.
         let addr = SocketAddr::from(([127, 0, 0, 1], 9));
         let connecting = self.client.connect(now, self.config.clone(), addr, "localhost");
@@ -58,9 +58,16 @@ impl Stage {
         };
         let mut core = self.shared.core.lock();
         core.datagram(now, &meta, BytesMut::from(&data[..]));
-        let (incoming, bytes) = core.incoming.pop_front().unwrap();
-        drop(core);
-        self.shared.accept(incoming, bytes).unwrap()
+    }
+
+    fn accept(&self) -> Option<Arc<Connection>> {
+        let (incoming, bytes) = self.shared.core.lock().next_incoming()?;
+        self.shared.accept(incoming, bytes)
+    }
+
+    fn connect(&mut self, now: Instant) -> Arc<Connection> {
+        self.dial(now);
+        self.accept().unwrap()
     }
 
     /// Expires timers and drives all ready connections; returns the tick of the next timer.
@@ -93,4 +100,18 @@ async fn a_drained_connection_does_not_disturb_the_timer_of_its_reused_key() {
     assert!(timer.is_some());
     gone.schedule();
     assert_eq!(stage.turn(later), timer);
+}
+
+#[tokio::test]
+async fn a_storm_of_handshakes_takes_turns_with_the_driver() {
+    let (mut stage, now) = (Stage::new(), crate::worker::now());
+    (0..=HANDSHAKES_PER_TURN).for_each(|_| stage.dial(now));
+    assert_eq!(std::iter::from_fn(|| stage.accept()).count(), HANDSHAKES_PER_TURN);
+    stage.shared.core.lock().acceptors.push(Waker::noop().clone());
+    stage.turn(now);
+    assert!(
+        stage.shared.core.lock().acceptors.is_empty(),
+        "the acceptor is woken"
+    );
+    assert!(stage.accept().is_some());
 }
