@@ -72,13 +72,15 @@ impl Floods {
     pub async fn keep_watch(&self) {
         loop {
             tokio::time::sleep(FLOOD_INTERVAL).await;
-            self.sample_all();
+            self.sample_all().await;
         }
     }
 
-    fn sample_all(&self) {
-        let mut next = Some(0);
+    /// Yields between batches, because this thread may also serve clients.
+    async fn sample_all(&self) {
+        let mut next = self.sample_batch(0);
         while let Some(first) = next {
+            tokio::task::yield_now().await;
             next = self.sample_batch(first);
         }
     }
@@ -87,9 +89,8 @@ impl Floods {
     /// blocks its worker thread on the lock.
     fn sample_batch(&self, first: u64) -> Option<u64> {
         let mut watched = self.watched.lock();
-        let mut last = None;
-        for (id, entry) in watched.links.range_mut(first..).take(SAMPLE_BATCH) {
-            last = Some(*id);
+        let mut links = watched.links.range_mut(first..);
+        for (_, entry) in links.by_ref().take(SAMPLE_BATCH) {
             let Some(link) = entry.link.upgrade() else {
                 continue;
             };
@@ -100,7 +101,7 @@ impl Floods {
             }
             entry.seen = now;
         }
-        last.map(|last| last + 1)
+        links.next().map(|(id, _)| *id)
     }
 }
 
@@ -128,5 +129,30 @@ impl FloodGuard {
 impl Drop for FloodGuard {
     fn drop(&mut self) {
         self.floods.watched.lock().links.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use throng_transport::dev_ca::DevCa;
+    use throng_transport::{ClientEndpoint, Limits, ServerEndpoint, ServerTls, Trust};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn sampling_yields_after_each_full_batch() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = DevCa::open(dir.path()).unwrap().server("edge", &[]).unwrap();
+        let tls = ServerTls::load(&files.cert, &files.key).unwrap();
+        let server = ServerEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls, Limits::default()).unwrap();
+        let client = ClientEndpoint::new(&Trust::ca_file(&files.ca).unwrap()).unwrap();
+        let connect = client.connect(server.local_addr().unwrap(), "localhost");
+        let (link, _handshake) = tokio::join!(connect, server.accept());
+        let (link, floods) = (link.unwrap(), Arc::<Floods>::default());
+        let _batch: Vec<_> = (0..SAMPLE_BATCH).map(|_| floods.watch(&link)).collect();
+        assert!(floods.sample_all().now_or_never().is_some());
+        let _more = floods.watch(&link);
+        assert!(floods.sample_all().now_or_never().is_none());
     }
 }
