@@ -1,11 +1,16 @@
-//! Benchmarks with very many connections: the memory of an idle one ([`idle`]), and whether all survive a light load ([`hold`]).
+//! Benchmarks with very many connections: the memory of an idle one ([`idle`]), whether all survive a light load ([`hold`]), and
+//! delivery and failover when all subscribe to one channel ([`channel`]).
 //!
 //! Clients speak the protocol without the SDK and share UDP sockets, so that one process holds tens of thousands on the servers' machine.
 //! The sockets are in different loopback subnets, because an edge limits the handshakes per subnet.
 
+mod bystander;
+pub mod channel;
 pub mod hold;
 pub mod idle;
 mod member;
+mod subscriber;
+mod tally;
 
 use std::time::{Duration, Instant};
 

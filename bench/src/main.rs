@@ -59,6 +59,8 @@ enum Command {
     Changes(changes::ChangesArgs),
     /// Write throughput, relative to appends with fdatasync on the same disk
     Commit(commit::CommitArgs),
+    /// Delivery to very many subscribers of one channel, and their failover when an edge is drained or killed
+    Crowd(crowd::channel::CrowdArgs),
     /// CPU time, memory and latency of fan-out, compared with other servers
     Fanout(fanout::FanoutArgs),
     /// Egress and CPU time of the core per edge and message
@@ -122,6 +124,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
     let outcome = match cli.command {
         Command::Changes(args) => on_tokio(changes::run(args)),
         Command::Commit(args) => on_tokio(commit::run(args)),
+        Command::Crowd(args) => on_tokio(crowd::channel::run(args)),
         Command::History(args) => on_tokio(history::run(args)),
         Command::Inbox(args) => on_tokio(inbox::run(args)),
         Command::Limits(args) => limits::run(&args),

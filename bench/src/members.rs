@@ -4,7 +4,7 @@
 
 mod delivery;
 mod import;
-mod names;
+pub mod names;
 pub mod nodes;
 mod records;
 mod report;
@@ -15,6 +15,7 @@ use anyhow::{Context, Result};
 use clap::value_parser;
 use http::Method;
 use serde_json::{Value, json};
+use throng_client::{ChannelId, GroupId};
 use throng_cluster::upgrade::released::{Release, Released};
 
 use self::names::Names;
@@ -22,6 +23,7 @@ use self::nodes::Nodes;
 use self::report::{Report, Stage};
 use crate::cluster::{Cluster, Program};
 use crate::crowd::on_own_runtime;
+use crate::fanout::load::wire::Place;
 use crate::push::received::Received;
 use crate::report::{Findings, Outcome};
 
@@ -80,6 +82,17 @@ impl MembersArgs {
             None => Released::optimised(release).map(Some),
         }
     }
+}
+
+/// Imports a group for another benchmark, waits until the cluster is idle again, and returns the group's channel.
+pub async fn import_group(cluster: &Cluster, names: Names) -> Result<Place> {
+    create_group(cluster, GROUP, names).await?;
+    import::by_command(cluster, names, 0..names.count).await?;
+    Nodes(cluster).await_quiet().await?;
+    Ok(Place {
+        group: GroupId::new(GROUP)?,
+        channel: ChannelId::new(CHANNEL)?,
+    })
 }
 
 async fn measure(program: &Path, names: Names) -> Result<Report> {

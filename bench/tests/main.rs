@@ -1,5 +1,6 @@
 //! Small runs of the benchmarks, and the instruction guards, in one executable to save build time.
 
+mod crowd;
 mod fanout;
 mod guards;
 mod unread;
