@@ -38,7 +38,7 @@ pub struct LimitsArgs {
     /// Run only these parts
     #[arg(long, value_name = "PARTS", value_delimiter = ',')]
     only: Vec<Part>,
-    /// Duration of the load of accuracy and overload; each kind of flood takes 0.3 times as long
+    /// Duration of the load of accuracy and of each overload; each kind of flood takes 0.3 times as long
     #[arg(long, default_value_t = 30, value_parser = value_parser!(u32).range(1..=300))]
     seconds: u32,
     /// The limit of accuracy and pacing, in messages/s
@@ -56,7 +56,7 @@ pub struct LimitsArgs {
     /// Connections of the flooding user
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..=48))]
     flood_connections: u32,
-    /// Sends that the overloading app keeps in flight
+    /// Sends that the app of the first overload keeps in flight
     #[arg(long, default_value_t = 4_000, value_parser = value_parser!(u32).range(1..=50_000))]
     in_flight: u32,
     /// SDK clients of pacing
@@ -79,7 +79,7 @@ enum Part {
     Flood,
     /// SDK clients that together exceed a limit
     Pacing,
-    /// Another app's ack latency while an app without limits overloads a shard
+    /// Another app's ack latency while an app without limits overloads a shard, and while one user keeps 1,024 sends in flight over 32 channels
     Overload,
 }
 
@@ -92,6 +92,7 @@ struct Report {
     flood: Option<flood::Report>,
     pacing: Option<pacing::Report>,
     overload: Option<overload::Report>,
+    overload_one_user: Option<overload::Report>,
     #[serde(flatten)]
     findings: Findings,
     wall_s: f64,
@@ -119,7 +120,12 @@ async fn measure(args: &LimitsArgs, cluster: &Cluster) -> Result<Report> {
             Part::Change => report.change = Some(change::run(cluster, findings).await?),
             Part::Flood => report.flood = Some(flood::run(args, cluster, findings).await?),
             Part::Pacing => report.pacing = Some(pacing::run(args, cluster, findings).await?),
-            Part::Overload => report.overload = Some(overload::run(args, cluster, findings).await?),
+            Part::Overload => {
+                let one_channel = overload::Load::one_channel(args);
+                report.overload = Some(overload::run(one_channel, args, cluster, findings).await?);
+                report.overload_one_user =
+                    Some(overload::run(overload::ONE_USER, args, cluster, findings).await?);
+            }
         }
     }
     Ok(report)
@@ -175,6 +181,7 @@ impl Display for Report {
         part(f, self.flood.as_ref())?;
         part(f, self.pacing.as_ref())?;
         part(f, self.overload.as_ref())?;
+        part(f, self.overload_one_user.as_ref())?;
         write!(f, "{}, {:.0} s", self.findings, self.wall_s)
     }
 }

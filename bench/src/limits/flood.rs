@@ -31,7 +31,7 @@ const ROUNDS: u32 = 3;
 const ANCHORS: u64 = 100;
 
 /// The idempotency keys of two connections of the flooder are this far apart.
-const KEYS_PER_CONNECTION: u64 = 1 << 32;
+pub const KEYS_PER_CONNECTION: u64 = 1 << 32;
 
 #[derive(Debug, Clone, Copy)]
 enum Kind {
@@ -176,7 +176,7 @@ async fn prepare(args: &LimitsArgs, cluster: &Cluster) -> Result<(Vec<Session>, 
 }
 
 /// Waits, and returns the last two thirds of that time. The aftermath of a flood would raise the baseline.
-async fn pause(length: Duration) -> Range<Instant> {
+pub async fn pause(length: Duration) -> Range<Instant> {
     let start = Instant::now();
     sleep(length).await;
     start + length / 3..Instant::now()

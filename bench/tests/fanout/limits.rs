@@ -25,3 +25,19 @@ fn under_rate_limits_the_log_matches_the_responses_and_the_sdk_loses_nothing() {
         "{report}"
     );
 }
+
+#[test]
+fn overload_runs_both_floods_and_no_other_part() {
+    if !can_start_clusters() {
+        return;
+    }
+    let (_, report) = run(
+        "limits --edges 1 --only overload --seconds 1 --in-flight 100",
+        &[],
+    );
+    assert!(report["flood"].is_null(), "{report}");
+    for (part, connections) in [("overload", 2), ("overload_one_user", 16)] {
+        assert_eq!(report[part]["connections"], connections, "{report}");
+        assert!(report[part]["overloader"]["acked"].as_u64() > Some(0), "{report}");
+    }
+}
