@@ -108,7 +108,11 @@ pub fn run(args: &FanoutArgs) -> Result<Outcome> {
     if let Some(dir) = &args.out {
         write_results(dir, &scenario, &report, &samples)?;
     }
-    Outcome::new(&report, Findings::of(&report.failures))
+    let mut findings = Findings::of(&report.failures);
+    findings
+        .skipped
+        .extend(report.skipped.iter().map(Skipped::to_string));
+    Outcome::new(&report, findings)
 }
 
 impl FanoutArgs {
@@ -303,7 +307,7 @@ impl fmt::Display for Report {
             writeln!(f, "our CPU time is {ratio:.2} of that of {system}")?;
         }
         for skipped in &self.skipped {
-            writeln!(f, "skipped {}: {}", skipped.system, skipped.reason)?;
+            writeln!(f, "{skipped}")?;
         }
         writeln!(f, "{:.1} s of wall time", self.wall_s)
     }

@@ -21,6 +21,9 @@ pub struct Findings {
     pub missed: Vec<String>,
     /// Measurements whose conditions were not met.
     pub invalid: Vec<String>,
+    /// Requested peers that could not run. Reports list them under their own key.
+    #[serde(skip)]
+    pub skipped: Vec<String>,
 }
 
 /// The median and the range of repeated measurements; zeros if there are none.
@@ -53,7 +56,7 @@ impl Findings {
     pub fn of(missed: &[String]) -> Self {
         Self {
             missed: missed.to_vec(),
-            invalid: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -81,11 +84,16 @@ impl Findings {
         met
     }
 
-    /// `false` if a threshold is missed; otherwise an error if a measurement is invalid.
+    /// `false` if a threshold is missed; otherwise an error if a peer was skipped or a measurement is invalid.
     pub fn verdict(&self) -> Result<bool> {
         self.missed
             .iter()
             .for_each(|missed| eprintln!("FAILED: {missed}"));
+        ensure!(
+            !self.missed.is_empty() || self.skipped.is_empty(),
+            "{}",
+            self.skipped.join("; ")
+        );
         ensure!(
             !self.missed.is_empty() || self.invalid.is_empty(),
             "could not measure: {}; use an idle machine or a lower load",
@@ -125,6 +133,15 @@ pub fn spread(mut values: Vec<f64>) -> Spread {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_skipped_peer_is_an_error_unless_a_threshold_is_missed() {
+        let mut findings = Findings::default();
+        findings.skipped.push("skipped etcd".to_owned());
+        assert_eq!(findings.verdict().unwrap_err().to_string(), "skipped etcd");
+        findings.check(false, "too slow");
+        assert!(!findings.verdict().unwrap());
+    }
 
     #[test]
     fn a_spread_has_median_and_ends() {

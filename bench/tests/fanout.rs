@@ -18,10 +18,11 @@ fn every_system_makes_all_deliveries_and_reports_its_cost() {
     let args = "fanout --subscribers 20 --rate 20 --seconds 1 --rounds 2 \
                 --versus quinn,mosquitto-qos0,mosquitto-qos1,nats --foreign-max 1 --out";
     let (code, report) = run(args, &[out.path()]);
-    // Exit code 1 is a missed latency threshold, which a busy machine can cause.
-    assert!(matches!(code, Some(0 | 1)), "{report}");
     let rows = report["rows"].as_array().unwrap();
     let skipped = report["skipped"].as_array().unwrap();
+    // Exit code 1 is a missed latency threshold, which a busy machine can cause.
+    let otherwise = if skipped.is_empty() { 0 } else { 3 };
+    assert!(code == Some(1) || code == Some(otherwise), "{report}");
     assert_eq!(rows.len() + skipped.len(), 5, "{report}");
     for row in rows {
         assert_eq!(

@@ -108,6 +108,12 @@ pub struct Skipped<S = Kind> {
     pub reason: String,
 }
 
+impl<S: Display> Display for Skipped<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "skipped {}: {}", self.system, self.reason)
+    }
+}
+
 /// The result of the benchmark, printed as text or JSON.
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -273,7 +279,21 @@ mod tests {
             ..SCENARIO
         };
         let alone = Report::new(&hot, &[Kind::Throng], &[sample(Kind::Throng, 1.0, 1.0)]);
-        assert!(alone.failures[0].contains("no peer"), "{:?}", alone.failures);
+        assert_eq!(
+            alone.failures, [""; 0],
+            "a skipped peer is not a missed threshold"
+        );
+    }
+
+    #[test]
+    fn nats_has_a_cpu_threshold_at_20_and_at_50_messages_per_second() {
+        let is_missed =
+            |(subscribers, rate, cpu)| failures(subscribers, rate, cpu, 1.0, |_| ()).contains("nats, over");
+        assert_eq!(
+            [(1_000, 20, 38.0), (1_000, 50, 18.0), (500, 50, 40.0)].map(is_missed),
+            [false; 3]
+        );
+        assert_eq!([(1_000, 20, 38.1), (1_000, 50, 18.1)].map(is_missed), [true; 2]);
     }
 
     #[test]
