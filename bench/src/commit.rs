@@ -1,11 +1,13 @@
 //! `throng-bench commit`: write throughput in acked messages/s, interleaved with a baseline of file appends with one fsync each.
 //!
 //! The ratio shows the gain from group commit: one client is bound by round trips and fsyncs, while many share them. `--dedupe-keys`
-//! measures the cost of many stored idempotency keys ([`dedupe_keys`]), and `--versus` compares with etcd or older builds ([`versus`]).
+//! measures the cost of many stored idempotency keys ([`dedupe_keys`]), and `--versus` compares with other systems or builds ([`versus`]).
 
 mod dedupe_keys;
 mod etcd;
+mod jetstream;
 mod load;
+mod priority;
 mod versus;
 
 use std::fmt;
@@ -17,6 +19,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use clap::builder::ArgPredicate::IsPresent;
 use serde::Serialize;
 use throng_client::{
     ChannelId, Client, ClientConfig, ClientEndpoint, DeviceId, Direction, GroupId, Seq, StaticToken, Trust,
@@ -41,19 +44,27 @@ pub struct CommitArgs {
     /// Start two clusters, and compare one that stores this many idempotency keys with one that stores none
     #[arg(long, conflicts_with = "cluster")]
     dedupe_keys: Option<u64>,
-    /// Start and compare with `etcd`, or with older builds of throng given by their paths
+    /// Start and compare with `jetstream`, `etcd`, a release such as `c1c21dc` (built once), or the path of another build
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["cluster", "dedupe_keys"])]
     versus: Vec<Peer>,
+    /// With --versus: an open loop of this many messages/s in one channel, to compare CPU time and bytes written
+    #[arg(long, requires = "versus", conflicts_with_all = ["clients", "cluster", "dedupe_keys"], value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    rate: Option<u32>,
     #[command(flatten)]
     program: Program,
     /// Concurrent senders, each in its own channel; --versus accepts a list of counts
-    #[arg(long, value_delimiter = ',', default_value = "64")]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "64",
+        default_value_if("rate", IsPresent, "1")
+    )]
     clients: Vec<usize>,
     /// Bytes of a body
     #[arg(long, default_value_t = 256)]
     size: usize,
-    /// Seconds of each half of a round
-    #[arg(long, default_value_t = 5)]
+    /// Seconds of each half of a round; 10 with --rate, because CPU time is counted in steps of 10 ms
+    #[arg(long, default_value_t = 5, default_value_if("rate", IsPresent, "10"))]
     seconds: u64,
     /// Rounds; the halves swap their order in every other one
     #[arg(long, default_value_t = 4)]
@@ -215,7 +226,7 @@ async fn connect(cluster: &Path, token: &str, senders: usize) -> Result<Load> {
 
 /// Sends to all channels concurrently for `--seconds`, and returns the number of acks.
 async fn send(load: &Load, args: &CommitArgs) -> Result<u64> {
-    let sent = drive(load.senders(args.size), Duration::from_secs(args.seconds)).await?;
+    let sent = drive(load.senders(args.size), Duration::from_secs(args.seconds), None).await?;
     Ok(sent.acked)
 }
 

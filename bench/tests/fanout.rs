@@ -1,6 +1,7 @@
 //! A small end-to-end run of `throng-bench fanout`: every installed system must make all deliveries and report its cost. The thresholds are
 //! not checked, because the machine may be busy.
 
+mod commit;
 mod inbox;
 mod limits;
 mod members;

@@ -1,14 +1,18 @@
-//! A closed-loop load: each writer sends its next message when the previous one is acked.
+//! The write load. Each writer sends its next message when the previous one is acked (closed loop), or on a schedule (open loop).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use hdrhistogram::Histogram;
 use throng_client::{ChannelId, Client, ClientMessageId, GroupId};
 use tokio::task::JoinSet;
+use tokio::time::{sleep_until, timeout};
+
+/// How long the last acks may take after the end of the load.
+const ACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A client of the system under test.
 pub trait Writer: Send + 'static {
@@ -19,27 +23,36 @@ pub trait Writer: Send + 'static {
 /// The result of [`drive`].
 pub struct Sent {
     pub acked: u64,
-    /// The time from each send to its ack.
+    /// The time from each send to its ack. In an open loop it counts from when the send was due.
     pub latency_us: Histogram<u64>,
 }
 
-/// Runs all writers concurrently for `time`.
-pub async fn drive<W: Writer>(writers: Vec<W>, time: Duration) -> Result<Sent> {
+/// Runs all writers concurrently for `time`. With a `rate`, each sends that many messages/s.
+pub async fn drive<W: Writer>(writers: Vec<W>, time: Duration, rate: Option<u32>) -> Result<Sent> {
     let until = Instant::now() + time;
     let mut running = JoinSet::new();
     for mut writer in writers {
         running.spawn(async move {
             let mut latency_us = Histogram::<u64>::new(3)?;
+            let mut due = Instant::now();
             while Instant::now() < until {
-                let began = Instant::now();
                 writer.write().await?;
-                latency_us.record(u64::try_from(began.elapsed().as_micros())?)?;
+                latency_us.record(u64::try_from(due.elapsed().as_micros())?)?;
+                if let Some(rate) = rate {
+                    due += Duration::from_secs(1) / rate;
+                    sleep_until(due.into()).await;
+                } else {
+                    due = Instant::now();
+                }
             }
             anyhow::Ok(latency_us)
         });
     }
     let mut latency_us = Histogram::new(3)?;
-    while let Some(ended) = running.join_next().await {
+    while let Some(ended) = timeout(time + ACK_TIMEOUT, running.join_next())
+        .await
+        .context("a message got no ack")?
+    {
         latency_us.add(ended??)?;
     }
     Ok(Sent {

@@ -1,25 +1,31 @@
-//! Compares throng with etcd and with older builds: throughput, ack latency and server CPU time per message, by number of writers.
+//! Compares throng with JetStream, etcd and other builds: throughput, ack latency and server CPU time per message, by number of writers.
 //!
 //! All systems start with a fresh store, run throughout, and are measured in the order A B … B A. The measured system shares the whole
-//! machine with the load; the idle ones use a few thousandths of a core.
+//! machine with the load; the idle ones use a few thousandths of a core. [`verdict`] has the thresholds.
+
+mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use serde::Serialize;
+use throng_cluster::upgrade::released::{Release, Released};
+use throng_harness::process::succeed;
 use tokio::time::sleep;
 
-use super::load::drive;
-use super::{CommitArgs, Load, connect, etcd};
+use super::load::{Sent, drive};
+use super::{CommitArgs, Load, connect, etcd, jetstream, priority};
 use crate::cluster::{Cluster, Pids};
 use crate::fanout::report::Skipped;
-use crate::fanout::round_order;
 use crate::fanout::systems::find_binary;
+use crate::fanout::verdict::RATE_SHARE_MIN;
+use crate::fanout::{machine, round_order};
 use crate::report::{Findings, Outcome, Spread, spread};
 
 /// Load before each measurement, to warm up caches and connections.
@@ -31,25 +37,103 @@ const WRITES_LATER: Duration = Duration::from_secs(3);
 /// The name of the build under test in the report.
 const OURS: &str = "throng";
 
+/// The name of the faster layout of JetStream at each number of writers. `jetstream-N` is the layout with N streams.
+const JETSTREAM: &str = "jetstream";
+
+/// By peer and figure.
+type Ratios = BTreeMap<String, BTreeMap<String, f64>>;
+
 /// A system to compare with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Peer {
     /// The installed `etcd`, such as Debian's.
     Etcd,
+    JetStream,
+    /// A release of throng, built from the git history.
+    Release(Release),
     /// Another build of throng.
     Build(PathBuf),
+}
+
+/// A system to start.
+struct Subject {
+    name: String,
+    program: PathBuf,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    /// `level` is the newest cluster version that the build supports.
+    Throng {
+        level: u16,
+    },
+    Etcd,
+    JetStream {
+        streams: usize,
+    },
+}
+
+impl Peer {
+    /// Finds or builds the peer's binary. An error is the reason to skip the peer.
+    fn subjects(&self) -> Result<Vec<Subject>> {
+        let name = self.to_string();
+        Ok(match self {
+            Self::Etcd => {
+                let (program, kind) = (find_binary("etcd").map_err(anyhow::Error::msg)?, Kind::Etcd);
+                vec![Subject { name, program, kind }]
+            }
+            Self::JetStream => {
+                let program = jetstream::find_program()?;
+                let layout = |streams| Subject {
+                    name: format!("{name}-{streams}"),
+                    program: program.clone(),
+                    kind: Kind::JetStream { streams },
+                };
+                vec![layout(1), layout(jetstream::NODES)]
+            }
+            Self::Release(release) => vec![Subject::build(
+                name,
+                Released::optimised(*release)?.binary.path(),
+            )?],
+            Self::Build(path) => vec![Subject::build(name, path)?],
+        })
+    }
+}
+
+impl Subject {
+    fn build(name: String, path: &Path) -> Result<Self> {
+        // A bare file name would be looked up in `PATH`.
+        let program = std::path::absolute(path)?;
+        let level = level(&succeed(Command::new(&program).arg("--version"))?);
+        Ok(Self {
+            name,
+            program,
+            kind: Kind::Throng { level },
+        })
+    }
+}
+
+/// Parses `throng 0.1.0 (wire 11, level 3)`. The first release prints no level.
+fn level(version: &str) -> u16 {
+    let number = version
+        .split_once("level ")
+        .and_then(|(_, rest)| rest.split(')').next()?.parse().ok());
+    number.unwrap_or(1)
 }
 
 impl FromStr for Peer {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        if text == "etcd" {
-            return Ok(Self::Etcd);
+        match text {
+            "etcd" => Ok(Self::Etcd),
+            JETSTREAM => Ok(Self::JetStream),
+            _ if Path::new(text).is_file() => Ok(Self::Build(text.into())),
+            _ => text.parse().map(Self::Release).map_err(|releases| {
+                anyhow!("`{text}` is not `jetstream`, `etcd`, a build of throng or a release; {releases}")
+            }),
         }
-        let path = PathBuf::from(text);
-        ensure!(path.is_file(), "`{text}` is neither `etcd` nor a build of throng");
-        Ok(Self::Build(path))
     }
 }
 
@@ -57,6 +141,8 @@ impl fmt::Display for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Etcd => f.write_str("etcd"),
+            Self::JetStream => f.write_str(JETSTREAM),
+            Self::Release(release) => f.write_str(release.commit),
             Self::Build(path) => write!(f, "{}", path.display()),
         }
     }
@@ -75,10 +161,12 @@ struct Sample {
     edge_us: f64,
     /// CPU time per message of the load generator.
     load_us: f64,
+    /// The bytes that the core nodes write per message; only for throng.
+    written_bytes: Option<f64>,
 }
 
 /// The medians for one system and number of writers. The compared figures also have their range.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 struct Row {
     system: String,
     clients: usize,
@@ -87,10 +175,14 @@ struct Row {
     p99_ms: f64,
     /// CPU time per message of all servers together.
     servers_us: Spread,
+    /// The core nodes' part of `servers_us`, which is all of it for other systems.
+    cores_us: Spread,
     /// The edge's part of `servers_us`.
     edge_us: f64,
     /// CPU time per message of the load generator.
     load_us: f64,
+    /// The bytes that the core nodes write per message; only for throng.
+    written_bytes: Option<f64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -98,10 +190,13 @@ struct Report {
     size: usize,
     seconds: u64,
     rounds: usize,
+    rate: Option<u32>,
     rows: Vec<Row>,
-    /// This build's figures divided by each peer's: `commits_per_s_N`, `latency_N` and `cpu_N` for N writers.
-    ratios: BTreeMap<String, BTreeMap<String, f64>>,
+    /// This build's figures divided by each peer's: `commits_per_s_N`, `latency_N`, `cpu_N` and `cores_cpu_N` for N writers.
+    ratios: Ratios,
     skipped: Vec<Skipped<String>>,
+    #[serde(flatten)]
+    findings: Findings,
     wall_s: f64,
 }
 
@@ -114,14 +209,23 @@ pub async fn run(args: &CommitArgs) -> Result<Outcome> {
             "two systems are called {peer}: give another path to one of them"
         );
     }
-    let ours = Peer::Build(args.program.path()?);
-    let (mut systems, mut skipped) = (vec![System::start(OURS, &ours, args).await?], Vec::new());
+    let (mut subjects, mut skipped) = (
+        vec![Subject::build(OURS.to_owned(), &args.program.path()?)?],
+        Vec::new(),
+    );
     for peer in &args.versus {
-        let name = peer.to_string();
-        match (peer, find_binary("etcd")) {
-            (Peer::Etcd, Err(reason)) => skipped.push(Skipped { system: name, reason }),
-            _ => systems.push(System::start(&name, peer, args).await?),
+        match peer.subjects() {
+            Ok(found) => subjects.extend(found),
+            Err(error) => skipped.push(Skipped {
+                system: peer.to_string(),
+                reason: format!("{error:#}"),
+            }),
         }
+    }
+    priority::drop_privilege().context("dropping the privilege to raise priorities")?;
+    let mut systems = Vec::new();
+    for subject in &subjects {
+        systems.push(System::start(subject, args).await?);
     }
     let names: Vec<String> = systems.iter().map(|system| system.name.clone()).collect();
     let mut samples = Vec::new();
@@ -137,24 +241,39 @@ pub async fn run(args: &CommitArgs) -> Result<Outcome> {
     for system in systems {
         system.end().await?;
     }
-    let rows = rows(&names, &args.clients, &samples);
+    let mut rows = rows(&names, &args.clients, &samples);
+    add_faster_jetstream(&mut rows, &subjects, &args.clients);
+    let ratios = ratios(&rows);
+    let mut findings = verdict::of(args.rate, &args.clients, &subjects, &ratios);
+    findings.skipped.extend(skipped.iter().map(Skipped::to_string));
+    for row in &rows {
+        let rate = args.rate.unwrap_or(0);
+        let kept_up = row.acked_per_s.median >= RATE_SHARE_MIN * f64::from(rate);
+        findings.require(
+            kept_up,
+            format_args!("{} did not reach {rate} messages/s", row.system),
+        );
+    }
     let report = Report {
         size: args.size,
         seconds: args.seconds,
         rounds: args.rounds,
-        ratios: ratios(&rows),
+        rate: args.rate,
+        ratios,
         rows,
         skipped,
+        findings,
         wall_s: began.elapsed().as_secs_f64(),
     };
-    Outcome::new(&report, Findings::default())
+    Outcome::new(&report, report.findings.clone())
 }
 
 /// A running system and its writers.
 struct System {
     name: String,
-    /// The server processes. The members of etcd count as core nodes.
+    /// The server processes. Those of other systems count as core nodes.
     pids: Pids,
+    acked: u64,
     backend: Backend,
 }
 
@@ -163,7 +282,6 @@ enum Backend {
         _cluster: Box<Cluster>,
         /// One load for each value of `--clients`.
         loads: Vec<Load>,
-        acked: u64,
     },
     Etcd {
         /// Dropping it stops the members.
@@ -171,17 +289,28 @@ enum Backend {
         /// One set for each value of `--clients`.
         writers: Vec<Vec<etcd::Putter>>,
     },
+    JetStream {
+        cluster: jetstream::Cluster,
+        /// One set for each value of `--clients`.
+        writers: Vec<Vec<jetstream::Publisher>>,
+    },
 }
 
 impl System {
-    async fn start(name: &str, peer: &Peer, args: &CommitArgs) -> Result<Self> {
-        let started = match peer {
-            Peer::Etcd => Self::start_etcd(args).await,
-            Peer::Build(program) => Self::start_throng(program, args).await,
+    async fn start(subject: &Subject, args: &CommitArgs) -> Result<Self> {
+        let (name, program) = (subject.name.clone(), &subject.program);
+        let started = match subject.kind {
+            Kind::Throng { .. } => Self::start_throng(program, args).await,
+            Kind::Etcd => Self::start_etcd(program, args).await,
+            Kind::JetStream { streams } => Self::start_jetstream(program, streams, args).await,
         };
         let (pids, backend) = started.with_context(|| format!("starting {name}"))?;
-        let name = name.to_owned();
-        Ok(Self { name, pids, backend })
+        Ok(Self {
+            name,
+            pids,
+            acked: 0,
+            backend,
+        })
     }
 
     async fn start_throng(program: &Path, args: &CommitArgs) -> Result<(Pids, Backend)> {
@@ -195,13 +324,12 @@ impl System {
         let backend = Backend::Throng {
             _cluster: cluster,
             loads,
-            acked: 0,
         };
         Ok((pids, backend))
     }
 
-    async fn start_etcd(args: &CommitArgs) -> Result<(Pids, Backend)> {
-        let cluster = etcd::Cluster::start(&find_binary("etcd").map_err(anyhow::Error::msg)?)?;
+    async fn start_etcd(program: &Path, args: &CommitArgs) -> Result<(Pids, Backend)> {
+        let cluster = etcd::Cluster::start(program)?;
         let body = Bytes::from(vec![b'x'; args.size]);
         let mut writers = Vec::new();
         for clients in &args.clients {
@@ -215,30 +343,46 @@ impl System {
         Ok((Pids { edges, cores }, backend))
     }
 
+    async fn start_jetstream(program: &Path, streams: usize, args: &CommitArgs) -> Result<(Pids, Backend)> {
+        let cluster = jetstream::Cluster::start(program, streams).await?;
+        let body = Bytes::from(vec![b'x'; args.size]);
+        let mut writers = Vec::new();
+        for clients in &args.clients {
+            writers.push(cluster.writers(*clients, &body).await?);
+        }
+        let (edges, cores) = (Vec::new(), cluster.pids());
+        Ok((Pids { edges, cores }, Backend::JetStream { cluster, writers }))
+    }
+
+    /// Runs the writers at this index of `--clients` for `time`.
+    async fn drive(&mut self, index: usize, time: Duration, args: &CommitArgs) -> Result<Sent> {
+        let sent = match &self.backend {
+            Backend::Throng { loads, .. } => drive(loads[index].senders(args.size), time, args.rate).await?,
+            Backend::Etcd { writers, .. } => drive(writers[index].clone(), time, args.rate).await?,
+            Backend::JetStream { writers, .. } => drive(writers[index].clone(), time, args.rate).await?,
+        };
+        ensure!(sent.acked > 0, "nothing was acked");
+        self.acked += sent.acked;
+        Ok(sent)
+    }
+
+    fn written_bytes(&self) -> Result<u64> {
+        self.pids.cores.iter().copied().map(machine::written_bytes).sum()
+    }
+
     /// Takes one sample with the number of writers at this index of `--clients`.
     async fn measure(&mut self, index: usize, args: &CommitArgs) -> Result<Sample> {
-        let time = Duration::from_secs(args.seconds);
-        let before = self.pids.cpu_s()?;
-        let (warm_up, begun, sent) = match &mut self.backend {
-            Backend::Throng { loads, acked, .. } => {
-                let senders = || loads[index].senders(args.size);
-                let warm_up = drive(senders(), WARM_UP).await?;
-                let (begun, sent) = (Instant::now(), drive(senders(), time).await?);
-                *acked += warm_up.acked + sent.acked;
-                (warm_up, begun, sent)
-            }
-            Backend::Etcd { writers, .. } => {
-                let warm_up = drive(writers[index].clone(), WARM_UP).await?;
-                let (begun, sent) = (Instant::now(), drive(writers[index].clone(), time).await?);
-                (warm_up, begun, sent)
-            }
-        };
-        ensure!(warm_up.acked > 0 && sent.acked > 0, "nothing was acked");
+        let (before, written_before) = (self.pids.cpu_s()?, self.written_bytes()?);
+        let warm_up = self.drive(index, WARM_UP, args).await?;
+        let begun = Instant::now();
+        let sent = self.drive(index, Duration::from_secs(args.seconds), args).await?;
         let took = begun.elapsed();
         sleep(WRITES_LATER).await;
-        let after = self.pids.cpu_s()?;
+        let (after, written) = (self.pids.cpu_s()?, self.written_bytes()? - written_before);
+        priority::verify(&self.pids.all())?;
+        let messages = (warm_up.acked + sent.acked) as f64;
         let [edges_s, cores_s, load_s] = [0, 1, 2].map(|part| after[part] - before[part]);
-        let per_message = |seconds: f64| seconds * 1e6 / (warm_up.acked + sent.acked) as f64;
+        let per_message = |seconds: f64| seconds * 1e6 / messages;
         let sample = Sample {
             system: self.name.clone(),
             clients: args.clients[index],
@@ -248,6 +392,9 @@ impl System {
             servers_us: per_message(edges_s + cores_s),
             edge_us: per_message(edges_s),
             load_us: per_message(load_s),
+            // The counter of the other systems includes their TCP traffic.
+            written_bytes: matches!(self.backend, Backend::Throng { .. })
+                .then_some(written as f64 / messages),
         };
         eprintln!(
             "{}, {} writers: {:.0} acks/s, p50 {:.2} ms, {:.0} us of server CPU time",
@@ -256,20 +403,23 @@ impl System {
         Ok(sample)
     }
 
-    /// Stops the system. For throng, it first checks that exactly the acked messages are stored.
+    /// Stops the system. Except for etcd, it first checks that exactly the acked messages are stored.
     async fn end(self) -> Result<()> {
-        if let Backend::Throng { loads, acked, .. } = &self.backend {
-            let mut stored = 0;
-            for load in loads {
-                stored += load.stored().await?;
-                load.close().await;
+        let (name, acked, mut stored) = (&self.name, self.acked, 0);
+        match &self.backend {
+            Backend::Throng { loads, .. } => {
+                for load in loads {
+                    stored += load.stored().await?;
+                    load.close().await;
+                }
             }
-            let name = &self.name;
-            ensure!(
-                stored == *acked,
-                "{name}: {acked} messages were acked and {stored} are stored"
-            );
+            Backend::JetStream { cluster, .. } => stored = cluster.stored().await?,
+            Backend::Etcd { .. } => return Ok(()),
         }
+        ensure!(
+            stored == acked,
+            "{name}: {acked} messages were acked and {stored} are stored"
+        );
         Ok(())
     }
 }
@@ -284,6 +434,7 @@ fn rows(systems: &[String], clients: &[usize], samples: &[Sample]) -> Vec<Row> {
                     .filter(|sample| sample.system == *system && sample.clients == *clients)
             };
             let all = |figure: fn(&Sample) -> f64| spread(of_row().map(figure).collect());
+            let written: Vec<f64> = of_row().filter_map(|sample| sample.written_bytes).collect();
             rows.push(Row {
                 system: system.clone(),
                 clients: *clients,
@@ -291,17 +442,42 @@ fn rows(systems: &[String], clients: &[usize], samples: &[Sample]) -> Vec<Row> {
                 p50_ms: all(|sample| sample.p50_ms),
                 p99_ms: all(|sample| sample.p99_ms).median,
                 servers_us: all(|sample| sample.servers_us),
+                cores_us: all(|sample| sample.servers_us - sample.edge_us),
                 edge_us: all(|sample| sample.edge_us).median,
                 load_us: all(|sample| sample.load_us).median,
+                written_bytes: (!written.is_empty()).then(|| spread(written).median),
             });
         }
     }
     rows
 }
 
+/// Repeats the row of JetStream's faster layout at each number of writers, under the name [`JETSTREAM`].
+fn add_faster_jetstream(rows: &mut Vec<Row>, subjects: &[Subject], clients: &[usize]) {
+    let is_layout = |row: &&Row| {
+        let mut layouts = subjects
+            .iter()
+            .filter(|subject| matches!(subject.kind, Kind::JetStream { .. }));
+        layouts.any(|subject| subject.name == row.system)
+    };
+    for clients in clients {
+        let layouts = rows
+            .iter()
+            .filter(is_layout)
+            .filter(|row| row.clients == *clients);
+        if let Some(faster) = layouts.max_by(|a, b| a.acked_per_s.median.total_cmp(&b.acked_per_s.median)) {
+            let system = JETSTREAM.to_owned();
+            rows.push(Row {
+                system,
+                ..faster.clone()
+            });
+        }
+    }
+}
+
 /// The first system's figures divided by those of each other system.
-fn ratios(rows: &[Row]) -> BTreeMap<String, BTreeMap<String, f64>> {
-    let mut ratios: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
+fn ratios(rows: &[Row]) -> Ratios {
+    let mut ratios = Ratios::new();
     let Some(first) = rows.first() else {
         return ratios;
     };
@@ -315,6 +491,7 @@ fn ratios(rows: &[Row]) -> BTreeMap<String, BTreeMap<String, f64>> {
             ("commits_per_s", ours.acked_per_s, row.acked_per_s),
             ("latency", ours.p50_ms, row.p50_ms),
             ("cpu", ours.servers_us, row.servers_us),
+            ("cores_cpu", ours.cores_us, row.cores_us),
         ] {
             of_system.insert(format!("{figure}_{}", row.clients), ours.median / theirs.median);
         }
@@ -325,17 +502,22 @@ fn ratios(rows: &[Row]) -> BTreeMap<String, BTreeMap<String, f64>> {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for row in &self.rows {
+            let written = row
+                .written_bytes
+                .map(|bytes| format!(", {bytes:.0} bytes written"));
             writeln!(
                 f,
-                "{:<12} {:>4} writers: {:.0} acks/s, p50 {:.2} ms (p99 {:.1}), CPU time: servers {:.0} us (edge {:.0}), load {:.0} us",
+                "{:<12} {:>4} writers: {:.0} acks/s, p50 {:.2} ms (p99 {:.1}), CPU time: servers {:.0} us (core {:.0}, edge {:.0}), load {:.0} us{}",
                 row.system,
                 row.clients,
                 row.acked_per_s,
                 row.p50_ms.median,
                 row.p99_ms,
                 row.servers_us,
+                row.cores_us.median,
                 row.edge_us,
                 row.load_us,
+                written.unwrap_or_default(),
             )?;
         }
         for (system, figures) in &self.ratios {
@@ -346,7 +528,7 @@ impl fmt::Display for Report {
             writeln!(f, "relative to {system}: {}", figures.join(", "))?;
         }
         for skipped in &self.skipped {
-            writeln!(f, "skipped {}: {}", skipped.system, skipped.reason)?;
+            writeln!(f, "{skipped}")?;
         }
         writeln!(f, "{:.0} s of wall time", self.wall_s)
     }
@@ -366,6 +548,7 @@ mod tests {
             servers_us: 100.0,
             edge_us: 10.0,
             load_us: 10.0,
+            written_bytes: None,
         }
     }
 
@@ -385,7 +568,42 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_etcd_or_an_existing_binary() {
+    fn jetstream_counts_with_its_faster_layout_at_each_number_of_writers() {
+        let layout = |name: &str| Subject {
+            name: name.to_owned(),
+            program: PathBuf::new(),
+            kind: Kind::JetStream { streams: 1 },
+        };
+        let rates = [
+            ("throng", 900.0, 900.0),
+            ("one", 300.0, 100.0),
+            ("three", 100.0, 450.0),
+        ];
+        let samples = rates.map(|(system, few, many)| [sample(system, 1, few), sample(system, 64, many)]);
+        let mut rows = rows(
+            &rates.map(|rate| rate.0.to_owned()),
+            &[1, 64],
+            samples.as_flattened(),
+        );
+        add_faster_jetstream(&mut rows, &["one", "three"].map(layout), &[1, 64]);
+        let ratios = &ratios(&rows)[JETSTREAM];
+        assert_eq!(
+            (ratios["commits_per_s_1"], ratios["commits_per_s_64"]),
+            (3.0, 2.0)
+        );
+    }
+
+    #[test]
+    fn the_level_of_a_build_is_read_from_its_version() {
+        assert_eq!(
+            ["throng 0.1.0 (wire 12, level 4)\n", "throng 0.1.0\n"].map(level),
+            [4, 1]
+        );
+    }
+
+    #[test]
+    fn a_peer_is_a_known_system_a_release_or_an_existing_binary() {
+        assert!(matches!("c1c21dc".parse(), Ok(Peer::Release(_))));
         assert_eq!("etcd".parse::<Peer>().unwrap(), Peer::Etcd);
         assert!(
             "no-such-build"

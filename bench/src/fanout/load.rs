@@ -6,7 +6,7 @@
 
 mod centrifugo;
 mod mqtt;
-mod nats;
+pub mod nats;
 pub mod quic;
 pub mod throng;
 pub mod tls;

@@ -87,15 +87,22 @@ impl Kind {
     }
 }
 
-/// Searches for a binary in `PATH`, `/usr/sbin` (Debian's daemons) and `~/go/bin`.
+/// The first of [`find_binaries`].
 pub fn find_binary(name: &str) -> Result<PathBuf, String> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let dirs = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
-    let go = std::env::home_dir().map(|home| home.join("go/bin"));
-    let mut paths = dirs.chain(go).map(|dir| dir.join(name));
-    paths
-        .find(|place| place.is_file())
+    find_binaries(name)
+        .next()
         .ok_or_else(|| format!("{name} is not installed"))
+}
+
+/// The binaries with this name in `PATH`, `/usr/sbin` (Debian's daemons) and the directories of `go install`.
+pub fn find_binaries(name: &str) -> impl Iterator<Item = PathBuf> {
+    let listed = |variable| Vec::from_iter(std::env::var_os(variable).iter().flat_map(std::env::split_paths));
+    let go_paths = listed("GOPATH")
+        .into_iter()
+        .chain(std::env::home_dir().map(|home| home.join("go")));
+    let dirs = [listed("PATH"), vec!["/usr/sbin".into()], listed("GOBIN")].concat();
+    let dirs = dirs.into_iter().chain(go_paths.map(|dir| dir.join("bin")));
+    dirs.map(move |dir| dir.join(name)).filter(|path| path.is_file())
 }
 
 /// A running system. Dropping it stops the system.

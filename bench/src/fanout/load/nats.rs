@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::tls::{Stream, Tls};
@@ -55,21 +55,21 @@ pub async fn connect(
     .await
 }
 
-struct Connection {
+pub struct Connection {
     stream: Stream,
     buffer: BytesMut,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Operation {
-    Message(bytes::Bytes),
+pub enum Operation {
+    Message { subject: Bytes, body: Bytes },
     Ping,
     Pong,
     Other(String),
 }
 
 impl Connection {
-    async fn open(tls: &Tls, addr: SocketAddr) -> Result<Self> {
+    pub async fn open(tls: &Tls, addr: SocketAddr) -> Result<Self> {
         let mut stream = Tls::tcp(addr).await?;
         // Read byte by byte, so that no byte of the TLS handshake is consumed.
         let mut greeting = Vec::new();
@@ -86,14 +86,16 @@ impl Connection {
             buffer: BytesMut::with_capacity(4_096),
         };
         connection
-            .write_bytes(b"CONNECT {\"verbose\":false,\"pedantic\":false,\"tls_required\":true}\r\n")
+            .write_bytes(
+                b"CONNECT {\"verbose\":false,\"pedantic\":false,\"tls_required\":true,\"headers\":true}\r\n",
+            )
             .await?;
         connection.confirm().await?;
         Ok(connection)
     }
 
     /// Waits for a PING's round trip, after which the server has processed all earlier commands.
-    async fn confirm(&mut self) -> Result<()> {
+    pub async fn confirm(&mut self) -> Result<()> {
         self.write_bytes(b"PING\r\n").await?;
         loop {
             match self.read_operation().await? {
@@ -107,19 +109,20 @@ impl Connection {
     async fn receive(mut self, meter: Arc<Meter>) -> Result<()> {
         loop {
             match self.read_operation().await? {
-                Operation::Message(body) => meter.received(&body),
+                Operation::Message { body, .. } => meter.received(&body),
                 Operation::Ping => self.write_bytes(b"PONG\r\n").await?,
                 Operation::Pong | Operation::Other(_) => {}
             }
         }
     }
 
-    async fn write_bytes(&mut self, bytes: &[u8]) -> Result<()> {
+    pub async fn write_bytes(&mut self, bytes: &[u8]) -> Result<()> {
         self.stream.write_all(bytes).await?;
         self.stream.flush().await.context("writing to the server")
     }
 
-    async fn read_operation(&mut self) -> Result<Operation> {
+    /// Cancel-safe.
+    pub async fn read_operation(&mut self) -> Result<Operation> {
         loop {
             if let Some(found) = next(&mut self.buffer)? {
                 return Ok(found);
@@ -135,15 +138,17 @@ fn next(buffer: &mut BytesMut) -> Result<Option<Operation>> {
     let Some(end) = buffer.windows(2).position(|pair| pair == b"\r\n") else {
         return Ok(None);
     };
-    let line = String::from_utf8_lossy(&buffer[..end]).into_owned();
-    if !line.starts_with("MSG ") {
-        buffer.advance(end + 2);
-        return Ok(Some(match line.as_str() {
+    let line = str::from_utf8(&buffer[..end]).context("a protocol line is not text")?;
+    let Some((subject, _)) = line.strip_prefix("MSG ").and_then(|rest| rest.split_once(' ')) else {
+        let operation = match line {
             "PING" => Operation::Ping,
             "PONG" => Operation::Pong,
-            _ => Operation::Other(line),
-        }));
-    }
+            _ => Operation::Other(line.to_owned()),
+        };
+        buffer.advance(end + 2);
+        return Ok(Some(operation));
+    };
+    let subject = "MSG ".len().."MSG ".len() + subject.len();
     let length = line
         .rsplit(' ')
         .next()
@@ -152,10 +157,11 @@ fn next(buffer: &mut BytesMut) -> Result<Option<Operation>> {
     if buffer.len() < end + 2 + length + 2 {
         return Ok(None);
     }
-    buffer.advance(end + 2);
-    let body = buffer.split_to(length).freeze();
-    buffer.advance(2);
-    Ok(Some(Operation::Message(body)))
+    let message = buffer.split_to(end + 2 + length + 2).freeze();
+    Ok(Some(Operation::Message {
+        subject: message.slice(subject),
+        body: message.slice(end + 2..end + 2 + length),
+    }))
 }
 
 #[cfg(test)]
@@ -169,7 +175,10 @@ mod tests {
             buffer.extend_from_slice(&[*byte]);
             found.extend(next(&mut buffer).unwrap());
         }
-        let message = Operation::Message((&b"a\r\nb"[..]).into());
+        let message = Operation::Message {
+            subject: "fanout".into(),
+            body: "a\r\nb".into(),
+        };
         assert_eq!(
             found,
             [Operation::Ping, message, Operation::Other("+OK".to_owned())]
