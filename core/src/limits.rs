@@ -52,20 +52,19 @@ pub const HEARTBEATS_IN_FLIGHT_PER_LANE: usize = 4;
 /// The maximum number of unanswered node heartbeats to one peer: as many as it handles concurrently. Further ones are skipped.
 pub const HEARTBEATS_PENDING_MAX: usize = HEARTBEATS_IN_FLIGHT_PER_LANE;
 
-/// How long a new commit index may wait, under steady load, to be piggybacked on the next entries.
-pub const COMMIT_NOTICE_DELAY_MAX: Duration = Duration::from_millis(10);
+/// The number of committed entries at which an append carries the commit index, ahead of the next heartbeat. A follower applies them in
+/// a few milliseconds, from the cached tail of its log.
+pub const FOLLOWER_APPLY_BATCH: u64 = 512;
 
-/// The interval between requests to a follower that the quorum does not need, under steady load. Its log and its feeds lag by as
-/// much.
-pub const SPARE_FOLLOWER_PACE: Duration = Duration::from_millis(20);
+/// The bytes of entries at which a follower that the quorum does not need gets them, ahead of the next heartbeat. A larger batch saves
+/// little, and would delay the commits that need this follower after another has failed.
+pub const SPARE_BATCH_BYTES: usize = 256 * 1024;
 
-/// The time without a commit after which a follower that is paced by [`SPARE_FOLLOWER_PACE`] gets its entries at once. Ack latency
-/// grows by about this much when a replica of the quorum stalls.
-pub const QUORUM_STALLS_AFTER: Duration = Duration::from_millis(4);
+/// The shortest time for which a spare follower leaves the commit of an entry to the others: two ticks of the runtime's timer.
+pub const HEDGE_DELAY_MIN: Duration = Duration::from_millis(2);
 
-/// If a request to a follower has more bytes of entries than this, the next request is not delayed: the batch is large enough, and the
-/// follower may be catching up.
-pub const PACED_BYTES_MAX: usize = 32 * 1024;
+/// The longest such time. It bounds the added latency of one append when a replica of the quorum stalls.
+pub const HEDGE_DELAY_MAX: Duration = Duration::from_millis(20);
 
 /// The longest that a proposal waits for the append in flight, whose followers may be far away, or for other deferrable proposals.
 pub const GROUP_COMMIT_DELAY_MAX: Duration = Duration::from_millis(10);

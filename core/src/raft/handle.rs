@@ -26,6 +26,7 @@ use super::group_commit::{GroupCommit, Urgency};
 use super::liveness::Liveness;
 use super::log_hold::LogHolds;
 use super::network::NetworkFactory;
+use super::pacing::Pacer;
 use super::pre_vote::TieBreaker;
 use super::watchdog::{Position, Watchdog};
 use super::{Raft, Target, Transport};
@@ -105,6 +106,7 @@ pub(super) struct Group {
     pub raft: Raft,
     pub member: Member,
     pub tie_breaker: Arc<TieBreaker>,
+    pacer: Arc<Pacer>,
     pub log_size: LogSize,
     /// How long a member counts as alive after a response to this leader.
     pub alive_for: Duration,
@@ -184,7 +186,7 @@ impl ShardHandle {
         let network = NetworkFactory::new(self.shard, self.me, timing, transport, Arc::clone(&self.holds));
         let began_with_entries = log.holds_entries();
         let log_size = log.size();
-        let tie_breaker = Arc::clone(&network.tie_breaker);
+        let (tie_breaker, pacer) = (Arc::clone(&network.tie_breaker), Arc::clone(&network.pacer));
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
         let config = Arc::new(openraft::Config {
             // openraft's own purges would ignore log holds; `compaction::purge_after_snapshots` replaces them.
@@ -212,6 +214,7 @@ impl ShardHandle {
             raft,
             member,
             tie_breaker,
+            pacer,
             log_size,
             alive_for: super::leaderless_timeout(timing) / 2,
             began_with_entries,
@@ -222,9 +225,10 @@ impl ShardHandle {
             .map_err(|_| "its Raft group is already running".to_owned())
     }
 
-    /// Triggers a Raft heartbeat. Has no effect unless this replica is running and leads.
+    /// Triggers a Raft heartbeat, and with it the replication to spare followers. Has no effect unless this replica is running and leads.
     pub async fn heartbeat(&self) {
         if let Some(group) = self.group.get() {
+            group.pacer.flush();
             let _ = group.raft.trigger().heartbeat().await;
         }
     }
@@ -562,6 +566,7 @@ impl ShardHandle {
         let (began, mut metrics) = (Instant::now(), group.raft.metrics());
         let id = self.id_of(node);
         let wanted = metrics.borrow_watched().last_log_index;
+        group.pacer.suspend();
         // The next regular heartbeat may be a large part of a lease away.
         self.heartbeat().await;
         loop {
@@ -598,7 +603,9 @@ impl ShardHandle {
     /// Starts a leadership transfer to another voter, without waiting for it. Watch the leadership for the result. If the target has
     /// not taken over after an election timeout, this replica campaigns again, provided that it may stand for election.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), String> {
-        let transferred = self.group()?.raft.trigger().transfer_leader(self.id_of(to)).await;
+        let group = self.group()?;
+        group.pacer.suspend();
+        let transferred = group.raft.trigger().transfer_leader(self.id_of(to)).await;
         transferred.map_err(|error| error.to_string())
     }
 

@@ -14,13 +14,14 @@ use openraft::raft::{
 };
 use openraft::{EmptyNode, OptionalSend};
 use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::META_SHARD;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
 use throng_raft_store::{Member, ShardTiming, SnapshotData, TypeConfig};
 use throng_transport::RpcError;
 
 use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, VOTE_LANE};
 use super::log_hold::LogHolds;
-use super::pacing::{self, Committed};
+use super::pacing::Pacer;
 use super::pre_vote::TieBreaker;
 use super::snapshot_sender::SnapshotSender;
 use super::transport::{SendError, Transport};
@@ -36,7 +37,7 @@ pub(super) struct NetworkFactory<T> {
     shard: ShardId,
     me: NodeId,
     transport: T,
-    committed: Committed,
+    pub(super) pacer: Arc<Pacer>,
     holds: Arc<LogHolds>,
     pub(super) tie_breaker: Arc<TieBreaker>,
 }
@@ -47,7 +48,7 @@ impl<T: Transport> NetworkFactory<T> {
             shard,
             me,
             transport,
-            committed: Committed::default(),
+            pacer: Arc::default(),
             holds,
             tie_breaker: Arc::new(TieBreaker::new(timing.tick())),
         }
@@ -161,7 +162,11 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let requests = pacing::paced(input, self.from.committed.clone());
+        // Every node reads its own replica of the meta shard, which must therefore be current.
+        if self.append_lane == HEARTBEAT_LANE || self.from.shard == META_SHARD {
+            return stream_append_sequential(self, input, option);
+        }
+        let requests = self.from.pacer.pace(input);
         stream_append_sequential(self, requests, option)
     }
 

@@ -1,284 +1,177 @@
-//! Replication pacing: commit indexes are piggybacked on entries, and replication to the slower follower is batched.
+//! Replication pacing: a leader sends at once only the requests that an ack waits for, and batches the rest.
 //!
-//! A follower learns the commit index from the next entries, or from an empty request if there are none. An empty request costs
-//! both nodes as much as one with entries, so under steady load it is delayed briefly to wait for entries.
+//! Every request costs both nodes a wake-up, and one with entries costs the follower an fsync. Two kinds can wait:
 //!
-//! A follower is *spare* if its entries were committed before it responded. No commit waits for it, so its next request is
-//! delayed and carries everything that has accumulated. The delay ends when commits stall. A follower that responds before the
-//! commit gets the next append at once.
+//! * **Commit indexes.** Raft heartbeats carry them, so they get no request of their own. An append carries a new one only when
+//!   [`FOLLOWER_APPLY_BATCH`] entries are due, because followers apply large batches faster.
+//! * **Entries for a spare follower,** one whose last entries were committed before it responded. They are merged into one request,
+//!   which leaves with the next Raft heartbeat, at [`SPARE_BATCH_BYTES`], or as soon as the other followers fail to commit one in time.
+//!
+//! A follower therefore lags by at most one interval of Raft heartbeats. Changes of leadership and membership are not paced.
 
+use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures_util::stream::{Stream, StreamExt as _, unfold};
 use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
-use parking_lot::Mutex;
 use throng_raft_store::TypeConfig;
-use throng_raft_store::types::Entry;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use throng_raft_store::types::{Entry, LogId};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
-use crate::limits::{COMMIT_NOTICE_DELAY_MAX, PACED_BYTES_MAX, QUORUM_STALLS_AFTER, SPARE_FOLLOWER_PACE};
+use crate::limits::{
+    FOLLOWER_APPLY_BATCH, HEDGE_DELAY_MAX, HEDGE_DELAY_MIN, SPARE_BATCH_BYTES, TAKE_OVER_TIMEOUT,
+};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// The highest commit index in a request to any follower of a shard, and when it first appeared.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Committed(Arc<Mutex<Option<(u64, Instant)>>>);
-
-impl Committed {
-    fn note(&self, request: &Request) {
-        let mut known = self.0.lock();
-        if let Some(committed) = request.leader_commit
-            && known.is_none_or(|(index, _)| index < committed.index)
-        {
-            *known = Some((committed.index, Instant::now()));
-        }
-    }
-
-    /// The time of the latest commit, if the commit index has reached `entry`.
-    fn advanced_to(&self, entry: u64) -> Option<Instant> {
-        let (index, at) = (*self.0.lock())?;
-        (index >= entry).then_some(at)
-    }
+/// The state that the replication streams of one shard share.
+#[derive(Debug, Default)]
+pub(super) struct Pacer {
+    /// The highest commit index in a request to any follower.
+    committed: AtomicU64,
+    /// The time until which nothing is held back. Any change also releases the entries that are held.
+    suspended_until: watch::Sender<Option<Instant>>,
 }
 
-struct Requests<S> {
-    input: S,
-    committed: Committed,
-    /// The index of the previous request's last entry; `None` if the next request must not be delayed.
-    paced_after: Option<u64>,
-    /// When entries were last sent, or the last pacing delay ended.
-    sent: Option<Instant>,
-    /// Whether the load is steady: the last entries followed the previous ones within [`COMMIT_NOTICE_DELAY_MAX`].
-    is_busy: bool,
-    is_over: bool,
-}
-
-/// Paces a stream of requests, and drops empty ones whose commit index the next request carries too. The caller polls for the
-/// next request once the follower has responded to the previous one.
-pub(super) fn paced<S>(input: S, committed: Committed) -> impl Stream<Item = Request> + Send + Unpin + 'static
-where
-    S: Stream<Item = Request> + Send + Unpin + 'static,
-{
-    let requests = Requests {
-        input,
-        committed,
-        paced_after: None,
-        sent: None,
-        is_busy: false,
-        is_over: false,
-    };
-    Box::pin(unfold(requests, |mut requests| async move {
-        let request = requests.next().await?;
-        Some((request, requests))
-    }))
-}
-
-impl<S: Stream<Item = Request> + Unpin> Requests<S> {
-    async fn next(&mut self) -> Option<Request> {
-        if self.is_over {
-            return None;
-        }
-        self.pace().await;
-        let mut request = self.take().await?;
-        let deadline = Instant::now() + COMMIT_NOTICE_DELAY_MAX;
-        while self.is_busy && request.entries.is_empty() {
-            match timeout_at(deadline, self.take()).await {
-                Ok(Some(newer)) => request = newer,
-                Ok(None) => {
-                    self.is_over = true;
-                    break;
-                }
-                Err(_) => {
-                    self.is_busy = false;
-                    break;
-                }
-            }
-        }
-        if let Some(last) = request.entries.last() {
-            let now = Instant::now();
-            let before = self.sent.replace(now);
-            self.is_busy = before.is_some_and(|before| now - before < COMMIT_NOTICE_DELAY_MAX);
-            self.paced_after =
-                (self.is_busy && bytes(&request) <= PACED_BYTES_MAX).then_some(last.log_id.index);
-        }
-        Some(request)
+impl Pacer {
+    /// Sends the entries that are held for spare followers. A follower without any gets the next ones at once.
+    pub fn flush(&self) {
+        self.suspended_until.send_modify(|_| {});
     }
 
-    /// Delays the next request for up to [`SPARE_FOLLOWER_PACE`], as long as commits advance without this follower.
-    async fn pace(&mut self) {
-        let (Some(answered), Some(sent)) = (self.paced_after.take(), self.sent) else {
-            return;
+    /// Stops pacing for the time of a leadership transfer, whose target needs the whole log.
+    pub fn suspend(&self) {
+        self.suspended_until
+            .send_replace(Some(Instant::now() + TAKE_OVER_TIMEOUT));
+    }
+
+    /// Paces the requests to one follower. The caller polls for the next one once the follower has responded to the previous one.
+    pub fn pace<S>(self: &Arc<Self>, input: S) -> impl Stream<Item = Request> + Send + Unpin + use<S>
+    where
+        S: Stream<Item = Request> + Send + Unpin,
+    {
+        let follower = Follower {
+            input: input.fuse(),
+            pacer: Arc::clone(self),
+            flushes: self.suspended_until.subscribe(),
+            in_flight: None,
+            response_time: None,
+            is_spare: false,
+            commit_sent: None,
+            unpaced_through: 0,
         };
-        while let Some(advanced) = self.committed.advanced_to(answered) {
-            let until = (sent + SPARE_FOLLOWER_PACE).min(advanced + QUORUM_STALLS_AFTER);
-            if until <= Instant::now() {
-                return;
-            }
-            sleep_until(until).await;
-            // The delay must not count as an idle gap between entries.
-            self.sent = Some(until);
-        }
-    }
-
-    async fn take(&mut self) -> Option<Request> {
-        let request = self.input.next().await?;
-        self.committed.note(&request);
-        Some(request)
+        Box::pin(unfold(follower, |mut follower| async move {
+            let request = follower.next().await?;
+            Some((request, follower))
+        }))
     }
 }
 
-/// The approximate size of a request's entries, in bytes.
-fn bytes(request: &Request) -> usize {
-    let commands = request.entries.iter().map(|entry| match &entry.payload {
-        EntryPayload::Normal(command) => command.0.len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    });
-    commands.map(|bytes| bytes + size_of::<Entry>()).sum()
+struct Follower<S> {
+    input: S,
+    pacer: Arc<Pacer>,
+    flushes: watch::Receiver<Option<Instant>>,
+    /// The last entry of the previous request, and when it was sent.
+    in_flight: Option<(u64, Instant)>,
+    /// The smoothed time to store entries; `None` until the follower has stored some, so that probes of its log are not paced.
+    response_time: Option<Duration>,
+    is_spare: bool,
+    commit_sent: Option<LogId>,
+    /// The last entry that began a term or changed the membership. Nothing is paced until its commit is sent.
+    unpaced_through: u64,
+}
+
+impl<S: Stream<Item = Request> + Unpin> Follower<S> {
+    async fn next(&mut self) -> Option<Request> {
+        self.on_response();
+        let mut request = self.input.next().await?;
+        let mut bytes = self.inspect(&request);
+        // The oldest entry that the other followers have yet to commit, and the deadline for that.
+        let mut hedge: Option<(u64, Instant)> = None;
+        let mut was_held = false;
+        while self.is_paced() && (request.entries.is_empty() || self.is_spare && bytes < SPARE_BATCH_BYTES) {
+            was_held |= !request.entries.is_empty();
+            let is_open = |(entry, _): &(u64, Instant)| *entry > index(request.leader_commit);
+            let newest = request.entries.last();
+            let newest = newest.map(|entry| (entry.log_id.index, Instant::now() + self.hedge_delay()));
+            hedge = hedge.filter(is_open).or(newest.filter(is_open));
+            tokio::select! {
+                biased;
+                newer = self.input.next() => {
+                    let Some(mut newer) = newer else { break };
+                    bytes += self.inspect(&newer);
+                    request.entries.append(&mut newer.entries);
+                    request.leader_commit = newer.leader_commit;
+                }
+                _ = self.flushes.changed() => self.is_spare = false,
+                () = at(hedge.map(|(_, deadline)| deadline)) => break,
+            }
+        }
+        let due = index(request.leader_commit).saturating_sub(index(self.commit_sent));
+        if self.is_paced() && !was_held && due < FOLLOWER_APPLY_BATCH {
+            request.leader_commit = self.commit_sent;
+        }
+        self.commit_sent = request.leader_commit;
+        self.flushes.mark_unchanged();
+        self.in_flight = request
+            .entries
+            .last()
+            .map(|last| (last.log_id.index, Instant::now()));
+        Some(request)
+    }
+
+    fn on_response(&mut self) {
+        if let Some((last, sent)) = self.in_flight.take() {
+            let took = sent.elapsed();
+            self.response_time = Some(self.response_time.map_or(took, |known| (known * 3 + took) / 4));
+            self.is_spare = self.pacer.committed.load(Ordering::Relaxed) >= last;
+        }
+    }
+
+    fn is_paced(&self) -> bool {
+        self.response_time.is_some()
+            && index(self.commit_sent) >= self.unpaced_through
+            && self.flushes.borrow().is_none_or(|until| until <= Instant::now())
+    }
+
+    /// How long the other followers may take to commit an entry. It follows this follower's own speed, so a faster one takes over.
+    fn hedge_delay(&self) -> Duration {
+        (2 * self.response_time.unwrap_or_default()).clamp(HEDGE_DELAY_MIN, HEDGE_DELAY_MAX)
+    }
+
+    /// Records a request's commit index and its entries without a command. Returns the approximate size of its entries.
+    fn inspect(&mut self, request: &Request) -> usize {
+        self.pacer
+            .committed
+            .fetch_max(index(request.leader_commit), Ordering::Relaxed);
+        let mut bytes = request.entries.len() * size_of::<Entry>();
+        for entry in &request.entries {
+            match &entry.payload {
+                EntryPayload::Normal(command) => bytes += command.0.len(),
+                EntryPayload::Blank | EntryPayload::Membership(_) => {
+                    self.unpaced_through = entry.log_id.index
+                }
+            }
+        }
+        bytes
+    }
+}
+
+fn index(id: Option<LogId>) -> u64 {
+    id.map_or(0, |id| id.index)
+}
+
+/// Sleeps until `moment`; never returns for `None`.
+async fn at(moment: Option<Instant>) {
+    match moment {
+        Some(moment) => sleep_until(moment).await,
+        None => pending().await,
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use futures_util::stream::iter;
-    use throng_raft_store::types::{CommandBytes, Vote, log_id};
-    use tokio::sync::mpsc;
-    use tokio::time::sleep;
-
-    use super::*;
-
-    /// A request with this number of blank entries and this commit index.
-    fn request(entries: u64, committed: u64) -> Request {
-        let entry = |index| Entry {
-            log_id: log_id(1, index),
-            payload: EntryPayload::Blank,
-        };
-        Request {
-            vote: Vote::new_committed(1, 1),
-            prev_log_id: None,
-            entries: (1..=entries).map(entry).collect(),
-            leader_commit: Some(log_id(1, committed)),
-        }
-    }
-
-    fn from(receiver: mpsc::Receiver<Request>) -> impl Stream<Item = Request> + Send + Unpin + 'static {
-        Box::pin(unfold(receiver, |mut receiver| async move {
-            let request = receiver.recv().await?;
-            Some((request, receiver))
-        }))
-    }
-
-    /// Paces requests that arrive at the given times, in quarters of the delay. Returns each output's time, entry count and commit index.
-    async fn pass(requests: Vec<(u32, Request)>) -> Vec<(u32, usize, u64)> {
-        let (sender, receiver) = mpsc::channel(1);
-        let begun = Instant::now();
-        tokio::spawn(async move {
-            for (after, request) in requests {
-                sleep_until(begun + COMMIT_NOTICE_DELAY_MAX * after / 4).await;
-                sender.send(request).await.unwrap();
-            }
-            sleep(2 * COMMIT_NOTICE_DELAY_MAX).await;
-        });
-        let out = paced(from(receiver), Committed::default()).map(|request| {
-            let quarters = 4 * begun.elapsed().as_millis() / COMMIT_NOTICE_DELAY_MAX.as_millis();
-            let committed = request.leader_commit.map_or(0, |id| id.index);
-            (quarters as u32, request.entries.len(), committed)
-        });
-        out.collect().await
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_commit_index_is_sent_at_once_after_an_isolated_entry() {
-        let output = pass(vec![
-            (0, request(1, 0)),
-            (1, request(0, 1)),
-            (9, request(1, 1)),
-            (10, request(0, 2)),
-        ]);
-        assert_eq!(output.await, [(0, 1, 0), (1, 0, 1), (9, 1, 1), (10, 0, 2)]);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_commit_index_is_piggybacked_on_entries_under_steady_load() {
-        let output = pass(vec![
-            (0, request(1, 0)),
-            (1, request(1, 0)),
-            (2, request(0, 1)),
-            (3, request(0, 2)),
-            (4, request(3, 2)),
-            (5, request(0, 5)),
-        ]);
-        // No entries follow the last commit index, so it is sent after the full delay.
-        assert_eq!(output.await, [(0, 1, 0), (1, 1, 0), (4, 3, 2), (9, 0, 5)]);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_delayed_commit_index_is_sent_when_the_stream_ends() {
-        let (sender, receiver) = mpsc::channel(4);
-        for request in [request(1, 0), request(1, 0), request(0, 2)] {
-            sender.send(request).await.unwrap();
-        }
-        drop(sender);
-        let output = paced(from(receiver), Committed::default()).map(|request| request.entries.len());
-        assert_eq!(output.collect::<Vec<_>>().await, [1, 1, 0]);
-    }
-
-    /// Measures how long each next request to a follower is delayed after its response. Each request has one command of `bytes`, and
-    /// `committed_by_others` says for each whether it commits before the follower responds.
-    async fn delays<const N: usize>(bytes: usize, committed_by_others: [bool; N]) -> Vec<Duration> {
-        let committed = Committed::default();
-        let requests = (1..).map(move |index| Request {
-            entries: vec![Entry {
-                log_id: log_id(1, index),
-                payload: EntryPayload::Normal(CommandBytes(vec![7; bytes].into())),
-            }],
-            ..request(0, index - 1)
-        });
-        let mut follower = paced(iter(requests), committed.clone());
-        follower.next().await.unwrap();
-        let mut delays_seen = Vec::new();
-        for (index, is_committed) in (1..).zip(committed_by_others) {
-            if is_committed {
-                let mut other = paced(iter([request(0, index)]), committed.clone());
-                other.next().await.unwrap();
-            }
-            let answered = Instant::now();
-            follower.next().await.unwrap();
-            delays_seen.push(answered.elapsed());
-        }
-        delays_seen
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_follower_waits_only_if_it_was_spare_and_until_commits_stop() {
-        let (none, stall) = (Duration::ZERO, QUORUM_STALLS_AFTER);
-        let delays_seen = delays(300, [false, false, true, true, false]).await;
-        assert_eq!(delays_seen, [none, none, stall, stall, none]);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_spare_follower_gets_requests_at_its_pace_while_commits_go_on() {
-        let committed = Committed::default();
-        let follower = paced(iter(vec![request(1, 1); 5]), committed.clone());
-        tokio::spawn(async move {
-            for index in 2..100 {
-                sleep(QUORUM_STALLS_AFTER / 2).await;
-                committed.note(&request(0, index));
-            }
-        });
-        let begun = Instant::now();
-        let sent: Vec<_> = follower.map(|_| begun.elapsed()).collect().await;
-        assert_eq!(sent, [0, 0, 1, 2, 3].map(|paces| SPARE_FOLLOWER_PACE * paces));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn no_follower_is_paced_after_an_isolated_entry() {
-        assert_eq!(delays(300, [true]).await, [Duration::ZERO]);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_follower_with_much_to_catch_up_on_is_not_paced() {
-        assert_eq!(delays(PACED_BYTES_MAX + 1, [true; 3]).await, [Duration::ZERO; 3]);
-    }
-}
+mod tests;

@@ -27,7 +27,7 @@ use self::survey::Survey;
 use super::leaders::core_node;
 use crate::s3;
 
-/// How long a backup waits for its node to apply the entries that other nodes have applied. A healthy follower needs milliseconds.
+/// How long a backup waits for its node to apply the entries that other nodes have applied. A healthy follower needs under a second.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The pause between two status requests during that wait.

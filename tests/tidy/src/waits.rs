@@ -129,10 +129,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests the timing of outages and connection attempts; the clock is paused",
     ),
     (
-        "core/src/raft/pacing.rs",
-        "tests how long a commit index waits for entries; the clock is paused",
-    ),
-    (
         "core/src/raft/snapshot_sender.rs",
         "injects slow and stalled responses; the clock is paused",
     ),
