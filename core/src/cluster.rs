@@ -18,6 +18,7 @@ mod planner;
 pub(crate) mod rate_limits;
 pub(crate) mod recovery;
 pub(crate) mod rtt;
+mod sharing;
 pub(crate) mod stale;
 pub(crate) mod traffic;
 
@@ -65,6 +66,7 @@ pub(crate) struct Cluster {
     pub peer_timeout: Duration,
     pub heartbeats: Heartbeats,
     pub health: Health,
+    pub sharing: sharing::Sharing,
     pub skew: ClockSkew,
     pub rtt: RttMonitor,
     pub store_checks: StoreChecks,

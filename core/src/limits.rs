@@ -16,15 +16,14 @@ pub const COMMIT_QUEUE: Bounds = Bounds {
     backlog: 8_192,
 };
 
-/// The minimum capacity of the commit queue while several apps write to the shard. The log is FIFO, so every proposal in it delays
-/// the other apps; this is the smallest batch that amortizes an append well.
-pub const SHARED_COMMIT_CAPACITY_MIN: usize = 256;
-
-/// The capacity of a shared commit queue per millisecond of the round trip to a quorum, since distant replicas need more proposals in
-/// flight. It allows 16,000 messages/s.
+/// The capacity of a commit queue on nodes that several apps write to, per millisecond of a commit's round trip and fsync. The log is
+/// FIFO, so every proposal in it delays the other apps. It allows 16,000 messages/s, and is also the smallest capacity.
 pub const SHARED_COMMIT_CAPACITY_PER_MS: usize = 16;
 
-/// How long a shard counts as shared after proposals of different apps: longer than the pauses of a conversation.
+// A full queue must not wait for more deferrable proposals.
+const _: () = assert!(SHARED_COMMIT_CAPACITY_PER_MS >= DEFERRED_PROPOSALS_MAX);
+
+/// How long an app counts as a writer of a node after its last proposal: longer than the pauses of a conversation.
 pub const SHARED_COMMIT_PERIOD: Duration = Duration::from_secs(60);
 
 /// A shard's queue of history reads, one unit each. The capacity is a few milliseconds of CPU time, and the backlog is the full
@@ -214,8 +213,8 @@ pub const TOKEN_CLAIM_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// The maximum number of sign-outs that are looked up in one read, during which the shard applies nothing, or sent in one frame of 16 KB.
 pub const SIGN_OUTS_BATCH: usize = 1_000;
 
-/// The maximum number of outbox records that are read at a time and sent in one request. It is half of the smallest commit queue,
-/// which the records share with the target shard's messages.
+/// The maximum number of outbox records that are read at a time and sent in one request. It is small, because the target
+/// shard's messages queue behind them in its log.
 pub const OUTBOX_BATCH: usize = 128;
 
 /// The maximum number of bytes of outbox records in one request, unless it has only one record. Far below the frame limit of the cluster

@@ -18,6 +18,7 @@ mod purge;
 pub(crate) mod queues;
 pub(crate) mod replica;
 mod retention;
+pub(crate) mod writers;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,6 +50,7 @@ pub(crate) struct ShardContext {
     pub sweep_every: Duration,
     pub counters: Counters,
     pub events: EventRecorder,
+    pub writers: Arc<writers::Writers>,
     /// The current settings of the node: `borrow()` reads them, and `subscribe()` follows reloads.
     pub settings: watch::Sender<CoreSettings>,
 }

@@ -27,10 +27,11 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use crate::cluster::Cluster;
 use crate::cluster::health::{self, Report};
 use crate::cluster::rate_limits::Debits;
-use crate::cluster::recovery;
 use crate::cluster::stale::{self, StoreCheck};
+use crate::cluster::{recovery, sharing};
 use crate::limits::{DEBITS_MISSED_HEARTBEATS, HEARTBEATS_PENDING_MAX};
 use crate::raft::NODE_HEARTBEAT_LANE;
+use crate::shard::writers::Apps;
 
 /// A node heartbeat; both the request and the response.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +48,9 @@ struct Heartbeat {
     /// The tick of the last shard recovery that the sender knows, or 0; `None` while it has no map.
     #[serde(with = "Since::<4>")]
     last_recovery: Option<u32>,
+    /// The apps that have recently written to the shards that the sender leads.
+    #[serde(with = "Since::<4>")]
+    writers: Apps,
 }
 
 /// The node heartbeats that this node has received.
@@ -148,9 +152,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
                 .for_each(|replica| replica.handle().sample_progress());
             let leads = led.iter().map(|replica| replica.shard()).collect();
             on_round(&cluster, leads);
-        }
-        for replica in &led {
-            replica.queues().resize(|| cluster.quorum_round_trip(replica));
+            sharing::resize_queues(&cluster, &led);
         }
         let heartbeats = join_all(
             led.into_iter()
@@ -218,6 +220,7 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
         debits: cluster.rate_limits.debits.take(to),
         health: Some(health::report(cluster)),
         last_recovery: cluster.metadata.current().map(|state| state.last_recovery()),
+        writers: cluster.shards.context().writers.recent(),
     }
 }
 
@@ -252,6 +255,7 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) -> 
         }
     }
     cluster.rate_limits.receive(heartbeat.debits);
+    cluster.sharing.record(from, heartbeat.writers);
     cluster.health.record(from, heartbeat.health.clone());
     Some(heartbeat.health)
 }
@@ -270,6 +274,7 @@ mod tests {
             debits: Debits::new(),
             health: Some(Report::default()),
             last_recovery: Some(7),
+            writers: Apps::Several,
         };
         assert_eq!(cluster::encode_at(&heartbeat, 10), [1, 101, 3].as_slice());
     }

@@ -72,15 +72,11 @@ pub(super) async fn start(
         clock: parts.clock,
         sweep_every: parts.sweep_every,
         counters: Counters::default(),
+        writers: Arc::default(),
         settings: watch::Sender::new(settings),
     };
-    let shards = ShardHost::new(
-        context,
-        parts.store,
-        feeds.clone(),
-        abdicated.clone(),
-        stop.clone(),
-    );
+    let (store, listener) = (parts.store, feeds.clone());
+    let shards = ShardHost::new(context, store, listener, abdicated.clone(), stop.clone());
     let (meta, stored) = open_meta(config, &shards).await?;
     log_start(config, stored.as_ref(), address, observe);
     let map = stored.as_ref().map_or(&initial, |state| &state.map);
@@ -96,6 +92,7 @@ pub(super) async fn start(
         peer_timeout: leaderless_timeout(config.shard_timing()) / 2,
         heartbeats: Heartbeats::default(),
         health: Default::default(),
+        sharing: Default::default(),
         skew: ClockSkew::default(),
         rtt: RttMonitor::new(config.shard_timing()),
         store_checks: StoreChecks::default(),

@@ -302,14 +302,7 @@ impl ShardHost {
             None => Some(parts),
         };
         self.raft.add(&handle, reader.clone());
-        let replica = Replica::new(
-            info,
-            handle,
-            reader,
-            opened.observed,
-            self.context.counters.clone(),
-            self.context.events.clone(),
-        );
+        let replica = Replica::new(info, handle, reader, opened.observed, &self.context);
         let hosted = Hosted {
             replica: Arc::new(replica),
             stop: self.stop.child_token(),

@@ -1,20 +1,21 @@
 //! The fair queues of a shard's leader: one for proposals and one for history reads.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Shed};
-use throng_protocol::ids::{AppId, ShardId};
+use throng_protocol::ids::ShardId;
 use throng_transport::{FairGate, Permit};
 use tokio::time::Instant;
 
 use super::crowd::{Crowds, Source};
+use super::writers::Writers;
 use crate::counters::Counters;
 use crate::limits::{
-    COMMIT_QUEUE, COMMIT_UNIT_BYTES, QUEUE_WAIT_MAX, READ_QUEUE, SHARED_COMMIT_CAPACITY_MIN,
-    SHARED_COMMIT_CAPACITY_PER_MS, SHARED_COMMIT_PERIOD,
+    COMMIT_QUEUE, COMMIT_UNIT_BYTES, QUEUE_WAIT_MAX, READ_QUEUE, SHARED_COMMIT_CAPACITY_PER_MS,
 };
 use crate::raft::Urgency;
 use crate::refusal::refused;
@@ -24,18 +25,18 @@ use crate::refusal::refused;
 pub(crate) struct Queues {
     shard: ShardId,
     commits: FairGate,
-    writers: Mutex<Writers>,
+    writers: Arc<Writers>,
     crowds: Mutex<Crowds>,
     reads: FairGate,
     counters: Counters,
 }
 
 impl Queues {
-    pub(super) fn new(shard: ShardId, counters: Counters) -> Self {
+    pub(super) fn new(shard: ShardId, writers: Arc<Writers>, counters: Counters) -> Self {
         Self {
             shard,
             commits: FairGate::new(COMMIT_QUEUE),
-            writers: Mutex::default(),
+            writers,
             crowds: Mutex::default(),
             reads: FairGate::new(READ_QUEUE),
             counters,
@@ -44,10 +45,12 @@ impl Queues {
 
     /// Waits for the turn of a proposal of this size.
     pub(super) async fn commit_turn(&self, bytes: usize, flow: Option<Flow>) -> Result<Permit<'_>, Refusal> {
+        // The cluster's own proposals are free: they never wait, and a batch of them would fill a shared queue.
+        let mut cost = 0;
         if let Some(flow) = &flow {
-            self.writers.lock().record(flow.owner());
+            self.writers.record(flow.owner());
+            cost = 1 + bytes / COMMIT_UNIT_BYTES;
         }
-        let cost = 1 + bytes / COMMIT_UNIT_BYTES;
         let turn = self.commits.enter(cost, QUEUE_WAIT_MAX, || flow).await;
         turn.map_err(|reason| self.shed("commit", reason))
     }
@@ -61,14 +64,11 @@ impl Queues {
         }
     }
 
-    /// Sizes the commit queue; called with each round of heartbeats. Commit latency is no input, because it includes the queuing
-    /// delay that the capacity causes.
-    pub fn resize(&self, quorum_round_trip: impl FnOnce() -> Duration) {
-        let is_shared = self.writers.lock().is_shared(Instant::now());
-        self.commits.set_capacity(match is_shared {
-            true => shared_capacity(quorum_round_trip()),
-            false => COMMIT_QUEUE.capacity,
-        });
+    /// Sizes the commit queue; `shared` is the time of a round trip to a quorum and an fsync if several apps share the
+    /// shard's nodes. Commit latency is no input, because it includes the queuing delay that the capacity causes.
+    pub fn resize(&self, shared: Option<Duration>) {
+        self.commits
+            .set_capacity(shared.map_or(COMMIT_QUEUE.capacity, shared_capacity));
     }
 
     /// Waits for the turn of a history read.
@@ -89,34 +89,11 @@ impl Queues {
     }
 }
 
-/// Detects whether several apps write to a shard.
-#[derive(Debug, Default)]
-struct Writers {
-    last: Option<AppId>,
-    has_changed: bool,
-    shared_until: Option<Instant>,
-}
-
-impl Writers {
-    fn record(&mut self, app: &AppId) {
-        if self.last.as_ref() != Some(app) {
-            self.has_changed |= self.last.replace(app.clone()).is_some();
-        }
-    }
-
-    fn is_shared(&mut self, now: Instant) -> bool {
-        if std::mem::take(&mut self.has_changed) {
-            self.shared_until = Some(now + SHARED_COMMIT_PERIOD);
-        }
-        self.shared_until.is_some_and(|until| now < until)
-    }
-}
-
-/// The bandwidth-delay product of replication.
-fn shared_capacity(round_trip: Duration) -> usize {
-    let ms = usize::try_from(round_trip.as_millis()).unwrap_or(usize::MAX);
-    let capacity = ms.saturating_mul(SHARED_COMMIT_CAPACITY_PER_MS);
-    capacity.clamp(SHARED_COMMIT_CAPACITY_MIN, COMMIT_QUEUE.capacity)
+/// The bandwidth-delay product of a commit.
+fn shared_capacity(commit_time: Duration) -> usize {
+    let ms = usize::try_from(commit_time.as_millis()).unwrap_or(usize::MAX);
+    let capacity = ms.max(1).saturating_mul(SHARED_COMMIT_CAPACITY_PER_MS);
+    capacity.min(COMMIT_QUEUE.capacity)
 }
 
 #[cfg(test)]
@@ -124,22 +101,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shard_is_shared_for_a_while_after_a_second_app_writes() {
-        let [one, other] = ["one", "other"].map(|name| AppId::new(name).unwrap());
-        let (mut writers, now) = (Writers::default(), Instant::now());
-        writers.record(&one);
-        writers.record(&one);
-        assert!(!writers.is_shared(now));
-        writers.record(&other);
-        assert!(writers.is_shared(now));
-        writers.record(&other);
-        assert!(writers.is_shared(now + SHARED_COMMIT_PERIOD / 2));
-        assert!(!writers.is_shared(now + SHARED_COMMIT_PERIOD));
-    }
-
-    #[test]
     fn the_capacity_of_a_shared_shard_grows_with_distance() {
         let capacities = [0, 40, 300].map(|ms| shared_capacity(Duration::from_millis(ms)));
-        assert_eq!(capacities, [256, 640, 1_024]);
+        assert_eq!(capacities, [16, 640, 1_024]);
     }
 }

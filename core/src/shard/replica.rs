@@ -1,7 +1,7 @@
 //! One shard's replica on this node: its Raft group, its applied state, and its failure state.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
+use super::ShardContext;
 use super::crowd::Source;
 use super::diffusion::{JournalSignals, has_journal};
 use super::events::EventRecorder;
@@ -100,17 +101,16 @@ impl Replica {
         handle: ShardHandle,
         reader: StateReader,
         observed: Observed,
-        counters: Counters,
-        events: EventRecorder,
+        context: &ShardContext,
     ) -> Self {
         Self {
-            queues: Queues::new(info.id, counters.clone()),
+            queues: Queues::new(info.id, Arc::clone(&context.writers), context.counters.clone()),
             info,
             handle,
             reader,
             observed,
-            counters,
-            events,
+            counters: context.counters.clone(),
+            events: context.events.clone(),
             leasing: Mutex::new(()),
             newest: AtomicBool::new(false),
             is_transfer_only: AtomicBool::new(false),
