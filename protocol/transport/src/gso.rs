@@ -18,6 +18,8 @@ use std::time::Instant;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 
+use crate::timer::Timer;
+
 /// Sends a transmit through `send`, datagram by datagram if GSO fails. `max_segments` returns the socket's
 /// segment limit, which drops to one after such a failure.
 pub(crate) fn send(
@@ -51,13 +53,13 @@ pub(crate) fn send(
     Ok(())
 }
 
-/// The tokio runtime for quinn's endpoints, with the GSO fallback on its sockets.
+/// The tokio runtime for quinn's endpoints, with the GSO fallback on its sockets, and with [`Timer`].
 #[derive(Debug)]
 pub(crate) struct GsoRuntime;
 
 impl Runtime for GsoRuntime {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
-        TokioRuntime.new_timer(at)
+        Box::pin(Timer::new(at))
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {

@@ -68,6 +68,7 @@ mod simulation;
 mod socket;
 #[cfg(feature = "server")]
 pub mod tcp;
+mod timer;
 pub mod tls;
 #[cfg(feature = "server")]
 mod tls_session;
