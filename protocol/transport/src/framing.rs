@@ -83,12 +83,7 @@ impl FrameReader {
     /// Like [`Self::next`], but also reports the start of a frame, so that callers can time out a slow one. Cancel-safe.
     pub async fn step(&mut self) -> Result<Step, FrameReadError> {
         loop {
-            if let Some(frame) = frame::decode(&mut self.buffer)? {
-                if self.buffer.is_empty() {
-                    // The payload shares the allocation; an idle reader must not keep it alive.
-                    self.buffer = BytesMut::new();
-                }
-                self.begun = false;
+            if let Some(frame) = self.buffered()? {
                 return Ok(Step::Frame(frame));
             }
             if !self.buffer.is_empty() && !self.begun {
@@ -103,6 +98,20 @@ impl FrameReader {
                 };
             }
         }
+    }
+
+    /// The next frame, if it has been read from the stream already.
+    #[doc(hidden)]
+    pub fn buffered(&mut self) -> Result<Option<Frame>, FrameReadError> {
+        let frame = frame::decode(&mut self.buffer)?;
+        if frame.is_some() {
+            if self.buffer.is_empty() {
+                // The payload shares the allocation; an idle reader must not keep it alive.
+                self.buffer = BytesMut::new();
+            }
+            self.begun = false;
+        }
+        Ok(frame)
     }
 
     /// Whether the buffer holds bytes that have not been returned as a frame yet. This distinguishes a stalled peer from an idle one.

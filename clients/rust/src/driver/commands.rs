@@ -52,9 +52,15 @@ impl Driver {
 
     /// Handles queued calls while the state machine has room.
     pub(super) fn take_commands(&mut self) {
-        while self.machine.has_room()
-            && let Some(command) = self.commands.take()
-        {
+        self.take_some_commands(usize::MAX);
+    }
+
+    /// Like [`Self::take_commands`], for at most `count` calls.
+    pub(super) fn take_some_commands(&mut self, count: usize) {
+        for _ in 0..count {
+            let Some(command) = self.machine.has_room().then(|| self.commands.take()).flatten() else {
+                break;
+            };
             self.handle_command(command);
         }
     }

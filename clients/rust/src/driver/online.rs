@@ -30,6 +30,8 @@ const FRAMES_PER_TURN: usize = 64;
 const BYTES_PER_TURN: usize = 128 * 1024;
 /// The maximum number of frames per write to the control stream.
 const FRAMES_PER_WRITE: usize = 64;
+/// The maximum number of further calls handled in one turn. Each send may block on the local store.
+const CALLS_PER_TURN: usize = 16;
 /// The maximum number of delivery streams read concurrently: the live lanes, bulk, the volatile lane and some spare.
 const STREAMS_MAX: usize = 8;
 /// How long a disconnecting client waits for its last frames to be acknowledged, or for the edge's close code.
@@ -172,18 +174,14 @@ impl Driver {
     async fn handle_input(&mut self, online: &mut Online, input: Input) -> Option<Leave> {
         match input {
             Input::Control(control) => return self.online_control(online, control).await,
-            Input::Command(command) => self.handle_command(command),
+            Input::Command(command) => {
+                self.handle_command(command);
+                // The calls that are queued behind it share its write.
+                self.take_some_commands(CALLS_PER_TURN);
+            }
             Input::Frame(Ok(Some(frame))) => {
-                let now_ms = self.now_ms();
-                self.machine.handle_frame(now_ms, &frame);
-                let answered = online
-                    .uploads
-                    .len()
-                    .saturating_sub(self.machine.requests_in_flight());
-                if answered > 0 {
-                    online.uploads.drain(..answered);
-                    let left: Duration = online.uploads.iter().sum();
-                    online.uploads_until = online.uploads_until.min(Instant::now() + left);
+                if let Err(error) = self.handle_responses(online, &frame) {
+                    return Some(self.stream_failed(online, &error).await);
                 }
             }
             Input::Stream(Some((reader, Ok(frames)))) => {
@@ -222,6 +220,34 @@ impl Driver {
             }
         }
         None
+    }
+
+    /// Handles a frame of the control stream, and the frames that have arrived with it.
+    fn handle_responses(&mut self, online: &mut Online, first: &Frame) -> Result<(), FrameReadError> {
+        let now_ms = self.now_ms();
+        self.machine.handle_frame(now_ms, first);
+        for _ in 1..FRAMES_PER_TURN {
+            // The driver must act on each frame of the handshake.
+            let Some(frame) = self
+                .welcomed
+                .then(|| online.control.buffered())
+                .transpose()?
+                .flatten()
+            else {
+                break;
+            };
+            self.machine.handle_frame(now_ms, &frame);
+        }
+        let answered = online
+            .uploads
+            .len()
+            .saturating_sub(self.machine.requests_in_flight());
+        if answered > 0 {
+            online.uploads.drain(..answered);
+            let left: Duration = online.uploads.iter().sum();
+            online.uploads_until = online.uploads_until.min(Instant::now() + left);
+        }
+        Ok(())
     }
 
     /// Notifies the state machine if the link has received bytes since the last check. Called before timers and race results are handled,
