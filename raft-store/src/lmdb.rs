@@ -21,7 +21,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use heed::types::Bytes as Raw;
-use heed::{CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions, MdbError, RwTxn, WithoutTls};
+use heed::{CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions, MdbError, PutFlags, RwTxn, WithoutTls};
 use throng_planted::planted;
 use throng_protocol::model::Level;
 use tokio::sync::watch;
@@ -66,14 +66,47 @@ impl Tables {
         }
     }
 
-    fn change(&self, txn: &mut RwTxn<'_>, op: &Op) -> heed::Result<()> {
-        match op {
-            Op::Put { table, key, value } => self.of(*table).put(txn, key, value),
-            Op::Delete { table, key } => self.of(*table).delete(txn, key).map(drop),
-            Op::DeleteRange { table, from, to } => {
-                let range = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
-                self.of(*table).delete_range(txn, &range).map(drop)
+    /// Applies changes in order. Consecutive puts share a cursor, which finds a key on its current page without a search from the root.
+    #[expect(unsafe_code, reason = "writing through a cursor is unsafe in heed")]
+    fn change(&self, txn: &mut RwTxn<'_>, changes: &mut dyn Iterator<Item = Change<'_>>) -> heed::Result<()> {
+        let mut changes = changes.peekable();
+        while let Some(change) = changes.next() {
+            match change {
+                Change::Put(table, key, value) => {
+                    let (mut cursor, mut next) = (
+                        self.of(table).iter_mut(txn)?,
+                        Some(Change::Put(table, key, value)),
+                    );
+                    while let Some(Change::Put(_, key, value)) = next {
+                        // SAFETY: nothing borrows from the database: `txn` is exclusive, and nothing is read through the cursor.
+                        unsafe { cursor.put_current_with_options::<Raw>(PutFlags::empty(), key, value)? };
+                        next = changes.next_if(|next| matches!(next, Change::Put(of, ..) if *of == table));
+                    }
+                }
+                Change::Delete(table, key) => drop(self.of(table).delete(txn, key)?),
+                Change::DeleteRange(table, from, to) => {
+                    let range = (Bound::Included(from), Bound::Excluded(to));
+                    self.of(table).delete_range(txn, &range)?;
+                }
             }
+        }
+        Ok(())
+    }
+}
+
+/// A borrowed [`Op`].
+enum Change<'a> {
+    Put(Table, &'a [u8], &'a [u8]),
+    Delete(Table, &'a [u8]),
+    DeleteRange(Table, &'a [u8], &'a [u8]),
+}
+
+impl<'a> From<&'a Op> for Change<'a> {
+    fn from(op: &'a Op) -> Self {
+        match op {
+            Op::Put { table, key, value } => Self::Put(*table, key, value),
+            Op::Delete { table, key } => Self::Delete(*table, key),
+            Op::DeleteRange { table, from, to } => Self::DeleteRange(*table, from, to),
         }
     }
 }
@@ -142,8 +175,9 @@ fn replay_wal(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), 
     let recovered = wal::recover(dir, &position.salt, position.lsn)?;
     if let Some(last) = recovered.records.last() {
         let mut txn = env.write_txn().map_err(heed_error)?;
-        let mut ops = recovered.records.iter().flat_map(|record| &record.ops);
-        ops.try_for_each(|op| tables.change(&mut txn, op))
+        let ops = recovered.records.iter().flat_map(|record| &record.ops);
+        tables
+            .change(&mut txn, &mut ops.map(Change::from))
             .map_err(heed_error)?;
         let position = WalPosition {
             lsn: last.lsn,

@@ -25,7 +25,7 @@ use super::wal_position::WalPosition;
 use super::{Db, Tables, WAL_LEVEL, failure, full, wal_position};
 use crate::store::folder::StoreDir;
 use crate::store::group_commit::Medium;
-use crate::store::{FailureKind, LateChanges, OnDurable, Op, StoreFailure, Table, closed};
+use crate::store::{FailureKind, LateChanges, OnDurable, Op, StoreFailure, closed};
 use crate::wal::memtable::{Change, Layer, Memtable};
 use crate::wal::{self, Wal};
 
@@ -308,7 +308,7 @@ impl Disk {
             (wal.table, WalPosition { lsn, ..wal.last })
         });
         self.commit(next, |txn| {
-            packed(ops).try_for_each(|op| self.tables.change(txn, op))
+            self.tables.change(txn, &mut packed(ops).map(Into::into))
         })?;
         if let (Some(open), Some((_, next))) = (&mut *wal, next) {
             open.last = next;
@@ -355,7 +355,7 @@ impl Disk {
             self.commit(None, |txn| {
                 let mut batches = all.into_iter().map(LateChanges::make);
                 batches
-                    .try_for_each(|batch| packed(batch.ops()).try_for_each(|op| self.tables.change(txn, op)))
+                    .try_for_each(|batch| self.tables.change(txn, &mut packed(batch.ops()).map(Into::into)))
             })?;
             self.progress.lock().late_written += count;
             self.changed.notify_all();
@@ -364,9 +364,12 @@ impl Disk {
     }
 
     fn put_all(&self, txn: &mut RwTxn<'_>, layer: &Layer) -> heed::Result<()> {
-        layer.each(|table: Table, key, value| match value {
-            Some(value) => self.tables.of(table).put(txn, key, value),
-            None => self.tables.of(table).delete(txn, key).map(drop),
+        layer.each_table(|table, records| {
+            let mut changes = records.map(|(key, value)| match value {
+                Some(value) => super::Change::Put(table, key, value),
+                None => super::Change::Delete(table, key),
+            });
+            self.tables.change(txn, &mut changes)
         })
     }
 

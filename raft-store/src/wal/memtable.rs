@@ -48,18 +48,17 @@ impl Layer {
         self.tables.read().iter().all(BTreeMap::is_empty)
     }
 
-    /// Visits the newest version of each key, by table and in key order.
-    pub fn each<E>(
+    /// Visits each table with the newest versions of its keys, in key order.
+    pub fn each_table<E>(
         &self,
-        mut visit: impl FnMut(Table, &[u8], Option<&Bytes>) -> Result<(), E>,
+        mut visit: impl FnMut(Table, &mut dyn Iterator<Item = Item<'_>>) -> Result<(), E>,
     ) -> Result<(), E> {
         let tables = self.tables.read();
         for table in [Table::Log, Table::Meta, Table::State] {
-            for (key, versions) in &tables[table as usize] {
-                if let Some((_, value)) = versions.last() {
-                    visit(table, key, value.as_ref())?;
-                }
-            }
+            let records = tables[table as usize].iter();
+            let mut newest =
+                records.filter_map(|(key, versions)| Some((&key[..], versions.last()?.1.as_ref())));
+            visit(table, &mut newest)?;
         }
         Ok(())
     }
