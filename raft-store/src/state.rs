@@ -61,7 +61,7 @@ const CLEAR_BYTES: usize = 1024 * 1024;
 pub(crate) struct Live {
     pub applied: Applied,
     pub overlay: Overlay,
-    /// The bytes applied since the last flush started.
+    /// The bytes buffered since the last flush started.
     buffered_bytes: usize,
     /// Whether any entry was applied since the last flush started.
     is_dirty: bool,
@@ -70,8 +70,10 @@ pub(crate) struct Live {
 impl Live {
     /// Sets a record in the overlay; `None` deletes it.
     pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
-        self.buffered_bytes += STATE_PREFIX + key.len() + value.map_or(0, |value| RECORD_HEAD + value.len());
-        self.overlay.change(key, value);
+        if self.overlay.change(key, value) {
+            self.buffered_bytes +=
+                STATE_PREFIX + key.len() + value.map_or(0, |value| RECORD_HEAD + value.len());
+        }
     }
 
     /// Marks the state dirty. Must be called in the same critical section as the changes.
@@ -103,7 +105,7 @@ struct FlushBatch {
     shard: ShardId,
     applied: Applied,
     records: Arc<Records>,
-    /// The stored size of the records, including values that were overwritten within the batch.
+    /// The stored size of the records, including some that were overwritten within the batch.
     bytes: usize,
 }
 

@@ -21,9 +21,9 @@ pub(crate) struct Overlay {
 }
 
 impl Overlay {
-    /// Sets a record in the active batch; `None` deletes it.
-    pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
-        self.active.insert(key, value);
+    /// Sets a record in the active batch; `None` deletes it. Returns whether the batch has grown.
+    pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
+        self.active.insert(key, value)
     }
 
     /// The buffered value of a key: `Some(None)` if it was deleted, `None` if it has to be read from the store.

@@ -29,14 +29,15 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    /// Sets a value; `None` for a deleted record.
-    pub fn insert(&mut self, key: &[u8], value: Option<&[u8]>) {
+    /// Sets a value; `None` for a deleted record. Returns whether the arena has grown.
+    pub fn insert(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
         let run = self.runs.entry(run_of(key)).or_default();
-        let slot = self.chunks.add(key, value);
         match self.chunks.search(run, key) {
-            Ok(place) => run[place] = slot,
-            Err(place) => run.insert(place, slot),
+            Ok(place) if self.chunks.overwrite(run[place], value) => return false,
+            Ok(place) => run[place] = self.chunks.add(key, value),
+            Err(place) => run.insert(place, self.chunks.add(key, value)),
         }
+        true
     }
 
     /// The value of a key; `Some(None)` if it was deleted.
@@ -84,7 +85,7 @@ struct Slot {
     has_value: bool,
 }
 
-/// The arena: keys and values in insertion order, including overwritten ones.
+/// The arena: keys and values in insertion order, including those that were replaced by one of another size.
 #[derive(Debug, Clone, Default)]
 struct Chunks(Vec<Vec<u8>>);
 
@@ -112,6 +113,17 @@ impl Chunks {
         chunk.extend_from_slice(key);
         chunk.extend_from_slice(value);
         slot
+    }
+
+    /// Replaces a value in place if the new one has its size, as the counters that every message rewrites usually do.
+    fn overwrite(&mut self, slot: Slot, value: Option<&[u8]>) -> bool {
+        let Some(value) = value.filter(|value| slot.has_value && value.len() == slot.value_bytes as usize)
+        else {
+            return false;
+        };
+        let at = slot.at as usize + usize::from(slot.key_bytes);
+        self.0[slot.chunk as usize][at..][..value.len()].copy_from_slice(value);
+        true
     }
 
     fn item(&self, slot: Slot) -> Item<'_, [u8]> {
