@@ -1,26 +1,22 @@
 //! Microbenchmarks of the code that runs for every message or delivery. Each kernel runs in isolation for a number of rounds, so that
 //! `tests/guards.rs` can count its instructions and detect regressions.
 
+mod appends;
+
 use std::ops::ControlFlow;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bytes::{Bytes, BytesMut};
 use clap::ValueEnum;
 use throng_fanout::{Ask, ChannelFanout, Copies, Effect, Rights, RingLimits, Seat, Take, WorkerNumber};
 use throng_protocol::cluster::{Entry, EntryKind, FenceTable, Hole};
 use throng_protocol::frame;
 use throng_protocol::ids::{
-    AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, SessionId, ShardId, Ts,
-    UserId, UserNumber,
+    ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, SessionId, Ts, UserId,
+    UserNumber,
 };
 use throng_protocol::message::{self, Deliver, Message, Ping, Send, Welcome};
-use throng_protocol::model::{ChannelInfo, GrantClaims, Level, Permissions};
-use throng_protocol::placement::Plane;
 use throng_protocol::session::server::{ServerEvent, ServerSession};
-use throng_state::command::{AppendMessage, MessageCommand};
-use throng_state::outbox::Delivery;
-use throng_state::testing::MapView;
-use throng_state::{Command, Reply};
 
 /// A body of 256 bytes, the default size in `commit` and `fanout`.
 const BODY: &[u8] = &[b'x'; 256];
@@ -36,6 +32,8 @@ const TURN_BYTES: usize = 64 * 1024;
 pub enum Kernel {
     /// Applies an append command; runs once per message on each replica.
     Apply,
+    /// Encodes a Raft request with an append to each of eight channels, decodes it, and applies it through the store's caches.
+    Batch,
     /// Encodes a `Deliver` frame with one entry; runs once per message.
     Encode,
     /// Splits a `Send` frame off a stream and decodes it; runs once per message.
@@ -55,74 +53,13 @@ pub struct KernelArgs {
 
 pub fn run(args: &KernelArgs) -> Result<()> {
     match args.kernel {
-        Kernel::Apply => apply(args.rounds),
+        Kernel::Apply => appends::apply(args.rounds),
+        Kernel::Batch => appends::batch(args.rounds),
         Kernel::Encode => encode(args.rounds),
         Kernel::Decode => decode(args.rounds),
         Kernel::Fanout => fanout(args.rounds),
         Kernel::Ping => ping(args.rounds),
     }
-}
-
-fn apply(rounds: u64) -> Result<()> {
-    let info = ChannelInfo {
-        app: AppId::new("app")?,
-        group: GroupId::new("group")?,
-        channel: ChannelId::new("general")?,
-        number: ChannelNumber(1),
-        shard: ShardId(1),
-    };
-    let claims = GrantClaims {
-        app: info.app.clone(),
-        group: info.group.clone(),
-        user: UserId::new("somebody")?,
-        number: UserNumber(1),
-        version: 1,
-        since: 1,
-        issued_ms: 1,
-        muted_until: 0,
-        fenced: 0,
-        permissions: Permissions::SEND,
-        roles: Vec::new(),
-        user_groups: Vec::new(),
-        limits: None,
-    };
-    let mut shard = MapView::new(Plane::Message);
-    let level = Level::NEWEST;
-    shard.apply(
-        &Command::Raise {
-            level: level.number(),
-        }
-        .encode(level),
-    )?;
-    let open = MessageCommand::Deliver {
-        source: ShardId(2),
-        number: 1,
-        delivery: Delivery::OpenChannel {
-            info,
-            epoch: Epoch(1),
-            floor: 0,
-            private: 0,
-        },
-    };
-    shard.apply(&Command::Message(open).encode(level))?;
-    for round in 1..=rounds {
-        let message = MessageCommand::Append(AppendMessage {
-            channel: ChannelNumber(1),
-            claims: claims.clone(),
-            client_message_id: ClientMessageId(round),
-            first_attempt_ms: round,
-            proposed_ms: round,
-            body: Bytes::from_static(BODY),
-            qualities: None,
-            expansion: Vec::new(),
-        });
-        let reply = shard.reply(&Command::Message(message));
-        ensure!(
-            matches!(reply, Reply::Appended { repeat: false, .. }),
-            "an append got the reply {reply:?}"
-        );
-    }
-    Ok(())
 }
 
 fn encode(rounds: u64) -> Result<()> {

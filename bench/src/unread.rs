@@ -26,6 +26,7 @@ use throng_state::query;
 use generator::Generator;
 use groups::{BEGIN_MS, CREATOR, Groups};
 use queries::{Cost, QueryStats, QueryTarget, Read};
+pub use replica::NoopObserver;
 use replica::Replica;
 use size::{BySize, GroupSize, Written};
 

@@ -27,7 +27,7 @@ pub struct Replica {
 
 /// An observer that ignores all notifications.
 #[derive(Debug)]
-struct NoopObserver;
+pub struct NoopObserver;
 
 impl Observer for NoopObserver {
     fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
