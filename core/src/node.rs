@@ -54,8 +54,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The polling interval while waiting for readiness: a fraction of an election timeout.
 const READY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long a stopping node waits for its peers to receive the close of its connections.
-const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a stopping node waits for its peers to receive the close of its connections: three probe timeouts between core nodes.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(750);
 
 /// A running core node. Dropping it stops it without transferring leadership, like a crash that leaves the disk consistent;
 /// [`Self::drain`] shuts it down gracefully.

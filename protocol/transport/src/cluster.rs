@@ -5,6 +5,7 @@
 //! hello exchange negotiates the wire version before either side gets the connection. Lane payloads are
 //! opaque here.
 
+mod acks;
 mod claims;
 mod connection;
 mod endpoint;

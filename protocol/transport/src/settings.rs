@@ -84,6 +84,10 @@ pub const CLUSTER_WINDOW: u32 = 64 * 1024 * 1024;
 /// A node acknowledges at once after this many datagrams. Most ACKs piggyback on responses; quinn's default of two would
 /// send a separate one for each write of a few kilobytes.
 pub const CLUSTER_ACK_DATAGRAMS: u32 = 16;
+/// How long a core node may delay the ACK of another's response: the default interval of node heartbeats. A lost response
+/// without a successor is retransmitted that much later, but another follower takes over a commit that it delays.
+#[cfg(feature = "server")]
+pub(crate) const CORE_ACK_DELAY: Duration = Duration::from_millis(150);
 /// The minimum congestion window between nodes, regardless of loss: enough for a thousand small messages per second
 /// between continents and for the backlog of a brief outage, and small enough for any link that serves a region.
 pub const CLUSTER_WINDOW_MIN: u64 = 256 * 1024;

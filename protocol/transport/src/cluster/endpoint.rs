@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::carrier::{Carrier, ConnectFailure, Established};
+use crate::cluster::acks::DelayedAcks;
 use crate::cluster::connection::ClusterConnection;
 use crate::cluster::error::{
     AcceptError, CLOSE_PEER, ClusterConnectError, close_for, connect_error, hello_error,
@@ -114,7 +115,10 @@ impl ClusterTls {
     }
 
     fn client_config(&self) -> quinn::ClientConfig {
-        let mut client = quinn::ClientConfig::new(self.client.clone());
+        let mut client = quinn::ClientConfig::new(match self.me {
+            PeerId::Core(_) => Arc::new(DelayedAcks(Arc::clone(&self.client))),
+            _ => self.client.clone(),
+        });
         client.transport_config(cluster_transport());
         client
     }
