@@ -12,6 +12,7 @@ mod carrier;
 mod connection;
 mod driver;
 mod link;
+mod probe_budget;
 mod ready;
 mod slab;
 mod steering;

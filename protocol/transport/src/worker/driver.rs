@@ -18,6 +18,7 @@ use tokio::time::{Sleep, sleep_until};
 
 use super::batch::{Batch, Outlet};
 use super::connection::Connection;
+use super::probe_budget::ProbeBudget;
 use super::timers::Timers;
 use super::{Core, Shared};
 
@@ -35,6 +36,7 @@ pub(super) struct Driver {
     batch: Batch,
     inbox: Box<[u8]>,
     timers: Timers,
+    probes: ProbeBudget,
     /// The time of tick 0; a tick is one millisecond.
     began: Instant,
     sleep: Pin<Box<Sleep>>,
@@ -54,6 +56,7 @@ impl Driver {
             outlet,
             batch: Batch::new(),
             timers: Timers::new(),
+            probes: ProbeBudget::default(),
             began,
             sleep: Box::pin(sleep_until(began.into())),
             sleeps_until: None,
@@ -112,7 +115,7 @@ impl Driver {
     /// Drives ready connections; returns whether work may remain.
     fn turn(&mut self, context: &Context<'_>, core: &mut Core, now: Instant) -> io::Result<bool> {
         core.resume_accepting();
-        let mut notified = false;
+        let (mut notified, tick) = (false, self.tick_of(now));
         for _ in 0..TURNS {
             if self.batch.is_full() {
                 self.batch.flush(&self.outlet)?;
@@ -136,6 +139,7 @@ impl Driver {
             }
             let timeout = driven.timeout.map(|at| self.tick_of(at));
             self.timers.set(key, timeout);
+            self.probes.on_set(key, tick, timeout.unwrap_or(0));
             if driven.again {
                 connection.schedule();
             }
@@ -158,11 +162,12 @@ impl Driver {
     }
 
     fn expire(&mut self, core: &Core, now: Instant) {
-        let tick = self.passed(now).as_millis();
-        self.timers
-            .expire(u64::try_from(tick).unwrap_or(u64::MAX), &mut self.due);
+        let tick = u64::try_from(self.passed(now).as_millis()).unwrap_or(u64::MAX);
+        self.timers.expire(tick, &mut self.due);
         for key in self.due.drain(..) {
-            if let Some(connection) = core.connection(key) {
+            if let Some(later) = self.probes.postpone(key, tick) {
+                self.timers.set(key, Some(later));
+            } else if let Some(connection) = core.connection(key) {
                 connection.schedule();
             }
         }
