@@ -130,6 +130,8 @@ pub(crate) struct Upstream {
     grant_lifetime_s: AtomicU32,
     turn: AtomicUsize,
     core_ahead_ms: AtomicI64,
+    /// The origin of [`Self::next_poll`].
+    started: Instant,
     metrics: Metrics,
 }
 
@@ -206,6 +208,7 @@ impl Upstream {
             grant_lifetime_s: AtomicU32::new(GRANT_LIFETIME_DEFAULT_S),
             turn: AtomicUsize::new(0),
             core_ahead_ms: AtomicI64::new(0),
+            started: Instant::now(),
             metrics,
         }
     }
@@ -213,6 +216,13 @@ impl Upstream {
     /// Replaces the configured addresses of the core nodes.
     pub fn configure(&self, cores: Vec<CoreAddress>) {
         self.places.configure(cores);
+    }
+
+    /// The next multiple of `interval` since this edge started. Polls that are due together share their packets and a node's wake-up.
+    pub fn next_poll(&self, interval: Duration) -> Instant {
+        let now = Instant::now();
+        let phase = (now - self.started).as_nanos() % interval.as_nanos().max(1);
+        now + interval - Duration::from_nanos_u128(phase)
     }
 
     /// Executes a request on a shard's leader.
@@ -565,6 +575,16 @@ mod tests {
     use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn polls_that_start_at_different_times_fall_due_together() {
+        let (upstream, ms) = (test_upstream(), Duration::from_millis);
+        let due = upstream.next_poll(ms(1_000));
+        tokio::time::advance(ms(700)).await;
+        assert_eq!(upstream.next_poll(ms(500)), due);
+        tokio::time::sleep_until(due).await;
+        assert_eq!(upstream.next_poll(ms(500)), due + ms(500));
+    }
 
     #[test]
     fn a_refusal_is_not_final_if_an_earlier_attempt_may_have_succeeded() {

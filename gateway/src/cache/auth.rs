@@ -56,7 +56,7 @@ impl Auth {
     /// Polls the keys of the apps in use until the future is dropped. When a key is removed, the sessions that it authenticated end.
     pub async fn keep_keys(&self) {
         loop {
-            let began = Instant::now();
+            let next = self.upstream.next_poll(APP_KEYS_POLL);
             let apps = self.apps_in_use();
             let pages: Vec<Vec<AppId>> = apps.chunks(APPS_PAGE_MAX).map(<[AppId]>::to_vec).collect();
             let poll = |apps: Vec<AppId>| async move {
@@ -67,7 +67,7 @@ impl Auth {
             stream::iter(pages)
                 .for_each_concurrent(APP_KEYS_READS_MAX, poll)
                 .await;
-            sleep_until(began + APP_KEYS_POLL).await;
+            sleep_until(next).await;
         }
     }
 

@@ -117,11 +117,11 @@ impl RateLimits {
     /// Polls the policies and reports refusals until dropped. While the meta shard is unreachable, the last ones stay in force.
     pub async fn keep_policies(&self, auth: &Auth) {
         for round in 0_u64.. {
-            let (began, mut interval) = (Instant::now(), POLICY_POLL);
+            let mut next = self.upstream.next_poll(POLICY_POLL);
             for page in self.in_use(auth).chunks(APPS_PAGE_MAX) {
                 match self.poll(page, Deadline::start()).await {
                     Ok(()) => continue,
-                    Err(refused) if refused.older => interval = POLICY_POLL_OLDER_CORE,
+                    Err(refused) if refused.older => next = Instant::now() + POLICY_POLL_OLDER_CORE,
                     Err(error) => tracing::debug!(%error, "cannot refresh the rate limits yet"),
                 }
                 break;
@@ -132,7 +132,7 @@ impl RateLimits {
                 buckets.sweep(self.tables.clock.now_ms());
                 self.tables.metrics.rate_limits.observe(&buckets);
             }
-            sleep_until(began + interval).await;
+            sleep_until(next).await;
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::{ErasureNotice, ErasureNotices, ErasureReply, ErasureRequest, Reply, Request};
 use throng_protocol::ids::UserNumber;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 use super::Live;
 use crate::cache::Caches;
@@ -53,7 +53,7 @@ pub(crate) async fn follow(clock: Clock, upstream: &Upstream, caches: &Caches, l
             live.presence.end_sessions(&Vec::from_iter(users));
             recent.retain(|_, noticed| noticed.elapsed() < ERASURE_REPEAT);
         }
-        sleep(ERASURE_POLL).await;
+        sleep_until(upstream.next_poll(ERASURE_POLL)).await;
     }
 }
 

@@ -20,7 +20,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, META_SHARD, Plane};
 use throng_transport::PathStats;
 use tokio::sync::watch;
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::{Duration, Instant, sleep_until};
 
 use super::{AttemptError, Upstream};
 use crate::limits::{
@@ -289,7 +289,7 @@ impl Upstream {
             let (nodes, now) = (self.all_nodes(), Instant::now());
             let overdue = self.sample(&nodes);
             if now >= ask_at || overdue || !*self.reach.ready.borrow() {
-                ask_at = now + LEADER_POLL_INTERVAL;
+                ask_at = self.next_poll(LEADER_POLL_INTERVAL);
                 for node in nodes {
                     // An overdue reply may be lost, so poll again. Polls time out, which bounds the number in flight.
                     if waited_for.insert(node) || overdue {
@@ -297,7 +297,7 @@ impl Upstream {
                     }
                 }
             }
-            let pause = sleep(LEADER_POLL_INTERVAL_FAST);
+            let pause = sleep_until(self.next_poll(LEADER_POLL_INTERVAL_FAST));
             tokio::pin!(pause);
             loop {
                 tokio::select! {

@@ -64,7 +64,7 @@ impl AppDefaults {
     /// Polls the followed apps until dropped.
     pub(super) async fn poll(&self) {
         loop {
-            let next = Instant::now() + APP_DEFAULT_POLL;
+            let next = self.upstream.next_poll(APP_DEFAULT_POLL);
             let apps = self.table.lock().followed();
             let pages: Vec<Vec<AppId>> = apps.chunks(APPS_PAGE_MAX).map(<[AppId]>::to_vec).collect();
             stream::iter(pages)

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use throng_protocol::cluster::{Affected, GroupChange, Reply, ShardRequest, Whom};
 use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::placement::Plane;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{sleep, sleep_until};
 
 use super::{Cause, Follower, Lists, Watch};
 use crate::limits::LIST_NEWS_INTERVAL;
@@ -39,7 +39,7 @@ impl Lists {
         // The first lists may have been read at any index.
         let mut since = 0;
         loop {
-            let next = Instant::now() + LIST_NEWS_INTERVAL;
+            let next = self.upstream.next_poll(LIST_NEWS_INTERVAL);
             let request = ShardRequest::GroupChanges { since }.to(shard);
             match self.upstream.call_shard(shard, &request, Deadline::start()).await {
                 Ok(Reply::GroupChanges { index, changes }) => {
