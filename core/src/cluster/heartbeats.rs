@@ -7,6 +7,8 @@
 //!
 //! A node heartbeat decides nothing: openraft alone determines the leader and when an election starts.
 
+mod schedule;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,8 +24,9 @@ use throng_protocol::cluster;
 use throng_protocol::encoding::Since;
 use throng_protocol::ids::{NodeId, ShardId};
 use tokio::sync::{Notify, Semaphore};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 
+use self::schedule::Schedule;
 use crate::cluster::Cluster;
 use crate::cluster::health::{self, Report};
 use crate::cluster::rate_limits::Debits;
@@ -64,6 +67,8 @@ pub(crate) struct Heartbeats {
     received: AtomicU64,
     /// Notified after each round of Raft heartbeats.
     round: Notify,
+    /// Notified by each request of the member with the lowest id.
+    reference: Notify,
 }
 
 /// A node's statement that it leads a shard with a quorum.
@@ -124,16 +129,14 @@ impl Heartbeats {
 pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster, BTreeSet<ShardId>)) {
     let timing = cluster.shards.context().timing;
     let period = timing.heartbeat;
-    let mut ticks = interval(period);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-
+    let mut schedule = Schedule::new(period);
     let new_slots = || Arc::new(Semaphore::new(HEARTBEATS_PENDING_MAX));
     let mut slots: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
     let mut in_flight = FuturesUnordered::new();
     let mut turn = 0_u32;
     loop {
         tokio::select! {
-            _ = ticks.tick() => {}
+            () = schedule.tick(&cluster.heartbeats.reference) => {}
             Some(()) = in_flight.next() => continue,
         }
         stale::on_tick(&cluster);
@@ -195,7 +198,11 @@ pub(super) async fn exchange(
 
 /// Handles a peer's heartbeat on a connection of wire `version`, and returns this node's.
 pub(crate) fn respond(cluster: &Cluster, from: NodeId, version: u16, request: &Bytes) -> Bytes {
-    if cluster.peers.members().contains(&from) {
+    let members = cluster.peers.members();
+    if members.first() == Some(&from) {
+        cluster.heartbeats.reference.notify_one();
+    }
+    if members.contains(&from) {
         cluster.heartbeats.record_request(from);
         receive(cluster, from, version, request);
     } else if let Ok(heartbeat) = cluster::decode_at::<Heartbeat>(request, version) {
