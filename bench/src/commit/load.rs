@@ -33,11 +33,12 @@ pub async fn drive<W: Writer>(writers: Vec<W>, time: Duration, rate: Option<u32>
     let mut running = JoinSet::new();
     for mut writer in writers {
         running.spawn(async move {
-            let mut latency_us = Histogram::<u64>::new(3)?;
+            // A histogram per writer would cost the load a cache miss per message.
+            let mut latency_us = Vec::new();
             let mut due = Instant::now();
             while Instant::now() < until {
                 writer.write().await?;
-                latency_us.record(u64::try_from(due.elapsed().as_micros())?)?;
+                latency_us.push(u64::try_from(due.elapsed().as_micros())?);
                 if let Some(rate) = rate {
                     due += Duration::from_secs(1) / rate;
                     sleep_until(due.into()).await;
@@ -53,7 +54,9 @@ pub async fn drive<W: Writer>(writers: Vec<W>, time: Duration, rate: Option<u32>
         .await
         .context("a message got no ack")?
     {
-        latency_us.add(ended??)?;
+        ended??
+            .into_iter()
+            .try_for_each(|sample| latency_us.record(sample))?;
     }
     Ok(Sent {
         acked: latency_us.len(),

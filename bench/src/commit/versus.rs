@@ -372,12 +372,19 @@ impl System {
 
     /// Takes one sample with the number of writers at this index of `--clients`.
     async fn measure(&mut self, index: usize, args: &CommitArgs) -> Result<Sample> {
+        // At a fixed rate the steady state is measured, whose checkpoints are those of earlier messages. A wait would add idle cost.
+        let is_steady = args.rate.is_some();
+        if is_steady {
+            self.drive(index, WRITES_LATER, args).await?;
+        }
         let (before, written_before) = (self.pids.cpu_s()?, self.written_bytes()?);
         let warm_up = self.drive(index, WARM_UP, args).await?;
         let begun = Instant::now();
         let sent = self.drive(index, Duration::from_secs(args.seconds), args).await?;
         let took = begun.elapsed();
-        sleep(WRITES_LATER).await;
+        if !is_steady {
+            sleep(WRITES_LATER).await;
+        }
         let (after, written) = (self.pids.cpu_s()?, self.written_bytes()? - written_before);
         priority::verify(&self.pids.all())?;
         let messages = (warm_up.acked + sent.acked) as f64;
