@@ -2,8 +2,9 @@
 //!
 //! It only chooses the allocator. The commands are libraries in the directories beside this file, so that they compile in parallel.
 
-mod allocator;
+#[global_allocator]
+static ALLOCATOR: throng_allocator::Allocator = throng_allocator::Allocator;
 
 fn main() -> std::process::ExitCode {
-    throng_cli::run(allocator::release_free_memory)
+    throng_cli::run(throng_allocator::tune)
 }

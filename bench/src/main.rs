@@ -35,7 +35,7 @@ use clap::{Parser, Subcommand};
 
 // The same allocator as an edge's, so that the comparison with the bare quinn server is fair.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: throng_allocator::Allocator = throng_allocator::Allocator;
 
 /// The exit code for a missed threshold.
 const DOES_NOT_HOLD: u8 = 1;
@@ -123,7 +123,7 @@ fn main() -> ExitCode {
 fn run(cli: Cli) -> anyhow::Result<bool> {
     let outcome = match cli.command {
         Command::Changes(args) => on_tokio(changes::run(args)),
-        Command::Commit(args) => on_tokio(commit::run(args)),
+        Command::Commit(args) => on_one_thread(commit::run(args)),
         Command::Crowd(args) => on_tokio(crowd::channel::run(args)),
         Command::History(args) => on_tokio(history::run(args)),
         Command::Inbox(args) => on_tokio(inbox::run(args)),
@@ -152,4 +152,12 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
 
 fn on_tokio<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::runtime::Runtime::new()?.block_on(work)
+}
+
+/// For a load that shares the cores with its servers, from which work stealing would take CPU time.
+fn on_one_thread<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(work)
 }

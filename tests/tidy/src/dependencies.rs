@@ -50,6 +50,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-backup", &["throng-http"]),
     // The command line. `throng-ctl` and `throng-dev` do not depend on each other, so that they compile in parallel.
     ("throng-output", &[]),
+    ("throng-allocator", &[]),
     (
         "throng-admin",
         &[
@@ -113,7 +114,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-server",
         ],
     ),
-    ("throng", &["throng-cli"]),
+    ("throng", &["throng-allocator", "throng-cli"]),
     ("throng-s3-store", &[]),
     // The audit is independent of the servers that it checks.
     ("throng-replay", &["throng-protocol", "throng-client"]),
@@ -188,6 +189,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     (
         "throng-bench",
         &[
+            "throng-allocator",
             "throng-protocol",
             "throng-transport",
             "throng-client",

@@ -5,9 +5,20 @@ use crate::{File, Finding, Tree};
 
 /// Files that may use `unsafe`, and why.
 const UNSAFE_IN: &[(&str, &str)] = &[
-    ("raft-store/src/lmdb.rs", "opening a memory map is unsafe in heed"),
     (
-        "src/allocator.rs",
+        "raft-store/src/lmdb.rs",
+        "opening a memory map and writing through a cursor are unsafe in heed",
+    ),
+    (
+        "src/allocator/src/code_pages.rs",
+        "rustix does not have `MADV_COLLAPSE`",
+    ),
+    (
+        "src/allocator/src/cache.rs",
+        "an allocator is unsafe by its interface",
+    ),
+    (
+        "src/allocator/src/lib.rs",
         "the mimalloc crate does not wrap `mi_collect`",
     ),
     (

@@ -10,7 +10,7 @@ const CONFINED: &[(&str, &[&str])] = &[
         "quinn",
         &["throng-transport", "throng-bench", "throng-conformance"],
     ),
-    ("quinn-proto", &["throng-transport"]),
+    ("quinn-proto", &["throng-transport", "throng-bench"]),
     ("quinn-udp", &["throng-transport"]),
     ("nix", &["throng-transport"]),
     // The tests of throng-http run TLS servers that throng never offers, such as one with only TLS 1.2.
@@ -59,7 +59,7 @@ const CONFINED: &[(&str, &[&str])] = &[
             "throng-conformance",
         ],
     ),
-    ("mimalloc", &["throng", "throng-bench"]),
+    ("mimalloc", &["throng-allocator"]),
 ];
 
 /// Paths that only some source files may use, as (path, allowed files or directories, advice for other files).

@@ -1,0 +1,50 @@
+//! The global allocator, huge pages, and the background purge that returns a node's freed memory to the operating system.
+//!
+//! mimalloc purges only while it allocates, so a node that goes idle after a burst would keep the burst's memory resident.
+
+mod cache;
+#[cfg(target_os = "linux")]
+mod code_pages;
+
+use std::thread;
+use std::time::Duration;
+
+pub use cache::Allocator;
+
+/// Several times mimalloc's own purge delay, so that a busy node takes few additional page faults.
+const PURGE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a new process may take transparent huge pages: the time in which a node starts its shards and connects to its peers.
+const HUGE_PAGES_TIME: Duration = Duration::from_secs(2);
+
+// SAFETY: this is the signature in mimalloc.h. The function has no preconditions, and any thread may call it.
+#[expect(unsafe_code, reason = "the mimalloc crate does not wrap this function")]
+unsafe extern "C" {
+    safe fn mi_collect(force: bool);
+}
+
+/// Sets up huge pages, and keeps the resident memory of a long-running process close to its live heap. A failure costs only memory
+/// or speed.
+pub fn tune() {
+    let purger = thread::Builder::new().name("throng-purge".to_owned()).spawn(|| {
+        // `mi_collect` does nothing on a thread that has never allocated.
+        drop(std::hint::black_box(Box::new(0_u8)));
+        // An unoptimised build has several times as much code.
+        #[cfg(target_os = "linux")]
+        if !cfg!(debug_assertions) {
+            code_pages::collapse();
+        }
+        // A huge page stays resident as long as any part of it is in use, so the heap must not grow in them. The few from the start hold
+        // the tasks and connections that every wake-up touches.
+        thread::sleep(HUGE_PAGES_TIME);
+        #[cfg(target_os = "linux")]
+        let _ = rustix::thread::disable_transparent_huge_pages(true);
+        loop {
+            thread::sleep(PURGE_INTERVAL);
+            mi_collect(true);
+        }
+    });
+    if let Err(error) = purger {
+        tracing::warn!(%error, "cannot start the thread that releases free memory");
+    }
+}
