@@ -9,7 +9,8 @@ pub mod channel;
 pub mod hold;
 pub mod idle;
 mod member;
-mod subscriber;
+mod session;
+mod subscribers;
 mod tally;
 
 use std::time::{Duration, Instant};

@@ -12,16 +12,15 @@ use clap::value_parser;
 use rustix::process::Signal;
 use serde::Serialize;
 use throng_client::Client;
+use throng_harness::cluster_file::ClusterFile;
 use throng_harness::observe::get;
 use throng_harness::poll;
 use throng_protocol::ids::Seq;
 use throng_protocol::limits::PING_INTERVAL_MS;
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 use tokio::time::{interval, sleep, sleep_until, timeout};
 
 use super::bystander::{self, Acks, BODY};
-use super::subscriber::{Crowd, follow};
+use super::subscribers::{Crowd, Subscribers};
 use super::tally::Tally;
 use crate::cluster::{Cluster, LIFECYCLE_TIMEOUT, Program};
 use crate::fanout::machine;
@@ -34,6 +33,9 @@ const LAST_SUBSCRIBER_S_MAX: f64 = 5.0;
 
 /// Lets one edge hold the whole crowd.
 const CONNECTIONS_MAX: u64 = 120_000;
+
+/// Messages are this many intervals apart during a storm, in which one edge serves the whole crowd and its handshakes.
+const STORM_INTERVALS: u32 = 3;
 
 const POLL: Duration = Duration::from_millis(50);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -57,7 +59,7 @@ pub struct CrowdArgs {
     #[arg(long, default_value_t = u64::from(PING_INTERVAL_MS / 1_000), value_parser = value_parser!(u64).range(1..=50))]
     ping_interval: u64,
     /// Subscribers that connect at once, since they share this machine's CPUs for their handshakes
-    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u32).range(1..=100_000))]
+    #[arg(long, default_value_t = 500, value_parser = value_parser!(u32).range(1..=100_000))]
     dials: u32,
     /// Seconds after which a phase gives up waiting for its subscribers
     #[arg(long, default_value_t = 400, value_parser = value_parser!(u64).range(1..=3_600))]
@@ -140,10 +142,10 @@ async fn measure(args: &CrowdArgs, cluster: &Cluster) -> Result<Report> {
     };
     let place = with_progress("import", args, cluster, &String::new, import).await?;
     let crowd = Arc::new(Crowd {
-        factory: cluster.factory(args.subscribers as usize)?,
+        factory: cluster.factory(1)?,
         place,
         ping_interval: Duration::from_secs(args.ping_interval),
-        dials: Arc::new(Semaphore::new(args.dials as usize)),
+        dials: args.dials as usize,
         tally: Default::default(),
     });
     let run = Run {
@@ -152,16 +154,19 @@ async fn measure(args: &CrowdArgs, cluster: &Cluster) -> Result<Report> {
         crowd,
         names,
     };
-    let (began, mut subscribers) = (Instant::now(), JoinSet::new());
     // The first member is the sender.
     let step = (args.members - 1) / args.subscribers;
-    for number in 0..args.subscribers {
-        subscribers.spawn(follow(
-            Arc::clone(&run.crowd),
-            number as usize,
-            names.name(1 + number * step),
-        ));
-    }
+    let users = (0..args.subscribers).map(|number| names.name(1 + number * step));
+    let ca = ClusterFile::read(cluster.dir())?.ca_cert;
+    let (subscribers, began) = (
+        Subscribers::new(Arc::clone(&run.crowd), &ca, users)?,
+        Instant::now(),
+    );
+    std::thread::spawn(|| {
+        subscribers
+            .run()
+            .inspect_err(|error| eprintln!("the subscribers have stopped: {error:#}"))
+    });
     let connect = run.phase("connect", run.connect()).await?;
     let (connect_s, before) = (began.elapsed().as_secs_f64(), cluster.pids()?.cpu_s()?);
     let steady = run.phase("steady", run.steady()).await?;
@@ -262,11 +267,11 @@ async fn with_progress<T>(
 impl Run<'_> {
     async fn phase<T>(&self, name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
         let counts = || {
-            let (dials, tally) = (self.crowd.dials.available_permits(), self.crowd.tally.lock());
+            let tally = self.crowd.tally.lock();
             let newest = tally.messages.iter().rev().take(3);
             let newest: Vec<_> = newest.map(|(seq, reach)| (seq.0, reach.subscribers)).collect();
             let (subscribes, failures) = (tally.subscribes, &tally.failures);
-            format!("; {subscribes} subscribes, {dials} free dials, (seq, reached) {newest:?}, {failures:?}")
+            format!("; {subscribes} subscribes, (seq, reached) {newest:?}, {failures:?}")
         };
         with_progress(name, self.args, self.cluster, &counts, work).await
     }
@@ -327,7 +332,7 @@ impl Run<'_> {
         let other_app = bystander::start(self.cluster, self.crowd.place.clone(), 1 - edge).await?;
         let (process, began) = (format!("/proc/{}", node.pid()?), Instant::now());
         node.signal(signal)?;
-        let mut ticks = interval(Duration::from_secs(self.args.interval));
+        let mut ticks = interval(Duration::from_secs(self.args.interval) * STORM_INTERVALS);
         // The first message after the process has exited. Only a live edge can deliver it.
         let (mut sent, mut marker) = (Sent::new(), None);
         let is_back = |marker: Option<Seq>| {

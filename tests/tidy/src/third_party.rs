@@ -34,7 +34,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("tokio-tungstenite", &["throng-transport", "throng-conformance"]),
     ("web-transport-proto", &["throng-transport", "throng-conformance"]),
     ("flatbuffers", &["throng-protocol"]),
-    // throng-power and `throng-bench unread` drive raft-store as openraft does, through openraft's own storage traits.
+    // throng-power and throng-bench drive raft-store as openraft does, through openraft's own storage traits.
     (
         "openraft",
         &["throng-raft-store", "throng-core", "throng-power", "throng-bench"],
@@ -72,6 +72,7 @@ const NAMED_IN: &[(&str, &[&str], &str)] = &[
             "core/src/raft/",
             "tests/power/src/load.rs",
             "tests/power/src/check.rs",
+            "bench/src/kernels/appends.rs",
             "bench/src/unread/replica.rs",
         ],
         "go through the `raft` module of throng-core",
@@ -83,13 +84,19 @@ const NAMED_IN: &[(&str, &[&str], &str)] = &[
     ),
     (
         "quinn",
-        &["protocol/transport/", "bench/src/fanout/", "conformance/src/net/"],
+        &[
+            "protocol/transport/",
+            "bench/src/crowd/subscribers.rs",
+            "bench/src/fanout/",
+            "conformance/src/net/",
+        ],
         "use the links of throng-transport",
     ),
     (
         "rustls",
         &[
             "protocol/transport/",
+            "bench/src/crowd/subscribers.rs",
             "bench/src/fanout/",
             "core/http/src/tests.rs",
             "conformance/src/net/",

@@ -25,7 +25,7 @@ use crate::fanout::scenario::Scenario;
 pub const SOCKETS: usize = 16;
 
 /// The maximum number of clients per socket: below the burst of handshakes that an edge accepts from one subnet.
-const SOCKET_CLIENTS: usize = 900;
+pub const SOCKET_CLIENTS: usize = 900;
 
 /// The maximum messages/s of one publishing session in a channel that coalesces. The SDK has one send per channel in flight, so a single
 /// session would be a closed loop, and slow acks would keep its rate below that at which coalescing starts.

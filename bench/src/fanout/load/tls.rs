@@ -39,6 +39,10 @@ impl Tls {
         Self(TlsConnector::from(Arc::new(config)))
     }
 
+    pub fn config(&self) -> Arc<ClientConfig> {
+        Arc::clone(self.0.config())
+    }
+
     /// Connects with Nagle's algorithm off, as real-time clients do.
     pub async fn tcp(addr: SocketAddr) -> Result<TcpStream> {
         let stream = TcpStream::connect(addr)
