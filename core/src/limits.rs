@@ -16,8 +16,8 @@ pub const COMMIT_QUEUE: Bounds = Bounds {
     backlog: 8_192,
 };
 
-/// The capacity of a commit queue on nodes that several apps write to, per millisecond of a commit's round trip and fsync. The log is
-/// FIFO, so every proposal in it delays the other apps. It allows 16,000 messages/s, and is also the smallest capacity.
+/// The capacity of a commit queue on nodes that several apps write to, per whole millisecond of a quorum's round trip and fsync, and
+/// at least. The log is FIFO, so every proposal in it delays the other apps. One group can then commit about 10,000 messages/s.
 pub const SHARED_COMMIT_CAPACITY_PER_MS: usize = 16;
 
 // A full queue must not wait for more deferrable proposals.
@@ -58,6 +58,10 @@ pub const FOLLOWER_APPLY_BATCH: u64 = 512;
 /// The bytes of entries at which a follower that the quorum does not need gets them, ahead of the next heartbeat. A larger batch saves
 /// little, and would delay the commits that need this follower after another has failed.
 pub const SPARE_BATCH_BYTES: usize = 256 * 1024;
+
+/// The longest that entries or a commit index wait for a Raft heartbeat, whose interval is configurable. Backups and drains wait for
+/// followers for several times as long.
+pub const FOLLOWER_LAG_MAX: Duration = Duration::from_secs(1);
 
 /// The shortest time for which a spare follower leaves the commit of an entry to the others: two ticks of the runtime's timer.
 pub const HEDGE_DELAY_MIN: Duration = Duration::from_millis(2);

@@ -15,6 +15,7 @@ use openraft::{EmptyNode, Instant as _, ReadPolicy, ServerState};
 use parking_lot::Mutex;
 use throng_protocol::cluster::GroupMembers;
 use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::Plane;
 use throng_raft_store::wire::Stand;
 use throng_raft_store::{CommandBytes, LogSize, LogStore, Member, ShardTiming, StateMachine, TypeConfig};
 use tokio::sync::watch;
@@ -78,6 +79,7 @@ pub(crate) struct RaftStatus {
 #[derive(Clone)]
 pub(crate) struct ShardHandle {
     shard: ShardId,
+    plane: Plane,
     me: NodeId,
     /// Set by [`Self::start`], once the replica's member id is known.
     group: Arc<OnceLock<Group>>,
@@ -138,6 +140,7 @@ impl ShardHandle {
     /// A replica whose group is still to be started, see [`Self::start`].
     pub fn new(
         shard: ShardId,
+        plane: Plane,
         me: NodeId,
         timing: ShardTiming,
         holds: Arc<LogHolds>,
@@ -147,6 +150,7 @@ impl ShardHandle {
         let (sender, leadership) = watch::channel(Leadership::default());
         let handle = Self {
             shard,
+            plane,
             me,
             group: Arc::default(),
             wait_reason: Arc::default(),
@@ -183,10 +187,21 @@ impl ShardHandle {
             state,
             leadership,
         } = parts;
-        let network = NetworkFactory::new(self.shard, self.me, timing, transport, Arc::clone(&self.holds));
+        let pacer = Arc::<Pacer>::default();
+        // Every node reads its own replica of the meta shard. And a node's copy of a management shard must have the kicks that preceded
+        // its messages, or a recovery from that node would show those messages to the kicked users.
+        let paced = matches!(self.plane, Plane::Message | Plane::Session).then(|| Arc::clone(&pacer));
+        let network = NetworkFactory::new(
+            self.shard,
+            self.me,
+            timing,
+            transport,
+            Arc::clone(&self.holds),
+            paced,
+        );
         let began_with_entries = log.holds_entries();
         let log_size = log.size();
-        let (tie_breaker, pacer) = (Arc::clone(&network.tie_breaker), Arc::clone(&network.pacer));
+        let tie_breaker = Arc::clone(&network.tie_breaker);
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
         let config = Arc::new(openraft::Config {
             // openraft's own purges would ignore log holds; `compaction::purge_after_snapshots` replaces them.

@@ -14,7 +14,6 @@ use openraft::raft::{
 };
 use openraft::{EmptyNode, OptionalSend};
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::META_SHARD;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
 use throng_raft_store::{Member, ShardTiming, SnapshotData, TypeConfig};
 use throng_transport::RpcError;
@@ -37,18 +36,25 @@ pub(super) struct NetworkFactory<T> {
     shard: ShardId,
     me: NodeId,
     transport: T,
-    pub(super) pacer: Arc<Pacer>,
+    pacer: Option<Arc<Pacer>>,
     holds: Arc<LogHolds>,
     pub(super) tie_breaker: Arc<TieBreaker>,
 }
 
 impl<T: Transport> NetworkFactory<T> {
-    pub fn new(shard: ShardId, me: NodeId, timing: ShardTiming, transport: T, holds: Arc<LogHolds>) -> Self {
+    pub fn new(
+        shard: ShardId,
+        me: NodeId,
+        timing: ShardTiming,
+        transport: T,
+        holds: Arc<LogHolds>,
+        pacer: Option<Arc<Pacer>>,
+    ) -> Self {
         Self {
             shard,
             me,
             transport,
-            pacer: Arc::default(),
+            pacer,
             holds,
             tie_breaker: Arc::new(TieBreaker::new(timing.tick())),
         }
@@ -162,12 +168,15 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        // Every node reads its own replica of the meta shard, which must therefore be current.
-        if self.append_lane == HEARTBEAT_LANE || self.from.shard == META_SHARD {
-            return stream_append_sequential(self, input, option);
+        match self
+            .from
+            .pacer
+            .clone()
+            .filter(|_| self.append_lane == APPEND_LANE)
+        {
+            Some(pacer) => stream_append_sequential(self, pacer.pace(input), option),
+            None => stream_append_sequential(self, input, option),
         }
-        let requests = self.from.pacer.pace(input);
-        stream_append_sequential(self, requests, option)
     }
 
     async fn vote(

@@ -7,7 +7,8 @@
 //! * **Entries for a spare follower,** one whose last entries were committed before it responded. They are merged into one request,
 //!   which leaves with the next Raft heartbeat, at [`SPARE_BATCH_BYTES`], or as soon as the other followers fail to commit one in time.
 //!
-//! A follower therefore lags by at most one interval of Raft heartbeats. Changes of leadership and membership are not paced.
+//! A follower therefore lags by at most one interval of Raft heartbeats, or [`FOLLOWER_LAG_MAX`].
+//! Changes of leadership and membership are not paced.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::limits::{
-    FOLLOWER_APPLY_BATCH, HEDGE_DELAY_MAX, HEDGE_DELAY_MIN, SPARE_BATCH_BYTES, TAKE_OVER_TIMEOUT,
+    FOLLOWER_APPLY_BATCH, FOLLOWER_LAG_MAX, HEDGE_DELAY_MAX, HEDGE_DELAY_MIN, SPARE_BATCH_BYTES,
+    TAKE_OVER_TIMEOUT,
 };
 
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -92,6 +94,8 @@ impl<S: Stream<Item = Request> + Unpin> Follower<S> {
         let mut bytes = self.inspect(&request);
         // The oldest entry that the other followers have yet to commit, and the deadline for that.
         let mut hedge: Option<(u64, Instant)> = None;
+        // The deadline in case no heartbeat comes first.
+        let mut latest = Some(Instant::now() + FOLLOWER_LAG_MAX);
         let mut was_held = false;
         while self.is_paced() && (request.entries.is_empty() || self.is_spare && bytes < SPARE_BATCH_BYTES) {
             was_held |= !request.entries.is_empty();
@@ -106,9 +110,13 @@ impl<S: Stream<Item = Request> + Unpin> Follower<S> {
                     bytes += self.inspect(&newer);
                     request.entries.append(&mut newer.entries);
                     request.leader_commit = newer.leader_commit;
+                    latest.get_or_insert_with(|| Instant::now() + FOLLOWER_LAG_MAX);
                 }
-                _ = self.flushes.changed() => self.is_spare = false,
-                () = at(hedge.map(|(_, deadline)| deadline)) => break,
+                _ = self.flushes.changed() => (self.is_spare, latest) = (false, None),
+                () = at(hedge.map(|(_, deadline)| deadline).or(latest)) => {
+                    was_held = true;
+                    break;
+                }
             }
         }
         let due = index(request.leader_commit).saturating_sub(index(self.commit_sent));

@@ -286,7 +286,8 @@ impl ShardHost {
             self.context.settings.subscribe(),
             self.context.counters.clone(),
         );
-        let (handle, parts) = ShardHandle::new(id, me, self.context.timing, holds, log, state_machine);
+        let (handle, parts) =
+            ShardHandle::new(id, info.plane, me, self.context.timing, holds, log, state_machine);
         if member.is_none_or(|member| member.life > 0) {
             // Set before the node can appear ready: only the other nodes know whether this replica is a voter.
             handle.set_wait_reason(Some(

@@ -9,8 +9,8 @@ use tokio::time::{advance, timeout};
 
 use super::*;
 
-/// Longer than any delay of pacing.
-const NEVER: Duration = Duration::from_secs(60);
+/// Longer than any hedge delay, and several times shorter than [`FOLLOWER_LAG_MAX`].
+const HELD: Duration = Duration::from_millis(100);
 
 type Payload = EntryPayload<CommandBytes, openraft::Membership<u64, openraft::EmptyNode>>;
 
@@ -63,7 +63,7 @@ impl Stage {
     /// The entries, commit index and delay of the next request; `None` if it is held back.
     async fn sent(&mut self) -> Option<(RangeInclusive<u64>, u64, Duration)> {
         let begun = Instant::now();
-        let request = timeout(NEVER, self.output.next()).await.ok()??;
+        let request = timeout(HELD, self.output.next()).await.ok()??;
         let entries = index(request.prev_log_id) + 1..=index(request.last_log_id());
         assert!(
             request
@@ -154,6 +154,23 @@ async fn a_new_term_and_a_leadership_transfer_are_not_paced() {
     advance(TAKE_OVER_TIMEOUT).await;
     stage.append(1, 5);
     assert_eq!(stage.sent().await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_index_is_sent_alone_only_if_no_heartbeat_has_carried_it() {
+    for has_heartbeat in [false, true] {
+        let mut stage = Stage::new(false, Duration::ZERO).await;
+        stage.append(0, 1);
+        assert_eq!(stage.sent().await, None);
+        if has_heartbeat {
+            stage.pacer.flush();
+        }
+        advance(FOLLOWER_LAG_MAX).await;
+        assert_eq!(
+            stage.sent().await.map(|sent| sent.1),
+            (!has_heartbeat).then_some(1)
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
