@@ -34,7 +34,6 @@ use crate::cluster::stale::{self, StoreCheck};
 use crate::cluster::{recovery, sharing};
 use crate::limits::{DEBITS_MISSED_HEARTBEATS, HEARTBEATS_PENDING_MAX};
 use crate::raft::NODE_HEARTBEAT_LANE;
-use crate::shard::writers::Apps;
 
 /// A node heartbeat; both the request and the response.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,9 +50,8 @@ struct Heartbeat {
     /// The tick of the last shard recovery that the sender knows, or 0; `None` while it has no map.
     #[serde(with = "Since::<4>")]
     last_recovery: Option<u32>,
-    /// The apps that have recently written to the shards that the sender leads.
     #[serde(with = "Since::<4>")]
-    writers: Apps,
+    sharing: sharing::Report,
 }
 
 /// The node heartbeats that this node has received.
@@ -227,7 +225,7 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
         debits: cluster.rate_limits.debits.take(to),
         health: Some(health::report(cluster)),
         last_recovery: cluster.metadata.current().map(|state| state.last_recovery()),
-        writers: cluster.shards.context().writers.recent(),
+        sharing: sharing::report(cluster),
     }
 }
 
@@ -262,7 +260,7 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, heartbeat: &Bytes) -> 
         }
     }
     cluster.rate_limits.receive(heartbeat.debits);
-    cluster.sharing.record(from, heartbeat.writers);
+    cluster.sharing.record(from, heartbeat.sharing);
     cluster.health.record(from, heartbeat.health.clone());
     Some(heartbeat.health)
 }
@@ -281,7 +279,7 @@ mod tests {
             debits: Debits::new(),
             health: Some(Report::default()),
             last_recovery: Some(7),
-            writers: Apps::Several,
+            sharing: sharing::Report::default(),
         };
         assert_eq!(cluster::encode_at(&heartbeat, 10), [1, 101, 3].as_slice());
     }

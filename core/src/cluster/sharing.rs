@@ -10,17 +10,27 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use throng_protocol::ids::NodeId;
 
 use super::Cluster;
 use crate::shard::replica::Replica;
 use crate::shard::writers::Apps;
 
+/// The part of a node heartbeat that sizes the commit queues. An older release sends none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Report {
+    /// The apps that have recently written to the shards that the node leads.
+    writers: Apps,
+    /// The mean time of its store's latest commits.
+    sync_micros: u64,
+}
+
 /// The inputs of the commit queues' capacities.
 #[derive(Debug, Default)]
 pub(crate) struct Sharing {
-    /// The writers in each live peer's last heartbeat.
-    peers: Mutex<BTreeMap<NodeId, Apps>>,
+    /// The last report of each live peer.
+    peers: Mutex<BTreeMap<NodeId, Report>>,
     disk: Mutex<Disk>,
 }
 
@@ -29,40 +39,87 @@ pub(crate) struct Sharing {
 struct Disk {
     commits: u64,
     micros: u64,
-    sync_time: Duration,
+    sync_micros: u64,
 }
 
 impl Sharing {
-    pub(super) fn record(&self, node: NodeId, writers: Apps) {
-        self.peers.lock().insert(node, writers);
+    pub(super) fn record(&self, node: NodeId, report: Report) {
+        self.peers.lock().insert(node, report);
+    }
+}
+
+/// This node's report.
+pub(super) fn report(cluster: &Cluster) -> Report {
+    Report {
+        writers: cluster.shards.context().writers.recent(),
+        sync_micros: cluster.sharing.disk.lock().sync_micros,
     }
 }
 
 /// Sizes the commit queues of the shards that this node leads. Call once per round of Raft heartbeats.
 pub(super) fn resize_queues(cluster: &Cluster, led: &[Arc<Replica>]) {
-    let (own, sync_time) = (cluster.shards.context().writers.recent(), sync_time(cluster));
-    let mut peers = cluster.sharing.peers.lock();
+    sample_disk(cluster);
+    let (own, mut peers) = (report(cluster), cluster.sharing.peers.lock());
     peers.retain(|node, _| cluster.peers.is_alive(*node, cluster.peer_timeout));
     for replica in led {
         let voters = cluster.voters_of(replica);
-        let apps = voters.iter().filter_map(|node| peers.get(node));
-        let is_shared = apps.fold(own.clone(), Apps::union) == Apps::Several;
-        let commit_time = || cluster.quorum_round_trip(replica) + sync_time;
-        replica.queues().resize(is_shared.then(commit_time));
+        let reports: Vec<&Report> = voters
+            .iter()
+            .filter_map(|node| peers.get(node))
+            .chain([&own])
+            .collect();
+        let sync_time = shared_sync_time(&reports, voters.len());
+        replica
+            .queues()
+            .resize(sync_time.map(|time| time + cluster.quorum_round_trip(replica)));
     }
 }
 
-fn sync_time(cluster: &Cluster) -> Duration {
+/// The fsync time of a quorum of `voters`, if their nodes serve several apps.
+fn shared_sync_time(reports: &[&Report], voters: usize) -> Option<Duration> {
+    let apps = reports
+        .iter()
+        .map(|report| &report.writers)
+        .fold(Apps::None, Apps::union);
+    let mut micros: Vec<u64> = reports.iter().map(|report| report.sync_micros).collect();
+    micros.sort_unstable();
+    let quorum = micros.into_iter().take(voters / 2 + 1).max();
+    quorum
+        .filter(|_| apps == Apps::Several)
+        .map(Duration::from_micros)
+}
+
+fn sample_disk(cluster: &Cluster) {
     let (metrics, mut disk) = (cluster.shards.store().metrics(), cluster.sharing.disk.lock());
     let [commits, micros] =
         [&metrics.commits, &metrics.commit_micros].map(|count| count.load(Ordering::Relaxed));
-    if let Some(mean) = (micros - disk.micros).checked_div(commits - disk.commits) {
-        let sync_time = Duration::from_micros(mean);
+    if let Some(sync_micros) = (micros - disk.micros).checked_div(commits - disk.commits) {
         *disk = Disk {
             commits,
             micros,
-            sync_time,
+            sync_micros,
         };
     }
-    disk.sync_time
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::ids::AppId;
+
+    use super::*;
+
+    #[test]
+    fn nodes_with_different_apps_are_shared_and_the_disks_of_a_quorum_count() {
+        let report = |app: Option<&str>, sync_micros| Report {
+            writers: app.map_or(Apps::None, |name| Apps::One(AppId::new(name).unwrap())),
+            sync_micros,
+        };
+        let (leader, idle) = (report(Some("one"), 500), report(None, 30_000));
+        assert_eq!(
+            shared_sync_time(&[&leader, &idle, &report(Some("one"), 20_000)], 3),
+            None
+        );
+        let shared = shared_sync_time(&[&leader, &idle, &report(Some("other"), 20_000)], 3);
+        assert_eq!(shared, Some(Duration::from_millis(20)));
+    }
 }

@@ -80,12 +80,4 @@ mod tests {
             assert_eq!(writers.recent(), expected);
         }
     }
-
-    #[test]
-    fn nodes_with_one_app_each_are_shared_only_if_the_apps_differ() {
-        let [one, other] = ["one", "other"].map(|name| Apps::One(AppId::new(name).unwrap()));
-        let union = |all: &[&Apps]| all.iter().copied().fold(Apps::None, Apps::union);
-        assert_eq!(union(&[&one, &Apps::None, &one]), one);
-        assert_eq!(union(&[&one, &other, &Apps::None]), Apps::Several);
-    }
 }
