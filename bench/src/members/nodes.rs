@@ -21,7 +21,10 @@ const IDLE_ENTRIES_MAX: u64 = 10;
 
 /// The time in which outboxes must drain and followers catch up.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(600);
-const SETTLE_POLL: Duration = Duration::from_millis(5);
+const SETTLE_POLL: Duration = Duration::from_millis(20);
+
+/// The samples for the cost of a scrape. Background work adds to some, so the minimum counts.
+const SCRAPE_SAMPLES: usize = 9;
 
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
@@ -57,9 +60,26 @@ impl Nodes<'_> {
         Ok(usage)
     }
 
-    /// The state records that all nodes have read and written, once every replica has caught up.
-    pub async fn records(&self) -> Result<u64> {
-        self.settled_entries().await?;
+    /// The state records that all nodes read and write from the start of `operation` until every replica has applied it.
+    ///
+    /// Followers apply with the next Raft heartbeat. The scrapes that wait for it read records too, and are subtracted.
+    /// The operation starts `delay` after the replicas have caught up with the previous one.
+    pub async fn touched(&self, delay: Duration, operation: impl Future<Output = Result<()>>) -> Result<u64> {
+        self.settle().await?;
+        sleep(delay).await;
+        let (mut before, mut per_scrape) = (self.records().await?, u64::MAX);
+        for _ in 0..SCRAPE_SAMPLES {
+            let now = self.records().await?;
+            (before, per_scrape) = (now, per_scrape.min(now.saturating_sub(before)));
+        }
+        operation.await?;
+        let (_, retries) = self.settle().await?;
+        let touched = self.records().await?.checked_sub(before);
+        let touched = touched.context("a core node has restarted")?;
+        Ok(touched.saturating_sub(retries * per_scrape))
+    }
+
+    async fn records(&self) -> Result<u64> {
         let mut records = 0;
         for metrics in scrape(&self.0.cores).await? {
             records += metrics.count("throng_core_records_read_total")?;
@@ -83,14 +103,20 @@ impl Nodes<'_> {
 
     /// The Raft entries of all shards, once all nodes have applied the same.
     pub async fn settled_entries(&self) -> Result<u64> {
-        let deadline = Instant::now() + SETTLE_TIME_MAX;
+        Ok(self.settle().await?.0)
+    }
+
+    /// The same, with the number of scrapes that found a lagging replica.
+    async fn settle(&self) -> Result<(u64, u64)> {
+        let (deadline, mut retries) = (Instant::now() + SETTLE_TIME_MAX, 0);
         loop {
             let scrapes = scrape(&self.0.cores).await?;
             let mut indexes: Vec<_> = scrapes.iter().map(Metrics::applied_indexes).collect();
             indexes.dedup();
             if let [agreed] = indexes.as_slice() {
-                return Ok(agreed.values().sum());
+                return Ok((agreed.values().sum(), retries));
             }
+            retries += 1;
             ensure!(Instant::now() < deadline, "the replicas do not catch up");
             sleep(SETTLE_POLL).await;
         }
