@@ -17,11 +17,15 @@ pub const COMMIT_QUEUE: Bounds = Bounds {
 };
 
 /// The capacity of a commit queue on nodes that several apps write to, per whole millisecond of a quorum's round trip and fsync, and
-/// at least. The log is FIFO, so every proposal in it delays the other apps. One group can then commit about 10,000 messages/s.
+/// at least. The log is FIFO, so every proposal in it delays the other apps. One group then commits 7,000 to 10,000 messages/s.
 pub const SHARED_COMMIT_CAPACITY_PER_MS: usize = 16;
 
-// A full queue must not wait for more deferrable proposals.
-const _: () = assert!(SHARED_COMMIT_CAPACITY_PER_MS >= DEFERRED_PROPOSALS_MAX);
+/// The number of full commit queues on shared nodes that keep their whole capacity. More of them divide that total, because a quiet app
+/// waits for the nodes' threads to work through all of them.
+pub const SHARED_COMMIT_FULL_QUEUES: usize = 2;
+
+/// The least capacity of a divided commit queue. With smaller batches, the fixed cost of each append would only lower the throughput.
+pub const SHARED_COMMIT_CAPACITY_MIN: usize = 4;
 
 /// How long an app counts as a writer of a node after its last proposal: longer than the pauses of a conversation.
 pub const SHARED_COMMIT_PERIOD: Duration = Duration::from_secs(60);

@@ -2,11 +2,12 @@
 //!
 //! A quiet app passes a busy one in the fair queue, but not in the stages after it: the log, the disks, and the threads of the leader and
 //! of the followers, which all shards of a node share. Its latency is therefore that of all proposals in flight on these nodes. Nodes
-//! report their writers in their heartbeats, so a busy app is also limited on the shards that it has to itself.
+//! report their writers in their heartbeats, so a busy app is also limited on the shards that it has to itself, and their full
+//! queues, so that it gains nothing by filling many.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -24,6 +25,8 @@ pub(super) struct Report {
     writers: Apps,
     /// The mean time of its store's latest commits.
     sync_micros: u64,
+    /// The number of the shards that it leads whose commit queues were full in the last round.
+    full_queues: usize,
 }
 
 /// The inputs of the commit queues' capacities.
@@ -32,6 +35,7 @@ pub(crate) struct Sharing {
     /// The last report of each live peer.
     peers: Mutex<BTreeMap<NodeId, Report>>,
     disk: Mutex<Disk>,
+    full_queues: AtomicUsize,
 }
 
 /// The store's counters at the last round in which it committed, and the mean time of that round's commits.
@@ -53,12 +57,15 @@ pub(super) fn report(cluster: &Cluster) -> Report {
     Report {
         writers: cluster.shards.context().writers.recent(),
         sync_micros: cluster.sharing.disk.lock().sync_micros,
+        full_queues: cluster.sharing.full_queues.load(Ordering::Relaxed),
     }
 }
 
 /// Sizes the commit queues of the shards that this node leads. Call once per round of Raft heartbeats.
 pub(super) fn resize_queues(cluster: &Cluster, led: &[Arc<Replica>]) {
     sample_disk(cluster);
+    let full = led.iter().filter(|replica| replica.queues().take_full());
+    cluster.sharing.full_queues.store(full.count(), Ordering::Relaxed);
     let (own, mut peers) = (report(cluster), cluster.sharing.peers.lock());
     peers.retain(|node, _| cluster.peers.is_alive(*node, cluster.peer_timeout));
     for replica in led {
@@ -69,9 +76,11 @@ pub(super) fn resize_queues(cluster: &Cluster, led: &[Arc<Replica>]) {
             .chain([&own])
             .collect();
         let sync_time = shared_sync_time(&reports, voters.len());
+        let commit_time = sync_time.map(|time| time + cluster.quorum_round_trip(replica));
+        let full_queues = reports.iter().map(|report| report.full_queues);
         replica
             .queues()
-            .resize(sync_time.map(|time| time + cluster.quorum_round_trip(replica)));
+            .resize(commit_time, full_queues.fold(0, usize::saturating_add));
     }
 }
 
@@ -113,6 +122,7 @@ mod tests {
         let report = |app: Option<&str>, sync_micros| Report {
             writers: app.map_or(Apps::None, |name| Apps::One(AppId::new(name).unwrap())),
             sync_micros,
+            full_queues: 0,
         };
         let (leader, idle) = (report(Some("one"), 500), report(None, 30_000));
         assert_eq!(

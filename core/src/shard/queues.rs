@@ -1,6 +1,7 @@
 //! The fair queues of a shard's leader: one for proposals and one for history reads.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -15,7 +16,8 @@ use super::crowd::{Crowds, Source};
 use super::writers::Writers;
 use crate::counters::Counters;
 use crate::limits::{
-    COMMIT_QUEUE, COMMIT_UNIT_BYTES, QUEUE_WAIT_MAX, READ_QUEUE, SHARED_COMMIT_CAPACITY_PER_MS,
+    COMMIT_QUEUE, COMMIT_UNIT_BYTES, DEFERRED_PROPOSALS_MAX, QUEUE_WAIT_MAX, READ_QUEUE,
+    SHARED_COMMIT_CAPACITY_MIN, SHARED_COMMIT_CAPACITY_PER_MS, SHARED_COMMIT_FULL_QUEUES,
 };
 use crate::raft::Urgency;
 use crate::refusal::refused;
@@ -25,6 +27,10 @@ use crate::refusal::refused;
 pub(crate) struct Queues {
     shard: ShardId,
     commits: FairGate,
+    /// Whether a proposal has found the commit queue full since the last call of `take_full`.
+    was_full: AtomicBool,
+    /// Whether the commit queue can hold a whole batch of deferred proposals. Otherwise they would wait for it in vain.
+    may_defer: AtomicBool,
     writers: Arc<Writers>,
     crowds: Mutex<Crowds>,
     reads: FairGate,
@@ -36,6 +42,8 @@ impl Queues {
         Self {
             shard,
             commits: FairGate::new(COMMIT_QUEUE),
+            was_full: AtomicBool::new(false),
+            may_defer: AtomicBool::new(true),
             writers,
             crowds: Mutex::default(),
             reads: FairGate::new(READ_QUEUE),
@@ -51,24 +59,32 @@ impl Queues {
             self.writers.record(flow.owner());
             cost = 1 + bytes / COMMIT_UNIT_BYTES;
         }
-        let turn = self.commits.enter(cost, QUEUE_WAIT_MAX, || flow).await;
+        let contended = || flow.inspect(|_| self.was_full.store(true, Ordering::Relaxed));
+        let turn = self.commits.enter(cost, QUEUE_WAIT_MAX, contended).await;
         turn.map_err(|reason| self.shed("commit", reason))
     }
 
     /// Whether a proposal that has its turn may wait for a larger batch. Large ones may not: a few of them would hold the commit
     /// queue's whole capacity meanwhile.
     pub(super) fn urgency(&self, bytes: usize, source: Option<Source>) -> Urgency {
-        match source.filter(|_| bytes < COMMIT_UNIT_BYTES) {
+        match source.filter(|_| bytes < COMMIT_UNIT_BYTES && self.may_defer.load(Ordering::Relaxed)) {
             Some(source) => self.crowds.lock().classify(Instant::now(), source),
             None => Urgency::Immediate,
         }
     }
 
-    /// Sizes the commit queue; `shared` is the time of a round trip to a quorum and an fsync if several apps share the
-    /// shard's nodes. Commit latency is no input, because it includes the queuing delay that the capacity causes.
-    pub fn resize(&self, shared: Option<Duration>) {
-        self.commits
-            .set_capacity(shared.map_or(COMMIT_QUEUE.capacity, shared_capacity));
+    /// Whether the commit queue has been full since the last call.
+    pub fn take_full(&self) -> bool {
+        self.was_full.swap(false, Ordering::Relaxed)
+    }
+
+    /// Sizes the commit queue; `shared` is the time of a round trip to a quorum and an fsync if several apps share the shard's nodes,
+    /// which have `full_queues`. Commit latency is no input, because it includes the queuing delay that the capacity causes.
+    pub fn resize(&self, shared: Option<Duration>, full_queues: usize) {
+        let capacity = shared.map_or(COMMIT_QUEUE.capacity, |time| shared_capacity(time, full_queues));
+        self.may_defer
+            .store(capacity >= DEFERRED_PROPOSALS_MAX, Ordering::Relaxed);
+        self.commits.set_capacity(capacity);
     }
 
     /// Waits for the turn of a history read.
@@ -89,11 +105,14 @@ impl Queues {
     }
 }
 
-/// The bandwidth-delay product of a commit.
-fn shared_capacity(commit_time: Duration) -> usize {
+/// A queue's share of the bandwidth-delay product of a commit.
+fn shared_capacity(commit_time: Duration, full_queues: usize) -> usize {
     let ms = usize::try_from(commit_time.as_millis()).unwrap_or(usize::MAX);
-    let capacity = ms.max(1).saturating_mul(SHARED_COMMIT_CAPACITY_PER_MS);
-    capacity.min(COMMIT_QUEUE.capacity)
+    let total = ms
+        .max(1)
+        .saturating_mul(SHARED_COMMIT_CAPACITY_PER_MS * SHARED_COMMIT_FULL_QUEUES);
+    let share = total / full_queues.max(SHARED_COMMIT_FULL_QUEUES);
+    share.clamp(SHARED_COMMIT_CAPACITY_MIN, COMMIT_QUEUE.capacity)
 }
 
 #[cfg(test)]
@@ -101,8 +120,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_capacity_of_a_shared_shard_grows_with_distance() {
-        let capacities = [0, 40, 300].map(|ms| shared_capacity(Duration::from_millis(ms)));
+    fn the_capacity_of_a_shared_shard_grows_with_distance_and_shrinks_with_other_full_queues() {
+        let capacities = [0, 40, 300].map(|ms| shared_capacity(Duration::from_millis(ms), 0));
         assert_eq!(capacities, [16, 640, 1_024]);
+        let capacities = [1, 2, 4, 100].map(|full| shared_capacity(Duration::ZERO, full));
+        assert_eq!(capacities, [16, 16, 8, 4]);
     }
 }
