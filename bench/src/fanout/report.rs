@@ -328,8 +328,8 @@ mod tests {
 
     #[test]
     fn at_20_messages_per_second_the_documented_ratios_must_hold() {
-        assert_eq!(failures(1_000, 20, 20.0, 30.0, |_| ()), "");
-        assert!(failures(1_000, 20, 21.0, 30.0, |_| ()).contains("documented 0.85"));
+        assert_eq!(failures(1_000, 20, 18.9, 30.0, |_| ()), "");
+        assert!(failures(1_000, 20, 19.0, 30.0, |_| ()).contains("documented 0.79"));
         assert_eq!(failures(500, 20, 21.0, 30.0, |_| ()), "");
     }
 

@@ -25,11 +25,11 @@ const HELD_AFTER_QUIET_MAX_MS: f64 = 25.0;
 
 /// Our CPU time over each peer's in docs/internals/performance.md, for 20 messages/s of 256 bytes to 1,000 subscribers.
 const DOCUMENTED_RATIOS: [(Kind, f64); 5] = [
-    (Kind::Quinn, 0.78),
-    (Kind::QuinnFewAcks, 1.08),
-    (Kind::MosquittoQos0, 0.85),
-    (Kind::MosquittoQos1, 0.53),
-    (Kind::Nats, 0.81),
+    (Kind::Quinn, 0.72),
+    (Kind::QuinnFewAcks, 1.03),
+    (Kind::MosquittoQos0, 0.79),
+    (Kind::MosquittoQos1, 0.51),
+    (Kind::Nats, 0.80),
 ];
 
 /// Our CPU time over that of NATS, by messages/s of 256 bytes to 1,000 subscribers.
