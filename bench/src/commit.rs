@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::builder::ArgPredicate::IsPresent;
+use clap::builder::RangedU64ValueParser;
 use serde::Serialize;
 use throng_client::{
     ChannelId, Client, ClientConfig, ClientEndpoint, DeviceId, Direction, GroupId, Seq, StaticToken, Trust,
@@ -36,7 +37,7 @@ use crate::report::{Findings, Outcome, Spread, spread};
 #[derive(Debug, clap::Args)]
 pub struct CommitArgs {
     /// Directory of a running cluster; the baseline also writes its file there
-    #[arg(long, requires = "token", required_unless_present_any = ["dedupe_keys", "versus"])]
+    #[arg(long, requires = "token", required_unless_present_any = ["dedupe_keys", "versus", "rate"])]
     cluster: Option<PathBuf>,
     /// A token of the cluster (`throng token`)
     #[arg(long, requires = "cluster")]
@@ -57,17 +58,18 @@ pub struct CommitArgs {
         long,
         value_delimiter = ',',
         default_value = "64",
-        default_value_if("rate", IsPresent, "1")
+        default_value_if("rate", IsPresent, "1"),
+        value_parser = RangedU64ValueParser::<usize>::from(1..)
     )]
     clients: Vec<usize>,
     /// Bytes of a body
     #[arg(long, default_value_t = 256)]
     size: usize,
     /// Seconds of each half of a round; 10 with --rate, because CPU time is counted in steps of 10 ms
-    #[arg(long, default_value_t = 5, default_value_if("rate", IsPresent, "10"))]
+    #[arg(long, default_value_t = 5, default_value_if("rate", IsPresent, "10"), value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// Rounds; the halves swap their order in every other one
-    #[arg(long, default_value_t = 4)]
+    #[arg(long, default_value_t = 4, value_parser = RangedU64ValueParser::<usize>::from(1..))]
     rounds: usize,
 }
 

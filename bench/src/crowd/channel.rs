@@ -417,10 +417,13 @@ impl Report {
             LAST_SUBSCRIBER_S_MAX,
         );
         for (name, phase) in self.phases() {
-            let faults = phase.lost + phase.tally.duplicated + phase.tally.reordered;
             findings.check(
-                faults == 0,
-                format!("{name}: messages were lost, duplicated or reordered"),
+                phase.lost == 0,
+                format!("{name}: messages were lost, or had not arrived when --timeout ended the phase"),
+            );
+            findings.check(
+                phase.tally.duplicated + phase.tally.reordered == 0,
+                format!("{name}: messages were duplicated or reordered"),
             );
             let is_served = phase
                 .other_app
@@ -461,12 +464,16 @@ impl fmt::Display for Report {
                 ..
             } = phase;
             let (duplicated, reordered) = (tally.duplicated, tally.reordered);
-            let (slowest_s, at_head_s) = (phase.slowest_s(), phase.at_head_s.unwrap_or(f64::NAN));
+            let slowest_s = phase.slowest_s();
+            let at_head = match phase.at_head_s {
+                Some(seconds) => format!("all at the head after {seconds:.1} s"),
+                None => "timed out".to_owned(),
+            };
             let (edges, cores) = (phase.edge_rss_bytes >> 20, phase.core_anonymous_bytes >> 20);
             writeln!(
                 f,
                 "{name}: {delivered} delivered, {lost} lost, {duplicated} duplicated, {reordered} reordered; last subscriber within \
-                 {slowest_s:.1} s, all at the head after {at_head_s:.1} s; edges {edges} MiB, core nodes {cores} MiB"
+                 {slowest_s:.1} s, {at_head}; edges {edges} MiB, core nodes {cores} MiB"
             )?;
             if let Some(acks) = &phase.other_app {
                 let Acks {
