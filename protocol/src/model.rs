@@ -31,6 +31,7 @@ mod mention;
 mod online;
 mod permissions;
 mod quality;
+mod report;
 mod retention;
 mod user_state;
 
@@ -49,5 +50,6 @@ pub use mention::{EVERYONE, How, MemberBadge, Mention};
 pub use online::OnlineState;
 pub use permissions::Permissions;
 pub use quality::{Mentions, Qualities, QualityError, Quote};
+pub use report::ReportReason;
 pub use retention::{RETENTION_AGE_MS_MIN, RETENTION_ENTRIES_MIN, Retention, RetentionError};
 pub use user_state::{InboxState, KeepChange, ReadUpTo};

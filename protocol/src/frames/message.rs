@@ -33,6 +33,8 @@ mod membership;
 #[macro_use]
 mod mention;
 #[macro_use]
+mod moderation;
+#[macro_use]
 mod notify;
 #[macro_use]
 mod opening;
@@ -80,6 +82,7 @@ pub use log::*;
 pub use member::*;
 pub use membership::*;
 pub use mention::*;
+pub use moderation::*;
 pub use notify::*;
 pub use opening::*;
 pub use presence::*;
@@ -94,7 +97,7 @@ pub use unread::*;
 pub use version::*;
 
 pub use crate::model::{
-    Anchor, Direction, EntryKind, Hole, InboxState, Mentions, OnlineState, Qualities, Quote,
+    Anchor, Direction, EntryKind, Hole, InboxState, Mentions, OnlineState, Qualities, Quote, ReportReason,
 };
 
 /// The ALPN protocol id of the client protocol.

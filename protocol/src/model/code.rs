@@ -123,6 +123,10 @@ codes! {
     GroupLimit = 407, "group_limit", Fatal, false;
     /// The request exceeds a rate limit of its app, group, channel or user; retry after the given delay.
     RateLimited = 408, "rate_limited", Retryable, false;
+    /// A word list or the app's pre-send hook rejected the text; the error message gives the reason.
+    Rejected = 409, "rejected", Fatal, false;
+    /// The app's pre-send hook has not answered yet; retry with the same idempotency key.
+    UnderReview = 410, "under_review", Retryable, false;
     /// No leader could be reached; retry.
     Unavailable = 500, "unavailable", Retryable, false;
     /// The shard has stopped: its disk is full or its store failed an integrity check.

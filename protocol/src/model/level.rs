@@ -129,6 +129,14 @@ gates! {
     notifies_mentions_once: FOURTH;
     /// Whether a shard that has lost its quorum can be recovered while the others serve.
     recovers_shards: FOURTH;
+    /// Whether management shards store bans, and message shards delete the messages of banned users.
+    stores_bans: FOURTH;
+    /// Whether message shards store reports.
+    stores_reports: FOURTH;
+    /// Whether the meta shard stores word lists, pre-send hooks and moderation policies.
+    stores_moderation_policies: FOURTH;
+    /// Whether `apply` refuses a muted member's new channels, titles and topics.
+    restricts_muted_members: FOURTH;
 }
 
 impl fmt::Display for Level {

@@ -223,6 +223,21 @@ pub const INBOX_CURSOR_BYTES_MAX: usize = 24 * 1024;
 /// Maximum number of users in a `Blocks`: about 75 KiB with the longest names.
 pub const BLOCKS_LISTED_MAX: usize = 1_000;
 
+/// Maximum number of bans in a `Bans`: about 18 KiB with the longest names.
+pub const BANS_LISTED_MAX: usize = 200;
+
+/// How far back a ban can delete its user's messages, in seconds. There is no index by sender, so this bounds the scan of the logs.
+pub const DELETE_MESSAGES_S_MAX: u32 = 24 * 60 * 60;
+
+/// Maximum number of reports in a `Reports`: a few screens of a moderator's queue.
+pub const REPORTS_LISTED_MAX: usize = 100;
+
+/// Longest cursor of a group's reports, in bytes: room for a time and a position.
+pub const REPORTS_CURSOR_BYTES_MAX: usize = 128;
+
+/// Maximum number of reporters that a report records. Further ones cost no write, so a crowd cannot flood the log.
+pub const REPORTERS_MAX: usize = 20;
+
 /// FlatBuffers verifier: maximum nesting depth of tables. The schema's deepest nesting is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 

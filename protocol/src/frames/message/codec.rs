@@ -7,7 +7,7 @@ use super::fields::{Fields, Name, position};
 use super::table::{Builder, optional_string, pairs};
 use super::{DecodeError, SubscribeOptions};
 use crate::model::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, SessionId, Ts, UserNumber};
-use crate::model::{How, InboxState, ReadUpTo};
+use crate::model::{How, InboxState, ReadUpTo, ReportReason};
 
 /// The result of decoding a field.
 pub(super) type Decoded<T> = Result<T, DecodeError>;
@@ -77,6 +77,7 @@ scalars! {
     How as (bool, bool, bool, bool):
         |(all, role, user_group, user)| How { all, role, user_group, user },
         |how| (how.all, how.role, how.user_group, how.user);
+    ReportReason as u8: |number| ReportReason::from_number(number), |reason| reason.number();
     InboxState as u8:
         |number| match number { 0 => InboxState::Active, 1 => InboxState::Uncapped, _ => InboxState::Removed },
         |state| match state { InboxState::Active => 0, InboxState::Uncapped => 1, InboxState::Removed => 2 };

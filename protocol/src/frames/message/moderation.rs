@@ -1,0 +1,188 @@
+//! Frames for bans and reports.
+
+use flatbuffers::Vector;
+
+use super::RequestId;
+use super::codec::{Codec, Decoded, OptionalText, Written, optional_list};
+use super::fields::Fields;
+use super::table::Builder;
+use crate::frames::wire::v1;
+use crate::model::ReportReason;
+use crate::model::ids::{ChannelId, GroupId, Position, UserId};
+use crate::model::limits::{
+    BANS_LISTED_MAX, DELETE_MESSAGES_S_MAX, REPORTERS_MAX, REPORTS_CURSOR_BYTES_MAX, REPORTS_LISTED_MAX,
+};
+
+macro_rules! moderation {
+    ($($listed:tt)*) => {
+        list! { $($listed)*
+            /// Client: bans a user from a group, and removes them if they are a member.
+            Ban = 100 asks Fenced of group,
+            /// Client: lifts a ban.
+            Unban = 101 asks Done of group,
+            /// Client: a page of a group's bans.
+            ReadBans = 102 asks Bans of group,
+            /// Server: a page of bans.
+            Bans = 103 answers request,
+            /// Client: reports a message to the moderators.
+            Report = 104 asks Done of channel,
+            /// Client: a page of a group's open reports.
+            ReadReports = 105 asks Reports of group,
+            /// Server: a page of reports.
+            Reports = 106 answers request,
+            /// Client: closes the report of a message.
+            CloseReport = 107 asks Done of channel,
+        }
+    };
+}
+
+tables! {
+    /// See [`Message::Ban`](super::Message::Ban).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Ban: Request<BanArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The group's name.
+        pub group: GroupId,
+        /// The user to ban, who need not be a member.
+        pub user: UserId,
+        /// The end of the ban, in Unix milliseconds on the server's clock; 0 for a permanent ban.
+        pub until_ms: u64,
+        /// Deletes the user's messages of this many past seconds in the group; at most `DELETE_MESSAGES_S_MAX`.
+        pub delete_messages_s: u32 where check_deletion,
+    }
+
+    /// See [`Message::Unban`](super::Message::Unban).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Unban: Request<UnbanArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The group's name.
+        pub group: GroupId,
+        /// The banned user.
+        pub user: UserId,
+    }
+
+    /// See [`Message::ReadBans`](super::Message::ReadBans).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadBans: Request<ReadBansArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The group's name.
+        pub group: GroupId,
+        /// The `next` of the previous page; 0 for the first.
+        pub after: u64,
+    }
+
+    /// A ban that is in effect.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct BannedUser: Element<BannedUserArgs> {
+        /// The user's name.
+        pub user: UserId,
+        /// The end of the ban, in Unix milliseconds on the server's clock; 0 for a permanent ban.
+        pub until_ms: u64,
+    }
+
+    /// See [`Message::Bans`](super::Message::Bans).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Bans: Response<BansArgs> {
+        /// The id of the request that this answers.
+        pub request: RequestId,
+        /// At most `BANS_LISTED_MAX`. A page may be short, even empty, without being the last.
+        pub bans: Vec<BannedUser> = optional_list(BANS_LISTED_MAX),
+        /// The position of the next page, which is above the request's; 0 after the last.
+        pub next: u64,
+    }
+
+    /// See [`Message::Report`](super::Message::Report).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Report: Request<ReportArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The group's name.
+        pub group: GroupId,
+        /// The channel's name.
+        pub channel: ChannelId,
+        /// The reported message.
+        pub position: Position as (epoch, seq),
+        /// The reason.
+        pub reason: ReportReason,
+    }
+
+    /// See [`Message::ReadReports`](super::Message::ReadReports).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReadReports: Request<ReadReportsArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The group's name.
+        pub group: GroupId,
+        /// The `next` of the previous page; empty for the first.
+        pub cursor: String = OptionalText(REPORTS_CURSOR_BYTES_MAX),
+    }
+
+    /// The open report of one message.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct ReportedMessage: Element<ReportedMessageArgs> {
+        /// The channel's name.
+        pub channel: ChannelId,
+        /// The reported message.
+        pub position: Position as (epoch, seq),
+        /// The time of the first report, in Unix milliseconds.
+        pub reported_ms: u64,
+        /// The reason of each recorded reporter; at most `REPORTERS_MAX`.
+        pub reasons: Vec<ReportReason> = Reasons,
+    }
+
+    /// See [`Message::Reports`](super::Message::Reports).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct Reports: Response<ReportsArgs> {
+        /// The id of the request that this answers.
+        pub request: RequestId,
+        /// At most `REPORTS_LISTED_MAX`, oldest first. A page may be short, even empty, without being the last.
+        pub reports: Vec<ReportedMessage> = optional_list(REPORTS_LISTED_MAX),
+        /// The opaque cursor of the next page; empty after the last.
+        pub next: String = OptionalText(REPORTS_CURSOR_BYTES_MAX),
+    }
+
+    /// See [`Message::CloseReport`](super::Message::CloseReport).
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct CloseReport: Request<CloseReportArgs> {
+        /// The request id.
+        pub request: RequestId,
+        /// The group's name.
+        pub group: GroupId,
+        /// The channel's name.
+        pub channel: ChannelId,
+        /// The reported message.
+        pub position: Position as (epoch, seq),
+    }
+}
+
+fn check_deletion(fields: &Fields<'_>, t: &v1::Ban<'_>) -> Decoded<()> {
+    let (seconds, max) = (t.delete_messages_s(), DELETE_MESSAGES_S_MAX);
+    fields.at_most("delete_messages_s", seconds as usize, max as usize)
+}
+
+/// The reasons of a report, one byte each.
+struct Reasons;
+
+impl Codec<Vec<ReportReason>> for Reasons {
+    type Input<'a> = Option<Vector<'a, u8>>;
+    type Output<'b> = Written<Vector<'b, u8>>;
+
+    fn read(
+        self,
+        fields: &Fields<'_>,
+        field: &'static str,
+        input: Self::Input<'_>,
+    ) -> Decoded<Vec<ReportReason>> {
+        let numbers = input.map_or(&[][..], |numbers| numbers.bytes());
+        fields.at_most(field, numbers.len(), REPORTERS_MAX)?;
+        Ok(numbers.iter().copied().map(ReportReason::from_number).collect())
+    }
+
+    fn write<'b>(self, b: &mut Builder<'b>, reasons: &Vec<ReportReason>) -> Self::Output<'b> {
+        let numbers: Vec<u8> = reasons.iter().map(|reason| reason.number()).collect();
+        Some(b.create_vector(&numbers))
+    }
+}
