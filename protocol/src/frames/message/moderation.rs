@@ -17,7 +17,7 @@ macro_rules! moderation {
     ($($listed:tt)*) => {
         list! { $($listed)*
             /// Client: bans a user from a group, and removes them if they are a member.
-            Ban = 100 asks Fenced of group,
+            Ban = 108 asks Fenced of group,
             /// Client: lifts a ban.
             Unban = 101 asks Done of group,
             /// Client: a page of a group's bans.
