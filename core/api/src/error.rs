@@ -171,7 +171,7 @@ fn status(code: Code) -> StatusCode {
         Code::RetryTooOld | Code::TargetGone => StatusCode::GONE,
         Code::MessageTooLarge | Code::FrameTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::TooManyRequests | Code::RateLimited => StatusCode::TOO_MANY_REQUESTS,
-        Code::Unavailable | Code::StoreFailed | Code::Draining | Code::Overloaded => {
+        Code::Unavailable | Code::StoreFailed | Code::Draining | Code::Overloaded | Code::UnderReview => {
             StatusCode::SERVICE_UNAVAILABLE
         }
         Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
