@@ -18,6 +18,7 @@ mod malformed;
 mod members;
 mod memberships;
 mod mentions;
+mod moderation;
 mod notifications;
 mod originals;
 mod personal_lists;

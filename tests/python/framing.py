@@ -40,6 +40,11 @@ INTENTS_MAX = 16
 INBOX_ITEMS_MAX = 200
 INBOX_CURSOR_BYTES_MAX = 24_576
 BLOCKS_LISTED_MAX = 1_000
+BANS_LISTED_MAX = 200
+DELETE_MESSAGES_S_MAX = 86_400
+REPORTS_LISTED_MAX = 100
+REPORTS_CURSOR_BYTES_MAX = 128
+REPORTERS_MAX = 20
 TEXTS = {"since": CURSOR_BYTES_MAX, "next": CURSOR_BYTES_MAX, "client": TEXT_BYTES_MAX, "edge": TEXT_BYTES_MAX, "reason": TEXT_BYTES_MAX, "message": TEXT_BYTES_MAX}
 REQUESTS = {
     "CreateGroup", "CreateChannel", "Join", "Leave", "Send", "Subscribe", "Unsubscribe", "Sync", "History", "Resume",
@@ -49,6 +54,7 @@ REQUESTS = {
     "ReadMembers", "FindMembers", "ReadProfiles", "SetProfile", "ReadGroupProfile", "SetGroupProfile",
     "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
     "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
+    "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -166,6 +172,7 @@ def check(schema, name: str, fields: dict):
             refuse("invalid_field", "cursor or items")
     if name == "Blocks" and not (len(fields["users"]) <= BLOCKS_LISTED_MAX and all(map(_is_name, fields["users"]))):
         refuse("invalid_field", "users")
+    _check_moderation(name, fields, refuse)
     if name == "Change":
         _check_change(fields, refuse)
     if name == "Changes" and not 0 <= int(fields["to"]) - int(fields["from"]) < CHANGES_RANGE_MAX:
@@ -316,6 +323,21 @@ def _check_skipped(fields: dict, refuse: Callable[[str, str], None]) -> None:
         refuse("invalid_field", "seq")
     if len(changed) > SKIPPED_CHANGES_MAX or any(not earlier < later <= prev for earlier, later in zip([0, *changed], changed)):
         refuse("invalid_field", "changed")
+
+
+def _check_moderation(name: str, fields: dict, refuse: Callable[[str, str], None]) -> None:
+    """The limits of the frames for bans and reports (§4.11, §4.12)."""
+    if name == "Ban" and fields["delete_messages_s"] > DELETE_MESSAGES_S_MAX:
+        refuse("invalid_field", "delete_messages_s")
+    if name == "Bans" and len(fields["bans"]) > BANS_LISTED_MAX:
+        refuse("invalid_field", "bans")
+    if name == "ReadReports" and len(fields["cursor"].encode()) > REPORTS_CURSOR_BYTES_MAX:
+        refuse("invalid_field", "cursor")
+    if name == "Reports":
+        if len(fields["reports"]) > REPORTS_LISTED_MAX or len(fields["next"].encode()) > REPORTS_CURSOR_BYTES_MAX:
+            refuse("invalid_field", "reports or next")
+        if any(len(report["reasons"]) // 2 > REPORTERS_MAX for report in fields["reports"]):
+            refuse("invalid_field", "reasons")
 
 
 def _check_change(fields, refuse):

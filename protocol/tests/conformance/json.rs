@@ -26,7 +26,7 @@ pub fn long(number: u64) -> Value {
     Value::String(number.to_string())
 }
 
-fn with_position(mut fields: Value, position: Position) -> Value {
+pub fn with_position(mut fields: Value, position: Position) -> Value {
     fields["epoch"] = json!(position.epoch.0);
     fields["seq"] = long(position.seq.0);
     fields
@@ -112,6 +112,7 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| super::devices::fields(message))
         .or_else(|| super::hot_channels::fields(message))
         .or_else(|| super::inbox::fields(message))
+        .or_else(|| super::moderation::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,

@@ -66,6 +66,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("devices", super::devices::malformed()),
         ("hot_channels", super::hot_channels::malformed()),
         ("inbox", super::inbox::malformed()),
+        ("moderation", super::moderation::malformed()),
         ("unread", super::unread::malformed()),
         ("listing", super::listing::malformed()),
         (

@@ -98,6 +98,7 @@ pub fn all() -> Vec<Sample> {
         super::devices::samples(),
         super::hot_channels::samples(),
         super::inbox::samples(),
+        super::moderation::samples(),
         rest(),
     ]
     .concat()
