@@ -14,6 +14,7 @@ use serde_json::{Value as Json, json};
 
 mod api;
 mod edge;
+mod hook;
 mod operations;
 mod program;
 mod scratch;
@@ -187,7 +188,15 @@ impl Fixture {
                     .api
                     .as_ref()
                     .context(Unsupported("cluster.json names no Server API"))?;
-                api.call(&self.api_key(text("app")?)?, method, path, request)
+                let api_key = self.api_key(text("app")?)?;
+                if operation != "set_hook" {
+                    return api.call(&api_key, method, path, request);
+                }
+                ensure!(
+                    api.is_local(),
+                    Unsupported("only a cluster on this machine reaches the hook")
+                );
+                api.call(&api_key, method, path, &hook::start(request)?)
             }
         }
     }

@@ -2,8 +2,10 @@
 use crate::case::Cases;
 
 pub mod access;
+pub mod bans;
 pub mod direct;
 pub mod directory;
+pub mod filtering;
 pub mod framing;
 pub mod groups;
 pub mod handshake;
@@ -13,6 +15,7 @@ pub mod malformed;
 pub mod messaging;
 pub mod moderation;
 pub mod profiles;
+pub mod reports;
 pub mod requests;
 pub mod session_faults;
 pub mod tokens;
@@ -29,6 +32,9 @@ pub fn cases(cases: &mut Cases) {
     groups::cases(cases);
     messaging::cases(cases);
     moderation::cases(cases);
+    bans::cases(cases);
+    reports::cases(cases);
+    filtering::cases(cases);
     access::cases(cases);
     directory::cases(cases);
     profiles::cases(cases);

@@ -214,6 +214,11 @@ pub const FAULTS: &[Rewrite] = &[
             *frame = Frame::error_for(frame.u64("request"), "unavailable");
         }
     }),
+    Rewrite::fault("FI-5.14-M9/", "retries a rejected send", |frame, _| {
+        if frame.is("Error") {
+            *frame = Frame::error_for(frame.u64("request"), "unavailable");
+        }
+    }),
     Rewrite::fault(
         "LM-9.1-M1/keeps",
         "relies on 64 requests in flight",

@@ -1,4 +1,4 @@
-//! Requests, retries, errors and limits (§4.1, §5.1, §8, §9).
+//! Requests, retries, errors and limits (§4.1, §5.1, §5.14, §8, §9).
 use super::{pending, pending_send, round_trip};
 use crate::client::{EPOCH, Edge, NUMBER, Request};
 use crate::prelude::*;
@@ -39,6 +39,10 @@ pub fn cases(cases: &mut Cases) {
     }
     errors(cases);
     pacing(cases);
+    cases.client("FI-5.14-M9/next-send-follows-a-rejection", rejected_send);
+    cases
+        .client("FI-5.14-S1/retries-in-order", send_under_review)
+        .also(&["SE-5.1-M1"]);
 }
 
 fn rate_limited(scope: &str, kind: &str) -> Frame {
@@ -140,6 +144,36 @@ fn retried_send(e: &Edge, setback: Setback) -> Check {
     }
     e.answer(&retry);
     e.fields(THIS, &e.result(send)?, table! { epoch: EPOCH, seq: 1 })
+}
+
+fn rejected_send(e: &Edge) -> Check {
+    let (first, request) = pending_send(e)?;
+    let later = e.start("send", table! { text: "later" })?;
+    e.reply(&request, Frame::error_for(0, "rejected"));
+    let outcome = e.under(THIS, e.outcome(first))?;
+    e.check(THIS, !outcome["error"].is_null(), "the rejected send succeeded")?;
+    e.fields(THIS, &e.under(THIS, e.result(later))?, table! { seq: 1 })?;
+    e.equal(THIS, "sends", e.received("Send").len(), 2)
+}
+
+fn send_under_review(e: &Edge) -> Check {
+    let (first, request) = pending_send(e)?;
+    e.hold("Send");
+    e.reply(
+        &request,
+        Frame::error_for(0, "under_review").with("retry_after_ms", RETRY_AFTER_MS),
+    );
+    e.barrier()?;
+    let later = e.start("send", table! { text: "later" })?;
+    let retry = e.expect(THIS, "Send")?;
+    e.equal(THIS, "the body of the next send", &retry["body"], "hello")?;
+    for field in ["client_message_id", "first_attempt_ms"] {
+        e.equal("SE-5.1-M1", field, retry.get(field), request.get(field))?;
+    }
+    e.answer(&retry);
+    e.release();
+    e.fields(THIS, &e.result(first)?, table! { seq: 1 })?;
+    e.fields(THIS, &e.result(later)?, table! { seq: 2 })
 }
 
 fn overwritten_draft(e: &Edge, setback: Setback) -> Check {

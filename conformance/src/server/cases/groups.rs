@@ -164,6 +164,8 @@ pub fn channel_requests() -> Vec<(&'static str, Frame)> {
         ("read-draft", frame!(ReadDraft)),
         ("read-notifications", frame!(ReadNotifications)),
         ("set-notifications", frame!(SetNotifications { level: 1 })),
+        ("report", frame!(Report { epoch: 1, seq: 1 })),
+        ("close-report", frame!(CloseReport { epoch: 1, seq: 1 })),
     ]
 }
 

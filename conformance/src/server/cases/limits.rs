@@ -244,12 +244,12 @@ fn connection_cap(t: &Server) -> Check {
     t.under(THIS, sessions.iter().try_for_each(Session::barrier))
 }
 
-fn once() -> Json {
+pub fn once() -> Json {
     json!({ "rate": 1, "per_seconds": PERIOD_S })
 }
 
 /// Sends requests until a new limit is in effect and spent. Returns the rejected request and its error.
-fn exhaust(t: &Server, session: &Session, next: &dyn Fn() -> Frame) -> Check<(Frame, Frame)> {
+pub fn exhaust(t: &Server, session: &Session, next: &dyn Fn() -> Frame) -> Check<(Frame, Frame)> {
     t.eventually("RL-8.2-M1", "rate_limited", || {
         let request = next();
         let response = session.attempt(request.clone())?;

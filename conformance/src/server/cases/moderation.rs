@@ -26,8 +26,8 @@ pub fn cases(cases: &mut Cases) {
     cases.server("RR-4.6-M1/rights-are-current", rights_are_current);
 }
 
-/// Repeats a `Kick` or `Mute` until its fence is in every channel.
-fn fence(t: &Server, session: &Session, request: &Frame) -> Check {
+/// Repeats a `Kick`, `Mute` or `Ban` until its fence is in every channel.
+pub fn fence(t: &Server, session: &Session, request: &Frame) -> Check {
     t.eventually(THIS, "a Fenced without pending channels", || {
         let fenced = session.ok(request.clone())?;
         Ok((fenced.list("pending").is_empty() && fenced["more"] == 0).then_some(()))
