@@ -12,6 +12,8 @@ mod apps;
 mod arrival;
 mod audience;
 mod backup;
+#[doc(hidden)]
+pub mod bans;
 mod capped;
 mod codes;
 mod delivery;

@@ -5,6 +5,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
+mod bans;
 mod capped;
 mod event_stream;
 mod events;
@@ -57,6 +58,7 @@ fn samples(version: u16) -> Samples {
     requests::add(&mut samples);
     replies::add(&mut samples);
     capped::add(&mut samples);
+    bans::add(&mut samples);
     profiles::add(&mut samples);
     notifications::add(&mut samples);
     push::add(&mut samples);

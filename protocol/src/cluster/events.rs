@@ -7,6 +7,7 @@ mod webhook;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterIdentity, Entry, Reply, Request};
+use crate::model::Level;
 use crate::model::ids::{AppId, ChannelId, Epoch, GroupId, RoleId, Seq, ShardId, UserId, UserNumber};
 
 pub use webhook::{
@@ -58,6 +59,19 @@ event_types! {
     GroupChanged = "group.changed",
     GroupDeleted = "group.deleted",
     UserErased = "user.erased",
+    MemberBanned = "member.banned",
+    MemberUnbanned = "member.unbanned",
+}
+
+impl EventType {
+    /// The cluster version that introduced the type. Older nodes cannot decode it.
+    #[doc(hidden)]
+    pub fn since(self) -> Level {
+        match self <= Self::UserErased {
+            true => Level::THIRD,
+            false => Level::FOURTH,
+        }
+    }
 }
 
 /// A filter for events. If one of its lists is empty, that list excludes nothing.
@@ -132,7 +146,7 @@ pub enum EventSubject {
         /// The member's name.
         user: UserId,
         number: UserNumber,
-        /// The end of a mute, Unix milliseconds; 0 for other types.
+        /// The end of a mute or a timed ban, Unix milliseconds; otherwise 0.
         muted_until_ms: u64,
         /// The roles after a change of roles; empty for other types.
         roles: Vec<RoleId>,

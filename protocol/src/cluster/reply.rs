@@ -276,7 +276,7 @@ pub enum Reply {
         /// The number of leading records that the shard has committed, now or earlier.
         count: u32,
     },
-    /// Reply to `Remove`.
+    /// Reply to `Remove` and `Ban`.
     Removed {
         /// The number of memberships that it ended.
         removed: u32,
@@ -318,4 +318,7 @@ pub enum Reply {
     /// Reply to `Recovery`.
     #[doc(hidden)]
     Recovery(Box<super::recovery::RecoveryReply>),
+    /// The reply to a request about bans.
+    #[doc(hidden)]
+    Bans(super::bans::BanReply),
 }

@@ -218,6 +218,9 @@ pub enum GroupRequest {
     },
     /// A request about a group's member cap, a direct chat, or one user blocking another.
     Capped(Box<super::CappedRequest>),
+    /// A request about the group's bans.
+    #[doc(hidden)]
+    Bans(Box<super::bans::BanRequest>),
 }
 
 impl GroupRequest {

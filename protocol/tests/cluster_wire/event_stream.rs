@@ -31,7 +31,8 @@ pub fn add(samples: &mut Samples) {
 
 fn filter() -> EventFilter {
     EventFilter {
-        types: EventType::ALL.to_vec(),
+        // The types of cluster version 3, whose bytes are released.
+        types: EventType::ALL[..18].to_vec(),
         groups: vec![group()],
     }
 }

@@ -36,6 +36,7 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Profile(ProfileReply::Heading(Heading::default()))],
         vec![Reply::Inventory(InventoryReply::Deleted(None))],
         vec![Reply::Limits(LimitsReply::Changed)],
+        vec![bans::BanReply::Lifted { existed: true }.into()],
         vec![Reply::Directory {
             users: vec![(user(), NUMBER)],
             next: Some(user()),

@@ -199,6 +199,7 @@ fn delivery_and_presence() -> Vec<GroupRequest> {
             },
         },
         GroupRequest::Capped(Box::new(CappedRequest::SetCap(None))),
+        GroupRequest::Bans(super::bans::unban()),
         GroupRequest::SetPresence { visible: true },
         GroupRequest::VisibleMembers {
             by: NUMBER,

@@ -6,6 +6,7 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use super::{ADMIN, ALL, CORE, EDGE, Feature, NOT_EDGE, Payer, Peers, Route, Spec};
+use crate::cluster::bans::BanRequest;
 use crate::cluster::events::EventsRequest;
 use crate::cluster::inbox::InboxRequest;
 use crate::cluster::placement::META_SHARD;
@@ -26,6 +27,7 @@ const META: Route<'_> = Route::Shard(META_SHARD);
 
 #[doc(hidden)]
 impl Feature {
+    pub const BANS: Self = Self::new(Level::stores_bans, "bans need");
     pub const BULK_REMOVAL: Self = Self::new(Level::removes_in_bulk, "bulk removal needs");
     pub const CAPPED: Self = Self::new(Level::caps_groups, "capped groups, direct chats and blocks need");
     pub const DELIVERY: Self = Self::new(Level::stores_delivery_policies, "delivery policies need");
@@ -106,6 +108,14 @@ impl GroupRequest {
                 CappedRequest::OpenDirect(_) | CappedRequest::SetBlock { .. } => row(11, ALL),
             }
             .needs(Feature::CAPPED),
+            Self::Bans(request) => match **request {
+                BanRequest::Ban(_) | BanRequest::Unban { .. } => {
+                    row(12, edge_if(request.by().is_some())).moderation()
+                }
+                BanRequest::List { by, .. } => read(12, edge_if(by.is_some())),
+            }
+            .by(request.by())
+            .needs(Feature::BANS),
         }
     }
 }
