@@ -6,6 +6,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
+mod bans;
 mod capped;
 mod events;
 mod inbox;
@@ -22,6 +23,8 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::fair::Flow;
 use throng_protocol::model::Level;
 
+#[doc(hidden)]
+pub use bans::{BanCommand, BanOutcome};
 pub use capped::{CappedChange, CappedCommand};
 pub use events::{Cause, EventsCommand, RecordEvents};
 pub use inbox::{InboxCommand, InboxKey};

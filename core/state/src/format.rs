@@ -140,6 +140,11 @@ records! {
     LevelRecord: SECOND 1;
     MembershipRecord: SECOND 1;
     MembershipsRecord: SECOND 1;
+    BanRecord: FOURTH 1;
+    BanCountRecord: FOURTH 1;
+    BanExpiryRecord: FOURTH 1;
+    MessageScanRecord: FOURTH 1;
+    ScanTargetRecord: FOURTH 1;
     BlockedUserRecord: THIRD 1;
     ReadRecord: SECOND 1;
     ExceptionRecord: SECOND 1;

@@ -116,10 +116,16 @@
 //! | 0xb1 | management, message | stream u64          | `EventsTrimmedRecord`   | the low watermarks of event streams |
 //! | 0xb2 | message    | channel u64                  | `ClosedLogRecord`       | names of deleted channels whose events wait |
 //! | 0xb3 | management | app, name                    | `WebhookRecord`         | webhooks |
+//! | 0xc8 | management | app, group, user number u64  | `BanRecord`             | bans |
+//! | 0xc9 | management | app, group                   | `BanCountRecord`        | the quotas of members' bans |
+//! | 0xca | management | end u64, app, group, user number u64 | `BanExpiryRecord` | the index of timed bans by their end |
+//! | 0xcb | message    | app, group, log index u64    | `MessageScanRecord`     | scans that delete the messages of banned users |
+//! | 0xcc | message    | log index u64, user number u64 | `ScanTargetRecord`    | the users of those scans |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
+mod bans;
 mod deletion;
 mod devices;
 mod diffusion;
@@ -146,6 +152,7 @@ use throng_protocol::ids::{
 
 use crate::events::Stream;
 
+pub(crate) use bans::*;
 pub use deletion::*;
 pub use devices::*;
 pub use diffusion::*;

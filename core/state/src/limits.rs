@@ -234,6 +234,21 @@ pub const ERASURE_SCAN_BYTES_MAX: usize = 1024 * 1024;
 /// The number of rewrites, message deletions and kicks after which an erasure step ends. Each costs about as much as an append.
 pub const ERASURE_WRITES_MAX: usize = 128;
 
+/// The maximum number of a group's bans that members have imposed on non-members: about 1 MB. No rate limit applies to bans, so nothing
+/// else bounds them. Bans of members and the app's bans do not count.
+pub(crate) const OUTSIDER_BANS_MAX: u32 = 10_000;
+
+/// The maximum number of unknown names that a group's members can register by banning them. No other client request registers another
+/// user's name.
+pub(crate) const BANNED_NAMES_MAX: u32 = 10_000;
+
+/// The maximum number of expired bans that one command removes, with three small writes each.
+pub(crate) const BANS_EXPIRED_MAX: usize = 500;
+
+/// The maximum number of a group's scans for the messages of banned users. A third one is needed only for a user who has rejoined between
+/// two bans. Beyond the limit, such a user's last waiting range is replaced: a range for both would delete the messages between them.
+pub(crate) const MESSAGE_SCANS_MAX: usize = 16;
+
 /// The maximum number of erasure notices that the meta shard keeps, at about 50 bytes each. A starting edge needs those of the last day.
 pub const ERASURE_NOTICES_MAX: u64 = 200_000;
 
@@ -303,7 +318,7 @@ pub const PUSH_RECIPIENTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The maximum number of journal records that one batch of references reads, or one command trims. `apply` waits meanwhile.
 pub const JOURNAL_SCAN_MAX: usize = 512;
 
-/// The maximum number of event records fetched by one scan. A record holds at most 500 names, or 37 KB.
+/// The maximum number of event records fetched by one scan. A record holds at most 1,000 names, or 74 KB.
 pub const EVENT_SCAN_RECORDS: usize = 32;
 
 /// The maximum number of events that one read examines, which bounds the cost of a selective filter to a few milliseconds.

@@ -4,6 +4,7 @@
 
 pub(crate) mod access;
 pub(crate) mod access_history;
+pub(crate) mod ban;
 mod capped;
 mod channel;
 mod channel_settings;
@@ -168,6 +169,7 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             group::update(view, of, effects, &|record| record.presence_visible = *visible)
         }
         Command::Remove(command) => removal::remove(view, command, effects),
+        Command::Bans(command) => ban::apply(view, command, effects),
         Command::Push(command) => push::apply(view, command, effects),
         Command::Capped(command) => capped::apply(view, command, effects),
         Command::Purge => purge::purge_management(view, effects),

@@ -4,6 +4,7 @@
 pub(crate) mod access;
 mod admit;
 pub(crate) mod append;
+pub(crate) mod ban_scan;
 pub(crate) mod change;
 pub(crate) mod changes;
 pub(crate) mod dedupe;
@@ -32,6 +33,7 @@ pub(crate) mod unread_backfill;
 pub(crate) mod unread_mentions;
 pub(crate) mod versions;
 
+use throng_protocol::ids::GroupRef;
 use throng_protocol::model::Level;
 
 use crate::command::MessageCommand;
@@ -64,6 +66,11 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
         MessageCommand::Change(change) => change::change(at, change, effects),
         MessageCommand::TrimJournal { through } => journal::trim(at.view, *through, effects),
         MessageCommand::Purge => purge::purge(at, effects),
+        MessageCommand::ScanMessages {
+            app,
+            group,
+            proposed_ms,
+        } => ban_scan::step(at, GroupRef { app, group }, *proposed_ms, effects),
         MessageCommand::OutboxAcked { target, through } => {
             outbox::acknowledge(at.view, *target, *through, effects)
         }

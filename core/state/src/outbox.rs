@@ -201,6 +201,25 @@ pub enum Delivery {
     /// To a message or session shard, after it or the sender was recovered. From cluster version 4 on.
     #[doc(hidden)]
     Resync(Box<Resync>),
+    /// To each message shard with channels of a group: deletes the recent messages of banned users. From cluster version 4 on.
+    #[doc(hidden)]
+    DeleteMessages(Box<MessageDeletion>),
+}
+
+/// The content of [`Delivery::DeleteMessages`].
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageDeletion {
+    pub app: AppId,
+    pub group: GroupId,
+    /// The group's version after the ban.
+    pub version: u64,
+    /// The users, each with the version of the fence that ended their last membership.
+    pub users: Vec<(UserNumber, u64)>,
+    /// The earliest time of a message to delete, Unix milliseconds.
+    pub from_ms: u64,
+    /// The group's channels on the receiving shard, which has no index of logs by group.
+    pub channels: Vec<ChannelNumber>,
 }
 
 impl Delivery {
@@ -227,7 +246,7 @@ impl Delivery {
                 Level::FOURTH
             }
             Self::Tokens(_) | Self::Roster(_) => Level::THIRD,
-            Self::Resync(_) => Level::FOURTH,
+            Self::Resync(_) | Self::DeleteMessages(_) => Level::FOURTH,
         }
     }
 
@@ -261,6 +280,7 @@ impl Delivery {
                 app, group, version, ..
             } => Some((app, group, *version)),
             Self::Roster(update) => Some((&update.app, &update.group, update.version)),
+            Self::DeleteMessages(deletion) => Some((&deletion.app, &deletion.group, deletion.version)),
             Self::OpenChannel { .. }
             | Self::Quotes { .. }
             | Self::Quoted { .. }

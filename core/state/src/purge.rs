@@ -7,7 +7,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef};
 use crate::effect::Effects;
 use crate::keys::Key;
 use crate::limits::{PURGED_BYTES_MAX, PURGED_LOGS_MAX, PURGED_MAX, PURGED_SCANS_MAX, PURGED_SMALL_MAX};
-use crate::management::membership;
+use crate::management::{ban, membership};
 use crate::message::{At, fence, mention, unquote, unread_backfill};
 use crate::outcome::Outcome;
 use crate::record::{DoomedRecord, EntryRecord, FenceRecord, Record};
@@ -50,13 +50,16 @@ pub(crate) fn remove(
     {
         let found = view.scan(from, to, left)?;
         left -= found.len();
-        for (key, _) in found {
+        for (key, value) in found {
             if effects.level().indexes_memberships()
                 && let Some(membership) = keys::membership_of(&key)
             {
                 effects.delete(membership);
             }
             if let Some(entry) = keys::kept_index_of(&key).or_else(|| keys::follower_of(&key)) {
+                effects.delete(entry);
+            }
+            if let Some(entry) = ban::expiry_of(&key, &value)? {
                 effects.delete(entry);
             }
             effects.delete(key);

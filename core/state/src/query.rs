@@ -39,9 +39,13 @@ use crate::management::membership as memberships_of_users;
 use crate::message::unread_backfill;
 use crate::{ApplyError, View, purge};
 
+#[doc(hidden)]
+pub use crate::management::ban::{ban_in_effect, bans, has_expired_bans};
 pub use crate::management::delivery::delivery_policy;
 pub use crate::management::direct::{blocked_users, direct_chat};
 pub use crate::management::presence::visible_members;
+#[doc(hidden)]
+pub use crate::message::ban_scan::next_message_scan;
 pub use crate::message::changes::ChangesWanted;
 pub use crate::message::page::PageWanted;
 pub use crate::message::rights::Right;

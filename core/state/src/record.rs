@@ -4,6 +4,7 @@
 //!
 //! [`keys`]: crate::keys
 
+mod bans;
 mod deletion;
 mod devices;
 mod diffusion;
@@ -34,6 +35,8 @@ use throng_protocol::model::{
 };
 use throng_protocol::placement::ClusterMap;
 
+#[doc(hidden)]
+pub use bans::*;
 pub use deletion::*;
 pub use devices::*;
 pub use diffusion::*;

@@ -152,6 +152,9 @@ pub enum Reply {
     /// To a scan of a recovery: the cursor of the next step; `None` at the end.
     #[doc(hidden)]
     Scanned(Option<Bytes>),
+    /// To the commands about bans.
+    #[doc(hidden)]
+    Bans(crate::command::BanOutcome),
 }
 
 impl Reply {

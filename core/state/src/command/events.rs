@@ -71,6 +71,9 @@ impl Command {
                 let stream = stream(crate::events::group_of(command)?.app)?;
                 (vec![stream], Cause::Management(command.clone()))
             }
+            Self::Message(command @ MessageCommand::ScanMessages { app, .. }) => {
+                (vec![stream(app)?], Cause::Message(command.clone()))
+            }
             Self::Message(command) => {
                 let claims = match command {
                     MessageCommand::Append(message) => &message.claims,

@@ -182,6 +182,9 @@ pub enum ManagementCommand {
     Remove(RemoveMembers),
     /// Changes a cap, a direct chat or a block.
     Capped(CappedCommand),
+    /// Bans or unbans users, or removes expired bans.
+    #[doc(hidden)]
+    Bans(super::BanCommand),
 }
 
 impl ManagementCommand {
@@ -224,6 +227,7 @@ impl ManagementCommand {
             Self::SetProfile(set) => Spec::app(third, &set.app),
             Self::Push(PushCommand::Claim | PushCommand::Save(_)) => Spec::internal(third),
             Self::Push(PushCommand::SetPolicy { app, group, .. }) => Spec::group(third, app, group),
+            Self::Bans(command) => command.spec(),
             Self::Capped(CappedCommand { app, group, change }) => match change {
                 CappedChange::Create { .. } | CappedChange::OpenDirect { .. } => derived(third, app, group),
                 CappedChange::SetCap(_) => setting(third, app, group, None),

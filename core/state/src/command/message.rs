@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::encoding::{self, As};
 use throng_protocol::fair::Priority;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, ShardId};
+use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position, ShardId};
 use throng_protocol::model::{GrantClaims, KeptChange, KeptQualities, Level};
 
 use super::spec::Spec;
@@ -48,6 +48,14 @@ pub enum MessageCommand {
         /// All session shards have the references up to here.
         through: throng_protocol::cluster::inbox::JournalPosition,
     },
+    /// A step of the scan that deletes the messages of a group's banned users. Reply: [`Scanned`](super::BanOutcome::Scanned).
+    #[doc(hidden)]
+    ScanMessages {
+        app: AppId,
+        group: GroupId,
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
+    },
 }
 
 impl MessageCommand {
@@ -64,6 +72,7 @@ impl MessageCommand {
             Self::Change(change) => Spec::group(Level::FIRST, &change.claims.app, &change.claims.group),
             Self::OutboxAcked { .. } | Self::Sweep { .. } | Self::Purge => Spec::internal(Level::FIRST),
             Self::TrimJournal { .. } => Spec::internal(Level::THIRD),
+            Self::ScanMessages { .. } => Spec::internal(Level::FOURTH),
         }
     }
 }

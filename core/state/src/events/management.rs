@@ -9,7 +9,8 @@ use super::{Captured, Stream};
 use crate::command::{Events, ManagementCommand as Command, RoleChange};
 use crate::erasure::{Step, Task};
 use crate::record::{
-    ChannelRecord, EventReference, GroupRecord, MemberRecord, Record, UserRecord, read, read_present,
+    BanRecord, ChannelRecord, EventReference, GroupRecord, MemberRecord, Record, UserRecord, read,
+    read_present,
 };
 use crate::{ApplyError, Effect, View, keys};
 
@@ -34,7 +35,7 @@ pub(super) fn of_command(
     if !changes_state(view, effects)? {
         return Ok(Vec::new());
     }
-    let references = match single_event(view, of, command)? {
+    let mut references = match single_event(view, of, command)? {
         Some(reference) => vec![reference],
         None => {
             let ending = match command {
@@ -44,6 +45,9 @@ pub(super) fn of_command(
             lifecycle_events(view, of.group, ending, effects)?
         }
     };
+    if matches!(command, Command::Bans(_)) {
+        references.extend(ban_event(view, of.group, effects)?);
+    }
     let stream = Stream::of(of.app);
     Ok(references
         .into_iter()
@@ -199,6 +203,40 @@ fn lifecycle_events(
         }
     }
     Ok(references)
+}
+
+/// The event of the bans that a command has written or lifted. They all have the same end.
+fn ban_event(
+    view: &dyn View,
+    name: &GroupId,
+    effects: &[Effect],
+) -> Result<Option<EventReference>, ApplyError> {
+    let (mut members, mut last) = (Vec::new(), None);
+    for effect in effects {
+        let (kind, number, ban) = match effect {
+            Effect::Put { key, value } if let Some(number) = keys::banned_number(key) => {
+                (EventType::MemberBanned, number, BanRecord::decode(key, value)?)
+            }
+            Effect::Delete { key } if let Some(number) = keys::banned_number(key) => {
+                let ban: BanRecord = read_present(view, key)?;
+                (
+                    EventType::MemberUnbanned,
+                    number,
+                    BanRecord { until_ms: 0, ..ban },
+                )
+            }
+            _ => continue,
+        };
+        last = Some((kind, ban.until_ms));
+        members.push((ban.name, number));
+    }
+    Ok(last.map(|(kind, until_ms)| EventReference::Members {
+        kind,
+        group: name.clone(),
+        members,
+        muted_until_ms: until_ms,
+        roles: Vec::new(),
+    }))
 }
 
 /// Adds a member to the last reference if that has the same type.

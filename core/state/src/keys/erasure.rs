@@ -12,10 +12,10 @@ const REWRITTEN: u8 = 0x5e;
 pub(crate) const ERASED: u8 = 0xe0;
 
 /// The management tables whose keys end with the number of a user who may no longer be a member, and the references of events.
-pub(crate) const SCRUBBED_MANAGEMENT: [u8; 5] = [LEDGER, LISTED, IN_USER_GROUP, BLOCKED_USER, EVENT];
+pub(crate) const SCRUBBED_MANAGEMENT: [u8; 6] = [LEDGER, LISTED, IN_USER_GROUP, BLOCKED_USER, EVENT, BAN];
 
 /// The message tables that refer to users. Entries come first, because an edit copies the sender's name into a new mention.
-pub(crate) const SCRUBBED_MESSAGE: [u8; 4] = [ENTRY, FENCE, LET_IN, MENTION];
+pub(crate) const SCRUBBED_MESSAGE: [u8; 6] = [ENTRY, FENCE, LET_IN, MENTION, EVENT, REPORT];
 
 /// The session tables that refer to other users than their owner.
 pub(crate) const SCRUBBED_SESSION: [u8; 1] = [USER_MENTION];

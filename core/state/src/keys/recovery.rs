@@ -6,7 +6,7 @@ pub(crate) const RECOVERIES: u8 = 0x1e;
 pub(crate) const RECOVERY: u8 = 0xe1;
 
 /// The tables that hold the names of users, of all planes, ascending.
-pub(crate) const NAMING: [u8; 14] = [
+pub(crate) const NAMING: [u8; 15] = [
     USER,
     MEMBER,
     LEDGER,
@@ -21,6 +21,7 @@ pub(crate) const NAMING: [u8; 14] = [
     READ,
     READ_ALL,
     KEPT_CHANNEL,
+    BAN,
 ];
 
 /// The last recovery of each shard.
@@ -52,13 +53,14 @@ pub(crate) fn named_user(
     key: &[u8],
     value: &[u8],
 ) -> Result<Option<(UserId, Option<UserNumber>)>, crate::ApplyError> {
-    use crate::record::{FenceRecord, LedgerRecord, MemberRecord, Record as _, UserRecord};
+    use crate::record::{BanRecord, FenceRecord, LedgerRecord, MemberRecord, Record as _, UserRecord};
     let owner = || UserId::new(group_of(key)?.1.as_str()).ok();
     let number = last_number(key).map(UserNumber);
     Ok(match table(key) {
         USER => owner().zip(Some(Some(UserRecord::decode(key, value)?.number))),
         MEMBER => Some((MemberRecord::decode(key, value)?.name, number)),
         LEDGER => Some((LedgerRecord::decode(key, value)?.name, number)),
+        BAN => Some((BanRecord::decode(key, value)?.name, number)),
         FENCE => Some(FenceRecord::decode(key, value).map(|fence| (fence.user, Some(fence.number)))?),
         USER_MENTIONS..=KEPT_CHANNEL => owner().zip(Some(None)),
         _ => None,

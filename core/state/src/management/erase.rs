@@ -6,7 +6,7 @@ use throng_protocol::ids::{GroupId, GroupRef, UserNumber};
 use throng_protocol::model::FenceKind;
 
 use super::fence::{Change, Target};
-use super::{membership, profile, roster};
+use super::{ban, membership, profile, roster};
 use crate::effect::Effects;
 use crate::erasure::{Batch, Marked, Subject, is_among};
 use crate::keys::MembershipIndex;
@@ -96,7 +96,7 @@ pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome
     Ok(None)
 }
 
-/// Removes the users' blocks, mutes, kicks and access list entries, also in groups that they had left, and their names in events.
+/// Removes the users' blocks, mutes, kicks, bans and access list entries, also in groups that they had left, and their names in events.
 pub(crate) fn scrub(batch: &mut Batch<'_>, subjects: &[Marked<'_>], cursor: &[u8]) -> Outcome<Option<Bytes>> {
     batch.visit_tables(&keys::SCRUBBED_MANAGEMENT, cursor, |batch, key, value| {
         if keys::table(key) == keys::EVENT {
@@ -106,6 +106,9 @@ pub(crate) fn scrub(batch: &mut Batch<'_>, subjects: &[Marked<'_>], cursor: &[u8
             .into_iter()
             .chain(keys::blocking_number(key));
         match numbers.any(|number| is_among(subjects, UserNumber(number))) {
+            true if keys::table(key) == keys::BAN => {
+                batch.run(|view, effects| ban::remove(view, key, effects))
+            }
             true => batch.delete(key),
             false => Ok(()),
         }

@@ -62,6 +62,9 @@ pub(super) fn delete(
     if effects.level().keeps_access_history() {
         ranges.push(keys::access_histories(app, name));
     }
+    if effects.level().stores_bans() {
+        ranges.extend(keys::bans_of(of));
+    }
     // Also delete the purge queue's records for the group's deleted channels and user groups, whose data the ranges above cover. Ranges
     // are purged last to first, so these records go first.
     ranges.push(keys::doomed_of(app, name));

@@ -9,7 +9,8 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::FenceKind;
 
 use super::fence::{self, Change, Target};
-use super::{capped, direct, group, membership, notifications};
+use super::{ban, capped, direct, group, membership, notifications};
+use crate::command::BanOutcome;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{GroupRecord, MemberRecord, one_more, read};
@@ -31,6 +32,7 @@ pub(super) fn join(
     let Some(mut record) = read::<GroupRecord>(view, &group_key)? else {
         return Err(group::unknown(group));
     };
+    ban::refuse_banned(view, of, number, at_ms)?;
     if record.closed && read::<MemberRecord>(view, &keys::member(app, group, number))?.is_none() {
         let text = format!("only the app's back end may add members to {group}");
         return Err(Stop::refused(Code::Forbidden, text));
@@ -46,7 +48,7 @@ pub(super) fn join(
     })
 }
 
-/// Adds many users, and skips existing members and erased users. Each gets its own group version, as if they had joined one by one.
+/// Adds many users, and skips existing members and erased or banned users. Each gets its own group version, as if they had joined one by one.
 pub(super) fn join_all(
     view: &dyn View,
     of: GroupRef<'_>,
@@ -68,13 +70,15 @@ pub(super) fn join_all(
     direct::refuse(record.kind, "members")?;
     let before = record.members;
     // The view lacks the writes of this command, and a user may occur twice.
-    let (mut seen, mut joined) = (BTreeSet::new(), 0);
+    let (mut seen, mut joined, mut banned) = (BTreeSet::new(), 0, 0);
     for (user, number) in members {
         // A user who was erased since the name was resolved counts as having joined before the erasure.
-        if crate::erasure::is_erased(view, *number)? {
+        if crate::erasure::is_erased(view, *number)? || !seen.insert(number) {
             continue;
         }
-        if seen.insert(number) && begin(view, of, &mut record, user, *number, at_ms, effects)? {
+        if ban::ban_in_effect(view, of, *number, at_ms)?.is_some() {
+            banned += 1;
+        } else if begin(view, of, &mut record, user, *number, at_ms, effects)? {
             joined += 1;
         }
     }
@@ -82,7 +86,10 @@ pub(super) fn join_all(
         notifications::resize_group(view, of, [before, record.members], effects)?;
         effects.put(group_key, &record);
     }
-    Ok(Reply::Joined { joined })
+    Ok(match banned {
+        0 => Reply::Joined { joined },
+        _ => Reply::Bans(BanOutcome::Joined { joined, banned }),
+    })
 }
 
 /// Starts a membership. Returns `false` if the user is already a member.

@@ -47,7 +47,7 @@ pub(super) fn remove(view: &dyn View, command: &RemoveMembers, effects: &mut Eff
 }
 
 /// Whether the user is a member who joined after the cutoff, if there is one. An unknown join time is after none.
-fn is_selected(
+pub(super) fn is_selected(
     view: &dyn View,
     target: &Target<'_>,
     joined_after_ms: Option<u64>,

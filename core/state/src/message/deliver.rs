@@ -4,7 +4,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, ShardId};
 
 use super::roster::Impact;
-use super::{At, access, fence, open, quote, retention as retained, unquote};
+use super::{At, access, ban_scan, fence, open, quote, retention as retained, unquote};
 use crate::effect::Effects;
 use crate::erasure::Batch;
 use crate::outbox::{self, Delivery};
@@ -83,6 +83,7 @@ fn apply_delivery(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> Ou
         Delivery::Retain {
             channel, retention, ..
         } => retained::set(at.view, *channel, *retention, effects)?,
+        Delivery::DeleteMessages(deletion) => ban_scan::enqueue(at, deletion, effects)?,
         Delivery::Mention { .. } | Delivery::Unmention { .. } => {
             return Err(Stop::refused(Code::Internal, "mentions are for session shards"));
         }

@@ -139,8 +139,14 @@ impl Scrub<'_> {
             }
             Ok(())
         })?;
+        let deletion = AppDeletion {
+            index: self.index,
+            bounds: self.bounds,
+            now_ms: self.now_ms,
+            key: deletion_id,
+        };
         match log.filter(|_| deletes) {
-            Some(log) => batch.run(|view, effects| self.delete(view, &log, seq, effects)),
+            Some(log) => batch.run(|view, effects| deletion.delete(view, &log, seq, effects).map(drop)),
             None => Ok(()),
         }
     }
@@ -155,14 +161,33 @@ impl Scrub<'_> {
         }
         Ok(())
     }
+}
 
-    /// Deletes a message in the name of the app, unless its content is gone already.
-    fn delete(&self, view: &dyn View, log: &LogRecord, seq: Seq, effects: &mut Effects) -> Outcome<()> {
+/// Deletes messages by ordinary changes in the name of the app, within one step of a scan.
+pub(super) struct AppDeletion<'a> {
+    /// The log index of the step.
+    pub(super) index: u64,
+    pub(super) bounds: &'a Bounds,
+    /// The leader's clock, Unix milliseconds.
+    pub(super) now_ms: u64,
+    /// Derives a deletion's idempotency key from the head of the log.
+    pub(super) key: fn(Seq) -> ClientMessageId,
+}
+
+impl AppDeletion<'_> {
+    /// Deletes a message. Returns `false` if its content is gone already.
+    pub(super) fn delete(
+        &self,
+        view: &dyn View,
+        log: &LogRecord,
+        seq: Seq,
+        effects: &mut Effects,
+    ) -> Outcome<bool> {
         let channel = log.info.number;
         let tail: TailRecord = read_present(view, &keys::tail(channel))?;
         let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
         if seq < tail.oldest || changed.hole != Hole::None {
-            return Ok(());
+            return Ok(false);
         }
         let message = ChangeMessage {
             channel,
@@ -181,7 +206,7 @@ impl Scrub<'_> {
                 user_groups: Vec::new(),
                 limits: None,
             },
-            client_message_id: deletion_id(tail.head),
+            client_message_id: (self.key)(tail.head),
             first_attempt_ms: self.now_ms,
             proposed_ms: self.now_ms,
             target: Position {
@@ -196,7 +221,7 @@ impl Scrub<'_> {
             bounds: self.bounds,
             level: effects.level(),
         };
-        change::change(&at, &message, effects).map(drop)
+        change::change(&at, &message, effects).map(|_| true)
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::ops::RangeInclusive;
 
-use throng_protocol::ids::{AppId, ChannelNumber, GroupId};
+use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef};
 
 use super::outbox::fence_waits;
 use crate::limits::{CHANNEL_COUNTER_BITS, DELETIONS_LOOKED_MAX, FORGOTTEN_CHANNELS_MAX};
+use crate::message::ban_scan::is_scanning;
 use crate::record::{
     Backfill, ChannelCounterRecord, DeletedChannelsRecord, DoomedRecord, ForgettingRecord, Record, corrupt,
     read,
@@ -72,8 +73,8 @@ pub fn issued_channels(view: &dyn View) -> Result<Option<RangeInclusive<ChannelN
     }))
 }
 
-/// Whether a management or message shard has work left for a deleted group or a group's deleted channels. Session shards have handled
-/// its deletions through the log index `forgotten`. A backlog too long to search counts as such work.
+/// Whether a management or message shard has work left for a deleted group, a group's deleted channels, or the messages of its banned
+/// users. Session shards have handled its deletions through the log index `forgotten`. A backlog too long to search counts as such work.
 pub fn is_deleting(
     view: &dyn View,
     app: &AppId,
@@ -88,7 +89,8 @@ pub fn is_deleting(
     let is_log_of_group =
         |doomed: DoomedRecord| doomed.group.is_some_and(|of| of.0 == *app && of.1 == *group);
     let is_list_of_group = |list: DeletedChannelsRecord| list.app == *app && list.group == *group;
-    Ok(any(view, logs, is_log_of_group)?
+    Ok(is_scanning(view, GroupRef { app, group })?
+        || any(view, logs, is_log_of_group)?
         || any(view, keys::deleted_channels_after(forgotten), is_list_of_group)?)
 }
 

@@ -23,9 +23,9 @@ use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 use super::incarnation::{self, Incarnation};
 use crate::erasure::{Checkpoint, Subject};
 use crate::record::{
-    BlockedUserRecord, ClusterKeyRecord, EntryRecord, ErasedRecord, ErasureJobRecord, ErasureNoticeRecord,
-    ErasureRecord, ErasuresRecord, EventRecord, EventReference, LedgerRecord, LevelRecord, LogRecord,
-    MemberRecord, MentionRecord, Record as _, UserRecord,
+    BanRecord, BlockedUserRecord, ClusterKeyRecord, EntryRecord, ErasedRecord, ErasureJobRecord,
+    ErasureNoticeRecord, ErasureRecord, ErasuresRecord, EventRecord, EventReference, LedgerRecord,
+    LevelRecord, LogRecord, MemberRecord, MentionRecord, Record as _, UserRecord,
 };
 use crate::{ApplyError, keys, message, meta};
 
@@ -153,6 +153,7 @@ impl Users {
             }
             keys::MEMBER => self.refer(shard, last, named(MemberRecord::decode(key, value)?.name)),
             keys::LEDGER => self.refer(shard, last, named(LedgerRecord::decode(key, value)?.name)),
+            keys::BAN => self.refer(shard, last, named(BanRecord::decode(key, value)?.name)),
             keys::LISTED | keys::IN_USER_GROUP => self.refer(shard, last, None),
             keys::BLOCKED_USER => {
                 let by = UserNumber(keys::blocking_number(key).unwrap_or_default());

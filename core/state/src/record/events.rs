@@ -31,7 +31,7 @@ pub enum EventReference {
         group: GroupId,
         /// The members. An erasure replaces a name in place, so offsets are stable.
         members: Vec<(UserId, UserNumber)>,
-        /// The end of a mute, Unix milliseconds; 0 for other types.
+        /// The end of a mute or a timed ban, Unix milliseconds; otherwise 0.
         muted_until_ms: u64,
         /// The roles after a change of roles.
         roles: Vec<RoleId>,

@@ -71,7 +71,7 @@ fn describe(event: &Event) -> String {
 }
 
 /// Applies a command with events on, and returns its events. A repetition must have none.
-fn caused(shard: &mut MapView, command: &Command) -> Vec<String> {
+pub fn caused(shard: &mut MapView, command: &Command) -> Vec<String> {
     let start = EventStart::At(EventPosition {
         index: shard.index + 1,
         offset: 0,

@@ -3,6 +3,7 @@
 //! `core/state/golden/LEVEL.txt` has the lines that the level introduced or encodes differently from its predecessor. A line of a released
 //! level never changes.
 
+mod bans;
 mod capped;
 mod commands;
 mod deliveries;

@@ -111,6 +111,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::SetDelivery(_) => "set delivery",
         ManagementCommand::SetPresence { .. } => "set presence",
         ManagementCommand::Remove(_) => "remove",
+        ManagementCommand::Bans(command) => super::bans::name(command),
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
         ManagementCommand::SetNotifyDefault(_) => "set notification default",
@@ -148,6 +149,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
         },
         MessageCommand::OutboxAcked { .. } => "outbox acked",
         MessageCommand::Sweep { .. } => "sweep",
+        MessageCommand::ScanMessages { .. } => "scan messages",
         MessageCommand::Purge => "purge",
         MessageCommand::TrimJournal { .. } => "trim journal",
     }
@@ -165,6 +167,7 @@ pub fn all() -> Vec<(String, Command)> {
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup]);
     let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);
+    let commands = commands.chain(super::bans::commands());
     let commands = commands.chain(super::capped::commands());
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());

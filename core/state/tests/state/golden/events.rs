@@ -18,7 +18,8 @@ use crate::support::{NOW, app, append, channel, group, join, message, role, user
 
 fn filter() -> EventFilter {
     EventFilter {
-        types: EventType::ALL.to_vec(),
+        // The types of cluster version 3, whose bytes are released.
+        types: EventType::ALL[..18].to_vec(),
         groups: vec![group("g")],
     }
 }

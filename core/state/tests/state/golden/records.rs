@@ -74,6 +74,7 @@ fn samples() -> Vec<Sample> {
     all.extend(of_logs());
     all.extend(of_messages());
     all.extend(of_fences());
+    all.extend(super::bans::records());
     all.push(super::capped::record());
     all.extend(super::devices::records());
     all.extend(super::diffusion::records());

@@ -1,0 +1,373 @@
+//! Bans: an ordinary kick, and a record that every way into the group checks. One command does both, so log order decides a race with a
+//! join. The group's message shards delete a banned user's messages; see `message/ban_scan.rs`.
+
+use throng_protocol::cluster::bans::{BanInfo, BanPage, BanUsers};
+use throng_protocol::cluster::{GroupKind, MEMBERS_PAGE_MAX};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupRef, UserNumber};
+use throng_protocol::limits::DELETE_MESSAGES_S_MAX;
+use throng_protocol::model::Permissions;
+
+use super::fence::{self, Target};
+use super::{group, group_deletion, kick, notifications, removal, role};
+use crate::command::{BanCommand, BanOutcome};
+use crate::effect::Effects;
+use crate::erasure::{Batch, is_erased};
+use crate::keys::Key;
+use crate::limits::{BANNED_NAMES_MAX, BANS_EXPIRED_MAX, OUTSIDER_BANS_MAX};
+use crate::outbox::{self, Delivery, MessageDeletion, Quota};
+use crate::outcome::{Outcome, Stop, verdict};
+use crate::record::{BanCountRecord, BanExpiryRecord, BanRecord, GroupRecord, Record as _, corrupt, read};
+use crate::{ApplyError, Reply, Verdict, View, keys};
+
+/// A page of a group's bans that are in effect, for a member or the app. It examines at most `limit` records.
+#[doc(hidden)]
+pub fn bans(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    by: Option<UserNumber>,
+    after: UserNumber,
+    limit: u32,
+    now_ms: u64,
+) -> Result<Verdict<BanPage>, ApplyError> {
+    if let Err(refusal) = verdict(authorize(view, of, by, Permissions::KICK))? {
+        return Ok(Err(refusal));
+    }
+    let ((from, to), limit) = (
+        keys::bans_after(of, after),
+        limit.clamp(1, MEMBERS_PAGE_MAX) as usize,
+    );
+    let found = view.scan(&from, &to, limit)?;
+    let (mut bans, mut last) = (Vec::new(), None);
+    for (key, value) in &found {
+        let record = BanRecord::decode(key, value)?;
+        last = keys::banned_number(key);
+        if let Some(number) = last.filter(|_| record.is_in_effect(now_ms)) {
+            let (user, until_ms) = (record.name, record.until_ms);
+            bans.push(BanInfo {
+                user,
+                number,
+                until_ms,
+            });
+        }
+    }
+    let next = last.filter(|_| found.len() == limit);
+    Ok(Ok(BanPage { bans, next }))
+}
+
+/// A user's ban, if it is in effect.
+#[doc(hidden)]
+pub fn ban_in_effect(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    number: UserNumber,
+    now_ms: u64,
+) -> Result<Option<BanRecord>, ApplyError> {
+    let record = read::<BanRecord>(view, &keys::ban(of, number))?;
+    Ok(record.filter(|record| record.is_in_effect(now_ms)))
+}
+
+/// Whether [`BanCommand::Expire`] would find work.
+#[doc(hidden)]
+pub fn has_expired_bans(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
+    let (from, to) = keys::expired_bans(now_ms);
+    Ok(!view.scan(&from, &to, 1)?.is_empty())
+}
+
+/// Refuses the join of a banned user.
+pub(super) fn refuse_banned(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    number: UserNumber,
+    now_ms: u64,
+) -> Outcome<()> {
+    let Some(BanRecord { name, until_ms, .. }) = ban_in_effect(view, of, number, now_ms)? else {
+        return Ok(());
+    };
+    let text = match until_ms {
+        0 => format!("{name} is banned from {}", of.group),
+        _ => format!(
+            "{name} is banned from {} until {until_ms} (Unix milliseconds)",
+            of.group
+        ),
+    };
+    Err(Stop::refused(Code::Forbidden, text))
+}
+
+pub(super) fn apply(view: &dyn View, command: &BanCommand, effects: &mut Effects) -> Outcome {
+    match command {
+        BanCommand::Ban {
+            app,
+            group,
+            request,
+            proposed_ms,
+        } => ban(view, GroupRef { app, group }, request, *proposed_ms, effects),
+        BanCommand::Unban {
+            app,
+            group,
+            number,
+            by,
+            proposed_ms,
+        } => {
+            let of = GroupRef { app, group };
+            authorize(view, of, *by, Permissions::KICK)?;
+            let existed = ban_in_effect(view, of, *number, *proposed_ms)?.is_some();
+            if existed {
+                remove(view, &keys::ban(of, *number), effects)?;
+            }
+            Ok(Reply::Bans(BanOutcome::Lifted { existed }))
+        }
+        BanCommand::Expire { proposed_ms } => expire(view, *proposed_ms, effects),
+    }
+}
+
+/// A retry writes no ban and no fence. It queues the deletion of messages again, which then finds none.
+fn ban(view: &dyn View, of: GroupRef<'_>, request: &BanUsers, now_ms: u64, effects: &mut Effects) -> Outcome {
+    let needed = match request.delete_messages_s {
+        0 => Permissions::KICK,
+        _ => Permissions::KICK.with(Permissions::DELETE),
+    };
+    let record = authorize(view, of, request.by, needed)?;
+    validate(request, now_ms)?;
+    let targets = select(view, of, &record, request)?;
+    if request.by.is_some() && request.users.is_empty() {
+        count_name(view, of, effects)?;
+    }
+    let (mut banned, mut removed, mut last) = (0, 0, (record.version, Vec::new()));
+    let mut batch = Batch::new(view, effects);
+    for target in &targets {
+        if is_member(&batch, of, target.number)?
+            && let Reply::Fenced { version, sent, .. } =
+                batch.run(|view, effects| kick::kick(view, target, None, None, now_ms, effects))?
+        {
+            removed += 1;
+            last = (version, sent);
+        }
+    }
+    for target in &targets {
+        let new = BanRecord {
+            name: target.user.clone(),
+            until_ms: request.until_ms,
+            is_counted: request.by.is_some() && !is_member(view, of, target.number)?,
+        };
+        banned += u32::from(batch.run(|view, effects| put(view, of, target.number, new, effects))?);
+    }
+    let (version, sent) = last;
+    if request.delete_messages_s > 0 {
+        let from_ms = now_ms.saturating_sub(u64::from(request.delete_messages_s) * 1_000);
+        batch.run(|view, effects| queue_deletion(view, of, &targets, from_ms, version, effects))?;
+    }
+    if request.is_bulk {
+        batch.run(|view, effects| notifications::reset_size(view, of, effects))?;
+    }
+    Ok(Reply::Bans(BanOutcome::Banned {
+        banned,
+        removed,
+        version,
+        sent,
+    }))
+}
+
+/// Checks that the group can have bans, and that `by` is the app or a member with the permissions.
+fn authorize(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    by: Option<UserNumber>,
+    needed: Permissions,
+) -> Outcome<GroupRecord> {
+    let GroupRef { app, group } = of;
+    let record = read::<GroupRecord>(view, &keys::group(app, group))?.ok_or_else(|| group::unknown(group))?;
+    if record.kind == GroupKind::Direct {
+        let text = "a direct chat has no bans; block the user instead";
+        return Err(Stop::refused(Code::Forbidden, text));
+    }
+    let Some(by) = by else { return Ok(record) };
+    if !is_member(view, of, by)? {
+        let text = format!("the caller is not a member of {group}");
+        return Err(Stop::refused(Code::NotMember, text));
+    }
+    let held = role::permissions(view, app, group, &record, by)?;
+    for (name, one) in Permissions::NAMES {
+        if needed.has(one) && !held.has(one) {
+            let text = format!("the caller lacks the permission `{name}` in {group}");
+            return Err(Stop::refused(Code::Forbidden, text));
+        }
+    }
+    Ok(record)
+}
+
+fn validate(request: &BanUsers, now_ms: u64) -> Outcome<()> {
+    let (users, until_ms) = (request.users.len(), request.until_ms);
+    let text = if users > MEMBERS_PAGE_MAX as usize {
+        format!("{users} users, {MEMBERS_PAGE_MAX} are allowed at once")
+    } else if request.delete_messages_s > DELETE_MESSAGES_S_MAX {
+        format!("delete_messages_s: at most {DELETE_MESSAGES_S_MAX} seconds are allowed")
+    } else if until_ms != 0 && until_ms <= now_ms {
+        format!("until_ms: the ban would have ended at {until_ms} (Unix milliseconds)")
+    } else {
+        return Ok(());
+    };
+    Err(Stop::refused(Code::InvalidField, text))
+}
+
+/// The users to ban. Refuses the request if the caller could not kick one of them.
+fn select<'a>(
+    view: &dyn View,
+    of: GroupRef<'a>,
+    record: &GroupRecord,
+    request: &'a BanUsers,
+) -> Outcome<Vec<Target<'a>>> {
+    let mut targets = Vec::new();
+    for (user, number) in &request.users {
+        let (target, cutoff) = (
+            Target::new(of.app, of.group, user, *number),
+            request.joined_after_ms,
+        );
+        if (request.is_bulk && is_erased(view, *number)?)
+            || (cutoff.is_some() && !removal::is_selected(view, &target, cutoff)?)
+        {
+            continue;
+        }
+        group::refuse_app_number(*number)?;
+        group::refuse_erased(view, *number)?;
+        target.authorize(view, record, request.by, Permissions::KICK)?;
+        targets.push(target);
+    }
+    Ok(targets)
+}
+
+fn is_member(view: &dyn View, of: GroupRef<'_>, number: UserNumber) -> Result<bool, ApplyError> {
+    Ok(view.get(&keys::member(of.app, of.group, number))?.is_some())
+}
+
+/// Admits the registration of an unknown name that a member is about to ban.
+fn count_name(view: &dyn View, of: GroupRef<'_>, effects: &mut Effects) -> Outcome<()> {
+    let mut counts = require_room(view, of)?;
+    if counts.names >= BANNED_NAMES_MAX {
+        let text = format!(
+            "members have banned {BANNED_NAMES_MAX} unknown names from {}; only the app's back end can ban more",
+            of.group
+        );
+        return Err(Stop::refused(Code::GroupLimit, text));
+    }
+    counts.names += 1;
+    effects.put(keys::ban_count(of), &counts);
+    Ok(())
+}
+
+/// Refuses a further counted ban at the limit.
+fn require_room(view: &dyn View, of: GroupRef<'_>) -> Outcome<BanCountRecord> {
+    let counts: BanCountRecord = read(view, &keys::ban_count(of))?.unwrap_or_default();
+    if counts.bans < OUTSIDER_BANS_MAX {
+        return Ok(counts);
+    }
+    let text = format!(
+        "members have banned {OUTSIDER_BANS_MAX} non-members from {}; lift some of those bans first",
+        of.group
+    );
+    Err(Stop::refused(Code::GroupLimit, text))
+}
+
+/// Writes a ban, or changes only the end of an existing one. Returns whether anything changed.
+fn put(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    number: UserNumber,
+    mut new: BanRecord,
+    effects: &mut Effects,
+) -> Outcome<bool> {
+    let key = keys::ban(of, number);
+    if let Some(old) = read::<BanRecord>(view, &key)? {
+        if old.until_ms == new.until_ms {
+            return Ok(false);
+        }
+        new.is_counted = old.is_counted;
+        if let Some(entry) = keys::ban_expiry(&key, old.until_ms) {
+            effects.delete(entry);
+        }
+    } else if new.is_counted {
+        let mut counts = require_room(view, of)?;
+        counts.bans += 1;
+        effects.put(keys::ban_count(of), &counts);
+    }
+    if let Some(entry) = keys::ban_expiry(&key, new.until_ms) {
+        effects.put(entry, &BanExpiryRecord {});
+    }
+    effects.put(key, &new);
+    Ok(true)
+}
+
+/// Removes the ban under a key, if there is one, with its index entry and its part of the count.
+pub(super) fn remove(view: &dyn View, key: &[u8], effects: &mut Effects) -> Outcome<()> {
+    let Some(old) = read::<BanRecord>(view, key)? else {
+        return Ok(());
+    };
+    effects.delete(key);
+    if let Some(entry) = keys::ban_expiry(key, old.until_ms) {
+        effects.delete(entry);
+    }
+    if let Some((app, group)) = &keys::group_of(key).filter(|_| old.is_counted) {
+        let key = keys::ban_count(GroupRef { app, group });
+        // The purge of a deleted group may have removed the count already.
+        if let Some(mut counts) = read::<BanCountRecord>(view, &key)? {
+            counts.bans = counts.bans.saturating_sub(1);
+            effects.put(key, &counts);
+        }
+    }
+    Ok(())
+}
+
+/// The index entry of a record that a purge removes, if that is a timed ban.
+pub(crate) fn expiry_of(key: &[u8], value: &[u8]) -> Result<Option<Key>, ApplyError> {
+    Ok(match keys::table(key) {
+        keys::BAN => keys::ban_expiry(key, BanRecord::decode(key, value)?.until_ms),
+        _ => None,
+    })
+}
+
+fn expire(view: &dyn View, now_ms: u64, effects: &mut Effects) -> Outcome {
+    let (from, to) = keys::expired_bans(now_ms);
+    let expired = view.scan(&from, &to, BANS_EXPIRED_MAX)?;
+    let mut batch = Batch::new(view, effects);
+    for (entry, _) in &expired {
+        let key =
+            keys::ban_of_expiry(entry).ok_or_else(|| corrupt(entry, "the key has no ban".to_owned()))?;
+        batch.run(|view, effects| remove(view, &key, effects))?;
+    }
+    let more = expired.len() == BANS_EXPIRED_MAX;
+    Ok(Reply::Purged { more })
+}
+
+/// Queues the deletion of the targets' messages for each shard with channels of the group, behind the fences that ended their memberships.
+fn queue_deletion(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    targets: &[Target<'_>],
+    from_ms: u64,
+    version: u64,
+    effects: &mut Effects,
+) -> Outcome<()> {
+    let mut users = Vec::new();
+    for target in targets {
+        // A non-member without a ledger has never been a member, and so has no messages.
+        users.extend(target.ledger(view)?.map(|ledger| (target.number, ledger.fenced)));
+    }
+    if users.is_empty() {
+        return Ok(());
+    }
+    let shards = group_deletion::channels_by_shard(view, of.app, of.group)?;
+    for (shard, channels) in shards.into_iter().filter(|(_, channels)| !channels.is_empty()) {
+        let slot = outbox::reserve_for(view, of, shard, Quota::Regular)?;
+        let slot = slot.ok_or_else(|| fence::busy(of.group))?;
+        let deletion = MessageDeletion {
+            app: of.app.clone(),
+            group: of.group.clone(),
+            version,
+            users: users.clone(),
+            from_ms,
+            channels,
+        };
+        slot.fill(Delivery::DeleteMessages(Box::new(deletion)), effects);
+    }
+    Ok(())
+}
