@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use throng_protocol::cluster::events::{
-    ActiveWebhook, EventQuery, EventStart, EventsOverview, EventsReply, EventsRequest, Webhook, WebhookState,
+    ActiveWebhook, EventQuery, EventStart, EventsOverview, EventsReply, EventsRequest, Webhook,
+    WebhookChange, WebhookState,
 };
 use throng_protocol::cluster::spec::Feature;
-use throng_protocol::cluster::{Answer, Refusal};
+use throng_protocol::cluster::{Answer, Refusal, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId};
+use throng_protocol::model::Level;
 use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{Command, EventsCommand};
 use throng_state::{Reply as StateReply, query};
@@ -59,6 +61,35 @@ pub(super) async fn execute(ctx: &Context, request: EventsRequest) -> Answer {
         }
     };
     Ok(reply.into())
+}
+
+/// The request to send in place of one whose filter may have event types above the cluster version, as after a pattern such as
+/// `member.*`. Older nodes cannot decode those types, and one in a webhook's command would stop their replicas.
+pub(super) fn without_newer_types(request: &Request, level: Level) -> Result<Option<Request>, Refusal> {
+    let mut request = match request {
+        Request::Events(request) if level < Level::NEWEST => request.clone(),
+        _ => return Ok(None),
+    };
+    if let EventsRequest::Read {
+        query: EventQuery { filter, .. },
+        ..
+    }
+    | EventsRequest::ChangeWebhook {
+        change: WebhookChange::Put { filter, .. },
+        ..
+    } = &mut *request
+        && !filter.types.is_empty()
+    {
+        filter
+            .types
+            .retain(|kind| kind.since() <= level.max(Level::THIRD));
+        // An empty list would select all types.
+        if filter.types.is_empty() {
+            let text = "these event types need cluster version 4; upgrade all nodes, then run `throng ctl upgrade finish`";
+            return Err(refused(Code::NotSupported, text));
+        }
+    }
+    Ok(Some(Request::Events(request)))
 }
 
 /// The webhooks on the shards that this node leads, without those of deleted apps.
@@ -122,4 +153,51 @@ fn replica(ctx: &Context, shard: ShardId) -> Result<Arc<Replica>, Refusal> {
     replica.must_lead()?;
     upgrade::require(ctx, &replica, Feature::EVENTS)?;
     Ok(replica)
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::events::{EventFilter, EventType};
+
+    use super::*;
+
+    /// A read and a webhook with a filter of these types.
+    fn requests(types: &[EventType]) -> [Request; 2] {
+        let (app, shard, name) = (AppId::new("app").unwrap(), ShardId(1), "hook".to_owned());
+        let filter = EventFilter {
+            types: types.to_vec(),
+            groups: Vec::new(),
+        };
+        let change = WebhookChange::Put {
+            url: String::new(),
+            filter: filter.clone(),
+            secret: String::new(),
+            cursor: String::new(),
+        };
+        let query = EventQuery {
+            start: EventStart::End,
+            filter,
+            limit: 1,
+            with_messages: false,
+        };
+        let webhook = EventsRequest::ChangeWebhook {
+            app: app.clone(),
+            name,
+            change,
+        };
+        [EventsRequest::Read { shard, app, query }.into(), webhook.into()]
+    }
+
+    #[test]
+    fn a_filter_has_only_the_event_types_of_the_cluster_version() {
+        let at =
+            |level, types: &[EventType]| requests(types).map(|request| without_newer_types(&request, level));
+        let (old, new) = (EventType::MemberLeft, EventType::MemberBanned);
+        assert_eq!(
+            at(Level::THIRD, &[old, new]),
+            requests(&[old]).map(|request| Ok(Some(request)))
+        );
+        assert!(at(Level::THIRD, &[new]).iter().all(Result::is_err));
+        assert_eq!(at(Level::FOURTH, &[old, new]), [Ok(None), Ok(None)]);
+    }
 }

@@ -62,6 +62,8 @@ pub(crate) async fn call(ctx: &Context, shard: ShardId, request: &Request) -> Re
 
 /// Executes a request of an app's back end at the leader of its shard.
 pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
+    let restricted = super::events::without_newer_types(request, ctx.cluster.level())?;
+    let request = restricted.as_ref().unwrap_or(request);
     let spec = request.spec();
     match spec.route {
         Route::Directories(app, users) => super::user_numbers::gather(ctx, app, users)
