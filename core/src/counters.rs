@@ -27,6 +27,12 @@ pub(crate) struct Counters {
     pub fences_applied: Counter,
     /// Fencing requests, such as kicks and mutes, that were answered before all shards had acknowledged the fence.
     pub fences_pending: Counter,
+    /// Bans set or changed by this node as the leader.
+    pub bans: Counter,
+    /// Steps of the scans for the messages of banned users.
+    pub ban_scan_steps: Counter,
+    /// Messages that those steps have deleted.
+    pub ban_deleted_messages: Counter,
     /// Outbox records delivered.
     pub outbox_sent: Counter,
     /// Requests that carried outbox records, including failed ones.

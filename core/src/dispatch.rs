@@ -7,6 +7,7 @@ mod access;
 pub(crate) mod admission;
 mod apps;
 mod authorization;
+mod bans;
 mod capped;
 mod changes;
 mod channel;

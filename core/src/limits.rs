@@ -260,6 +260,9 @@ pub const INBOX_HINTS_BATCH: usize = 200;
 /// The pause between two purge steps, in which a shard that is removing a large channel serves its other channels.
 pub const PURGE_PAUSE: Duration = Duration::from_millis(20);
 
+/// The wait before a scan for the messages of banned users starts, in which further bans can join it, and after a failed step.
+pub const BAN_SCAN_DELAY: Duration = Duration::from_millis(100);
+
 /// The maximum number of samples of the applied index, 24 bytes each, that a replica keeps to know the age of its log entries. An entry
 /// outlives the age limit by at most that limit divided by this number.
 pub const LOG_AGE_SAMPLES_MAX: u32 = 1_000;

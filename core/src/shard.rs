@@ -3,6 +3,7 @@
 //! [`ShardHost`] starts and stops replicas while the node runs. This layer knows neither the cluster map nor request routing: it
 //! reaches the layers above through [`ShardEnv`] and [`LogListener`].
 
+mod ban_scan;
 pub(crate) mod change_log;
 mod compaction;
 mod crowd;

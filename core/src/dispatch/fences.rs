@@ -10,7 +10,7 @@
 use throng_planted::planted;
 use throng_protocol::cluster::{AccessChange, Answer, FenceRequest, PENDING_CHANNELS_MAX, Refusal, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_state::command::{Command, ManagementCommand, RemoveMembers, RoleChange, SetRetention};
 use throng_state::{Outgoing, Reply as StateReply, query};
 
@@ -50,7 +50,7 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
     };
     let applied = replica.propose(Command::Management(command)).await?;
     drop(permit);
-    let (version, mut waits, removed) = match applied {
+    let (version, sent, removed) = match applied {
         StateReply::Fenced { version, sent, .. } => (version, sent, None),
         StateReply::Removed {
             removed,
@@ -59,18 +59,12 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
         } => (version, sent, Some(removed)),
         other => return Err(unexpected(&other)),
     };
-    // No new records: this is a retry, or a change that needs no fence, such as an added permission. The reply covers all changes
-    // up to this version, so wait for the earlier records that are still pending.
-    if waits.is_empty() {
-        waits = replica.read(|view| query::fence_waits(view, &app, &group, version))?;
-    }
-    let (down, waits): (Vec<_>, _) = waits
-        .into_iter()
-        .partition(|wait| outage::is_down(ctx, wait.target));
-    let mut late = await_acks(&replica, waits).await?;
-    late.extend(down.iter().map(|wait| wait.target));
-    list_notifier::notify(ctx, &app, &affected_users);
-    let (pending, more) = late_channels(ctx, &replica, &app, &group, of_member, &late)?;
+    let of = GroupRef {
+        app: &app,
+        group: &group,
+    };
+    let (pending, more) =
+        await_change(ctx, &replica, of, (version, sent), &affected_users, of_member).await?;
     Ok(match removed {
         Some(removed) => Reply::Removed {
             removed,
@@ -84,6 +78,30 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
             more,
         },
     })
+}
+
+/// Waits for the message shards to apply a change, given its group version and outbox records, and notifies the lists of the affected
+/// users. Returns the `pending` and `more` of the reply.
+pub(super) async fn await_change(
+    ctx: &Context,
+    replica: &Replica,
+    GroupRef { app, group }: GroupRef<'_>,
+    (version, mut waits): (u64, Vec<Outgoing>),
+    affected_users: &[(UserId, UserNumber)],
+    of_member: bool,
+) -> Result<(Vec<ChannelId>, u32), Refusal> {
+    // No new records: this is a retry, or a change that needs no fence, such as an added permission. The reply covers all changes
+    // up to this version, so wait for the earlier records that are still pending.
+    if waits.is_empty() {
+        waits = replica.read(|view| query::fence_waits(view, app, group, version))?;
+    }
+    let (down, waits): (Vec<_>, _) = waits
+        .into_iter()
+        .partition(|wait| outage::is_down(ctx, wait.target));
+    let mut late = await_acks(replica, waits).await?;
+    late.extend(down.iter().map(|wait| wait.target));
+    list_notifier::notify(ctx, app, affected_users);
+    late_channels(ctx, replica, app, group, of_member, &late)
 }
 
 /// The users whose set of accessible channels a change may alter.

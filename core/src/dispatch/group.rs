@@ -5,7 +5,7 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef};
 use throng_state::command::SetDelivery;
 
 use super::Context;
-use super::{access, capped, delivery, management, members, memberships, mentions, online};
+use super::{access, bans, capped, delivery, management, members, memberships, mentions, online};
 
 pub(super) async fn execute(
     ctx: &Context,
@@ -56,6 +56,7 @@ pub(super) async fn execute(
             };
             delivery::set(ctx, set).await
         }
+        GroupRequest::Bans(request) => bans::execute(ctx, of, *request).await,
         GroupRequest::Capped(request) => capped::execute(ctx, peer, of, *request).await,
         GroupRequest::SetPresence { visible } => online::set_visible(ctx, app, group, visible).await,
         GroupRequest::VisibleMembers { by, users } => {

@@ -4,6 +4,7 @@ use throng_protocol::cluster::Refusal;
 use throng_protocol::ids::{GroupRef, UserId, UserNumber};
 use throng_protocol::rate_limit::Kind;
 use throng_state::Reply as StateReply;
+use throng_state::command::BanOutcome;
 use throng_state::query::{self, Standing};
 
 use super::Context;
@@ -42,8 +43,10 @@ pub(super) async fn admit_join<'a>(
             }
         }
         let group = replica.read(|view| query::group_info(view, of.app, of.group))?;
+        let ban = replica.read(|view| query::ban_in_effect(view, of, user.0, ctx.cluster.now_ms()))?;
         demand.is_expected_to_fail = group.is_none_or(|group| {
             group.closed
+                || ban.is_some()
                 || group
                     .kind
                     .members_max()
@@ -139,6 +142,7 @@ pub(super) fn admit_channel<'a>(
 pub(super) fn settle(ticket: Option<Ticket<'_>>, result: &Result<StateReply, Refusal>) {
     let outcome = match result {
         Ok(StateReply::Membership { changed: false, .. } | StateReply::Joined { joined: 0 }) => Outcome::Void,
+        Ok(StateReply::Bans(BanOutcome::Joined { joined: 0, .. })) => Outcome::Void,
         // Unlike a repeated join, a repeated creation always costs a proposal.
         Ok(StateReply::Group { created: false, .. } | StateReply::Channel { created: false, .. }) => {
             Outcome::Failed

@@ -1,5 +1,6 @@
 //! Requests to management shards: groups, members, channels and grants.
 
+use throng_protocol::cluster::bans::BanReply;
 use throng_protocol::cluster::{
     Answer, CHANNELS_PAGE_MAX, ChannelInfo, GROUPS_PAGE_MAX, Grant, GrantClaims, GroupInfo, GroupLimits,
     MEMBERS_PAGE_MAX, PeerId, Refusal, Reply,
@@ -8,7 +9,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::TARGETS_MAX;
 use throng_protocol::placement::Plane;
-use throng_state::command::{Command, ManagementCommand};
+use throng_state::command::{BanOutcome, Command, ManagementCommand};
 use throng_state::query::{self, Standing};
 use throng_state::{Reply as StateReply, outbox::Delivery};
 
@@ -124,14 +125,14 @@ pub(super) async fn join_all(
     };
     let applied = replica.propose(Command::Management(command)).await;
     joins::settle(ticket, &applied);
-    match applied? {
-        StateReply::Joined { joined } => {
-            capped::await_roster(&replica, of).await?;
-            list_notifier::notify(ctx, &app, &members);
-            Ok(Reply::Joined { joined })
-        }
-        other => Err(unexpected(&other)),
-    }
+    let reply = match applied? {
+        StateReply::Joined { joined } => Reply::Joined { joined },
+        StateReply::Bans(BanOutcome::Joined { joined, banned }) => BanReply::Joined { joined, banned }.into(),
+        other => return Err(unexpected(&other)),
+    };
+    capped::await_roster(&replica, of).await?;
+    list_notifier::notify(ctx, &app, &members);
+    Ok(reply)
 }
 
 /// A group's details, with this node's configured defaults for the limits that it does not set.

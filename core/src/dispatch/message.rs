@@ -278,6 +278,7 @@ pub(super) async fn deliver(
         // `at_ms` advances the timestamps of this shard's logs. Cap it, so that a source with a fast clock cannot push them ahead.
         *at_ms = ctx.cluster.now_ms().min(*at_ms);
     }
+    let queues_scan = matches!(delivery, Delivery::DeleteMessages(_));
     let command = match replica.plane() {
         Plane::Message => Command::Message(MessageCommand::Deliver {
             source,
@@ -295,7 +296,12 @@ pub(super) async fn deliver(
         }
     };
     match replica.propose(command).await? {
-        StateReply::Done => Ok(Reply::Done),
+        StateReply::Done => {
+            if queues_scan {
+                replica.scan_queued().notify_one();
+            }
+            Ok(Reply::Done)
+        }
         StateReply::OutOfOrder { expected } => Ok(Reply::DeliverFrom { expected }),
         other => Err(unexpected(&other)),
     }

@@ -194,6 +194,7 @@ impl Metrics {
         self.register_diffusion(&mut registry);
         self.register_pages(&mut registry);
         self.register_feeds(&mut registry);
+        self.register_bans(&mut registry);
         self.register_store(&mut registry);
         self.register_replicas(&mut registry);
         self.register_faults(&mut registry);
@@ -404,6 +405,24 @@ impl Metrics {
             "throng_core_purges",
             "Purge steps that removed deleted data",
             m.counters.purges.clone(),
+        );
+    }
+
+    fn register_bans(&self, r: &mut Registry) {
+        r.register(
+            "throng_core_bans",
+            "Bans set or changed as leader",
+            self.counters.bans.clone(),
+        );
+        r.register(
+            "throng_core_ban_scan_steps",
+            "Steps of the scans for the messages of banned users, as leader",
+            self.counters.ban_scan_steps.clone(),
+        );
+        r.register(
+            "throng_core_ban_deleted_messages",
+            "Messages of banned users deleted as leader",
+            self.counters.ban_deleted_messages.clone(),
         );
     }
 

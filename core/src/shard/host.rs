@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use super::observer::{LogListener, Observed, ShardObserver};
 use super::replica::Replica;
-use super::{ShardContext, ShardEnv, compaction, diffusion, drafts, outbox, purge, retention};
+use super::{ShardContext, ShardEnv, ban_scan, compaction, diffusion, drafts, outbox, purge, retention};
 use crate::raft::{GroupParts, LogHolds, RaftServer, ShardHandle, Transport};
 
 /// Why a replica did not start.
@@ -332,6 +332,7 @@ impl ShardHost {
         }
         if plane == Plane::Message {
             hosted.spawn(retention::run(context(), replica()));
+            hosted.spawn(ban_scan::run(context(), replica()));
             hosted.spawn(diffusion::run(context(), Arc::clone(env), replica()));
         }
         if plane == Plane::Session {

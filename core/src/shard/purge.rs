@@ -1,6 +1,6 @@
 //! Incremental purge of deleted data that is too large for one command, run by the shard's leader. The same steps backfill the
 //! by-user index of memberships that predate level 2. On a session shard, they remove the expired tombstones of inboxes; on the others, also
-//! expired events.
+//! expired events and bans.
 //!
 //! The remaining work is replicated state, so any later leader resumes where this one stopped. A step that is proposed twice
 //! removes the next records.
@@ -8,7 +8,9 @@
 use std::sync::Arc;
 
 use throng_protocol::placement::Plane;
-use throng_state::command::{Command, InboxCommand, ManagementCommand, MessageCommand, SessionCommand};
+use throng_state::command::{
+    BanCommand, Command, InboxCommand, ManagementCommand, MessageCommand, SessionCommand,
+};
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 use tokio::time::sleep;
 
@@ -47,6 +49,10 @@ fn next_step(context: &ShardContext, view: &dyn View, plane: Plane) -> Result<Op
             let is_due = query::inbox_expiry_ms(view)?.is_some_and(|due_ms| due_ms <= now_ms);
             let expire = InboxCommand::Expire { proposed_ms: now_ms };
             is_due.then_some(Command::Session(SessionCommand::Inbox(expire)))
+        }
+        Plane::Management if query::has_expired_bans(view, now_ms)? => {
+            let expire = BanCommand::Expire { proposed_ms: now_ms };
+            Some(Command::Management(ManagementCommand::Bans(expire)))
         }
         _ if !query::is_doomed(view, plane)? => events::next_trim(context, view)?,
         Plane::Message => Some(Command::Message(MessageCommand::Purge)),

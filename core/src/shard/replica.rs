@@ -83,6 +83,7 @@ pub(crate) struct Replica {
     counters: Counters,
     events: EventRecorder,
     leasing: Mutex<()>,
+    scan_queued: Notify,
     /// Caches that the shard has reached the newest cluster version.
     newest: AtomicBool,
     is_transfer_only: AtomicBool,
@@ -112,6 +113,7 @@ impl Replica {
             counters: context.counters.clone(),
             events: context.events.clone(),
             leasing: Mutex::new(()),
+            scan_queued: Notify::new(),
             newest: AtomicBool::new(false),
             is_transfer_only: AtomicBool::new(false),
             failed: OnceLock::new(),
@@ -145,6 +147,11 @@ impl Replica {
 
     pub fn outbox(&self) -> &OutboxSignals {
         &self.observed.outbox
+    }
+
+    /// Wakes the task that deletes the messages of banned users.
+    pub fn scan_queued(&self) -> &Notify {
+        &self.scan_queued
     }
 
     /// The wake-ups and the lag of the senders of inbox references.

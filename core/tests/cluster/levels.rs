@@ -1,5 +1,6 @@
 //! The cluster version (`level`) rises only when all nodes support it.
 
+use throng_protocol::cluster::bans::{BanRequest, BanUsers};
 use throng_protocol::cluster::{
     BACKUP_LANE, BackupEvent, ClusterVersions, FIRST_VERSION, FenceRequest, HoldsBack, NodeRequest, PeerId,
     Reply, Request, UpgradeReply, UpgradeRequest, decode,
@@ -80,6 +81,8 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
     };
     let removal = removal.of(&app(), &group("town"));
     assert_eq!(admin.ask(&removal).await, Err(Code::NotSupported));
+    let ban = BanRequest::Ban(BanUsers::default()).of(&app(), &group("town"));
+    assert_eq!(admin.ask(&ban).await, Err(Code::NotSupported));
     assert_eq!(
         admin.finish(&[2]).await,
         (1, vec![(EDGE, HoldsBack::Older)]),

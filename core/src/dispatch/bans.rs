@@ -1,0 +1,75 @@
+//! Requests about a group's bans. Like a kick, a ban is answered when the group's message shards have its fence.
+
+use throng_protocol::cluster::bans::{BanReply, BanRequest, BanUsers};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Answer, Refusal, Reply};
+use throng_protocol::ids::GroupRef;
+use throng_state::command::{BanCommand, BanOutcome, Command, ManagementCommand};
+use throng_state::{Reply as StateReply, query};
+
+use super::erasure::propose_unless_idle;
+use super::{Context, fences, upgrade};
+use crate::refusal::{denied, unexpected};
+use crate::shard::replica::Replica;
+
+pub(super) async fn execute(ctx: &Context, of: GroupRef<'_>, request: BanRequest) -> Answer {
+    let replica = ctx.cluster.group_replica(of.app, of.group)?;
+    replica.linearize().await?;
+    upgrade::require(ctx, &replica, Feature::BANS)?;
+    match request {
+        BanRequest::Ban(request) => ban(ctx, &replica, of, request).await,
+        BanRequest::Unban { number, by } => {
+            let command = BanCommand::Unban {
+                app: of.app.clone(),
+                group: of.group.clone(),
+                number,
+                by,
+                proposed_ms: ctx.cluster.now_ms(),
+            };
+            match commit(&replica, command).await? {
+                StateReply::Bans(BanOutcome::Lifted { existed }) => Ok(BanReply::Lifted { existed }.into()),
+                other => Err(unexpected(&other)),
+            }
+        }
+        BanRequest::List { after, limit, by } => {
+            let page = replica.read(|view| query::bans(view, of, by, after, limit, ctx.cluster.now_ms()))?;
+            Ok(BanReply::Page(page.map_err(denied)?).into())
+        }
+    }
+}
+
+async fn ban(ctx: &Context, replica: &Replica, of: GroupRef<'_>, request: BanUsers) -> Answer {
+    let (users, of_member) = (request.users.clone(), request.by.is_some());
+    let command = BanCommand::Ban {
+        app: of.app.clone(),
+        group: of.group.clone(),
+        request,
+        proposed_ms: ctx.cluster.now_ms(),
+    };
+    let (removed, version, sent) = match commit(replica, command).await? {
+        StateReply::Bans(BanOutcome::Banned {
+            banned,
+            removed,
+            version,
+            sent,
+        }) => {
+            ctx.cluster.counters().bans.inc_by(banned.into());
+            (removed, version, sent)
+        }
+        other => return Err(unexpected(&other)),
+    };
+    let (pending, more) = match users.is_empty() {
+        true => (Vec::new(), 0),
+        false => fences::await_change(ctx, replica, of, (version, sent), &users, of_member).await?,
+    };
+    Ok(Reply::Removed {
+        removed,
+        version,
+        pending,
+        more,
+    })
+}
+
+async fn commit(replica: &Replica, command: BanCommand) -> Result<StateReply, Refusal> {
+    propose_unless_idle(replica, Command::Management(ManagementCommand::Bans(command))).await
+}

@@ -1,0 +1,62 @@
+//! Drives the scans that delete the messages of banned users, on the leader of a message shard.
+//!
+//! The scans are replicated state, so any later leader resumes them. Groups take turns, one bounded step each.
+
+use std::sync::Arc;
+
+use throng_protocol::ids::{AppId, GroupId};
+use throng_state::command::{BanOutcome, Command, MessageCommand};
+use throng_state::{Reply as StateReply, query};
+use tokio::time::{sleep, timeout};
+
+use super::ShardContext;
+use super::leader_task::while_leading;
+use crate::limits::{BAN_SCAN_DELAY, PURGE_PAUSE};
+use crate::shard::replica::Replica;
+
+/// Runs the scans whenever this node leads the shard. Ends when the replica stops.
+pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
+    while_leading(replica.handle().watch_leadership(), || lead(&context, &replica)).await;
+}
+
+/// Returns only if the replica has failed.
+async fn lead(context: &ShardContext, replica: &Replica) {
+    let mut turn = None;
+    loop {
+        let Ok(next) = replica.read(|view| query::next_message_scan(view, turn.as_ref())) else {
+            return;
+        };
+        turn = next;
+        if let Some(group) = turn.clone() {
+            // A recovered shard appends no entry before its logs have their new epochs.
+            let is_committed = !replica.is_closed() && step(context, replica, group).await;
+            sleep(if is_committed { PURGE_PAUSE } else { BAN_SCAN_DELAY }).await;
+            continue;
+        }
+        // The timeout finds a scan that an earlier leader has queued, and that was applied here only after the read.
+        let queued = timeout(context.sweep_every, replica.scan_queued().notified()).await;
+        if queued.is_ok() {
+            sleep(BAN_SCAN_DELAY).await;
+        }
+    }
+}
+
+/// Commits one step of a group's scan. Returns false on failure.
+async fn step(context: &ShardContext, replica: &Replica, (app, group): (AppId, GroupId)) -> bool {
+    let command = MessageCommand::ScanMessages {
+        app,
+        group,
+        proposed_ms: context.clock.now_ms(),
+    };
+    match replica.propose(Command::Message(command)).await {
+        Ok(StateReply::Bans(BanOutcome::Scanned { deleted })) => {
+            context.counters.ban_scan_steps.inc();
+            context.counters.ban_deleted_messages.inc_by(deleted.into());
+            true
+        }
+        other => {
+            tracing::debug!(shard = %replica.shard(), ?other, "a step of a ban's scan was not committed");
+            false
+        }
+    }
+}
