@@ -3,6 +3,7 @@
 //! Membership is checked before the channel, so that errors do not reveal whether a channel exists.
 
 mod admission;
+mod bans;
 mod changes;
 mod channel_list;
 mod channels;

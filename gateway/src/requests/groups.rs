@@ -71,7 +71,7 @@ impl Requests {
     }
 
     /// Invalidates a cached grant. A failed request must not evict it, or its user could not send until management returns.
-    fn after_revocation<T>(&self, group: &GroupId, user: UserNumber, result: &Result<T, Refused>) {
+    pub(super) fn after_revocation<T>(&self, group: &GroupId, user: UserNumber, result: &Result<T, Refused>) {
         let (app, directory) = (&self.member.who.app, &self.context.directory);
         match result {
             Ok(_) => directory.forget_grant(app, group, user),
@@ -129,9 +129,14 @@ impl Requests {
         self.fence(request, &group, number, &asked, by).await
     }
 
-    /// The number of the user to kick or mute. An unknown name yields 0, which is never issued, so management refuses it like any
-    /// other non-member.
-    async fn target(&self, group: &GroupId, user: &UserId, by: Deadline) -> Result<UserNumber, Refused> {
+    /// The number of the user to kick, mute or ban. An unknown name yields 0, which is never issued, so management refuses a kick or
+    /// a mute as for any other non-member.
+    pub(super) async fn target(
+        &self,
+        group: &GroupId,
+        user: &UserId,
+        by: Deadline,
+    ) -> Result<UserNumber, Refused> {
         let directory = &self.context.directory;
         // Only members may resolve names.
         directory.grant(&self.member.who, group, by).await?;
@@ -194,7 +199,7 @@ impl Requests {
     }
 
     /// Converts a time from the core's clock to the client's.
-    fn to_client_clock(&self, unix_ms: u64) -> u64 {
+    pub(super) fn to_client_clock(&self, unix_ms: u64) -> u64 {
         let core_ms = self.to_core_clock(unix_ms);
         match core_ms >= unix_ms {
             true => unix_ms.saturating_sub(core_ms - unix_ms),

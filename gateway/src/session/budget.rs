@@ -45,7 +45,7 @@ impl Budget {
         wait.max(self.control_frames.owe(CONTROL_FRAMES_RATE, now_ms, 1))
     }
 
-    /// Charges a request. One rate covers subscriptions, opening direct chats, and reads of the inbox, members, presence, profiles,
+    /// Charges a request. One rate covers subscriptions, opening direct chats, and reads of the inbox, members, bans, presence, profiles,
     /// notification settings, devices and blocks. Writes of the last four share another rate. Other requests are not charged here.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
@@ -55,6 +55,7 @@ impl Budget {
             ServerRequest::ReadMembers(_)
             | ServerRequest::ReadProfiles(_)
             | ServerRequest::OpenDirect(_)
+            | ServerRequest::ReadBans(_)
             | ServerRequest::ReadBlocks(_)
             | ServerRequest::ReadGroupProfile(_)
             | ServerRequest::ReadNotifications(_)

@@ -1,0 +1,110 @@
+//! Handlers for banning, unbanning and listing bans. The group's management shard authorizes and executes them.
+
+use throng_protocol::cluster::Reply;
+use throng_protocol::cluster::bans::{BanReply, BanRequest, BanUsers};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupId, UserNumber};
+use throng_protocol::limits::BANS_LISTED_MAX;
+use throng_protocol::message::{Ban, BannedUser, Bans, Fenced, Message, ReadBans, Unban};
+
+use super::{Answer, Requests, carry_out, done};
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+const UNSUPPORTED: &str =
+    "bans need cluster version 4; upgrade all nodes, then run `throng ctl upgrade finish`";
+
+carry_out! {
+    Ban by ban,
+    Unban by unban,
+    ReadBans by read_bans,
+}
+
+impl Requests {
+    async fn ban(&self, ban: Ban) -> Result<Answer, Refused> {
+        let (who, group, by) = (&self.member.who, &ban.group, Deadline::fence());
+        let mut request = BanUsers {
+            by: Some(who.number),
+            until_ms: match ban.until_ms {
+                0 => 0,
+                // A time in the distant past must not turn into 0, which means permanent.
+                until_ms => self.to_core_clock(until_ms).max(1),
+            },
+            delete_messages_s: ban.delete_messages_s,
+            ..BanUsers::default()
+        };
+        let mut number = self.target(group, &ban.user, by).await?;
+        if number == UserNumber::default() {
+            // A ban needs a user number. Validate the request first, so that a refused one registers no name.
+            self.call_bans(group, BanRequest::Ban(request.clone()), by)
+                .await?;
+            number = self.context.directory.user(&who.app, &ban.user, by).await?;
+        }
+        request.users.push((ban.user.clone(), number));
+        let reply = self.call_bans(group, BanRequest::Ban(request), by).await;
+        self.after_revocation(group, number, &reply);
+        match reply? {
+            Reply::Removed {
+                version,
+                pending,
+                more,
+                ..
+            } => Ok(Message::from(Fenced {
+                request: ban.request,
+                version,
+                pending,
+                more,
+            })
+            .into()),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    async fn unban(&self, Unban { request, group, user }: Unban) -> Result<Answer, Refused> {
+        let by = Deadline::start();
+        let unban = BanRequest::Unban {
+            number: self.target(&group, &user, by).await?,
+            by: Some(self.member.who.number),
+        };
+        match self.call_bans(&group, unban, by).await? {
+            Reply::Bans(BanReply::Lifted { .. }) => Ok(done(request)),
+            other => Err(Refused::unexpected(&other)),
+        }
+    }
+
+    async fn read_bans(
+        &self,
+        ReadBans {
+            request,
+            group,
+            after,
+        }: ReadBans,
+    ) -> Result<Answer, Refused> {
+        let list = BanRequest::List {
+            after: UserNumber(after),
+            limit: BANS_LISTED_MAX as u32,
+            by: Some(self.member.who.number),
+        };
+        let page = match self.call_bans(&group, list, Deadline::start()).await? {
+            Reply::Bans(BanReply::Page(page)) => page,
+            other => return Err(Refused::unexpected(&other)),
+        };
+        let bans = page.bans.into_iter().map(|ban| BannedUser {
+            user: ban.user,
+            until_ms: match ban.until_ms {
+                0 => 0,
+                until_ms => self.to_client_clock(until_ms),
+            },
+        });
+        let (bans, next) = (bans.collect(), page.next.unwrap_or_default().0);
+        Ok(Message::from(Bans { request, bans, next }).into())
+    }
+
+    async fn call_bans(&self, group: &GroupId, request: BanRequest, by: Deadline) -> Result<Reply, Refused> {
+        let request = request.of(&self.member.who.app, group);
+        match self.call_group(group, &request, by).await {
+            Err(refused) if refused.older => Err(Refused::new(Code::NotSupported, UNSUPPORTED)),
+            reply => reply,
+        }
+    }
+}
