@@ -14,7 +14,9 @@ pub fn is_exempt(method: &Method, route: &str) -> bool {
         "/v1/groups/{group}/members/{user}" | "/v1/groups/{group}/channels/{channel}/messages/{message}" => {
             method == Method::DELETE
         }
+        "/v1/groups/{group}/bans/{user}" => method == Method::PUT || method == Method::DELETE,
         "/v1/groups/{group}/members/{user}/mute"
+        | "/v1/groups/{group}/policy"
         | "/v1/groups/{group}/removals"
         | "/v1/groups/{group}/channels/{channel}/messages/{message}/recall" => true,
         _ => route.split('/').any(|segment| segment == "rate-limits"),

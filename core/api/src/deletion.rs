@@ -1,4 +1,4 @@
-//! The endpoint that reports whether the data of deleted channels and groups is gone.
+//! The endpoint that reports whether the data of deleted channels and groups, and the messages of banned users, are gone.
 
 use axum::Json;
 use axum::extract::State;
@@ -24,7 +24,8 @@ pub struct Deletion {
 /// Get the status of a group's deletions
 ///
 /// The messages and drafts of a deleted channel or group are removed in the background. `done` covers the group
-/// itself and all its channels that were deleted before this request. It is also true if nothing was deleted.
+/// itself and all its channels that were deleted before this request, and the messages that earlier bans delete. It is
+/// also true if nothing was deleted.
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/v1/groups/{group}/deletion",

@@ -14,6 +14,7 @@
 mod access;
 mod access_requests;
 mod badges;
+mod bans;
 mod body;
 mod body_drain;
 mod call_limit;

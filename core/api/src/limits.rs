@@ -51,7 +51,7 @@ pub const TOKEN_SECONDS: u64 = 3_600;
 /// Maximum token lifetime that edges accept: a day (SPEC.md, 3).
 pub const TOKEN_SECONDS_MAX: u64 = 24 * 3_600;
 
-/// Maximum duration of a mute or a temporary notification level: ten years, so that a wrong unit is caught.
+/// Maximum duration of a mute, a timed ban or a temporary notification level: ten years, so that a wrong unit is caught.
 pub const MUTE_SECONDS_MAX: u64 = 10 * 365 * 24 * 3_600;
 
 /// The `Retry-After` of retryable errors, in seconds.

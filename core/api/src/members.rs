@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::bans::BanReply;
 use throng_protocol::cluster::{FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, MemberInfo, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, RoleId, UserId, UserNumber};
@@ -33,6 +34,8 @@ pub struct NewMembers {
 pub struct Joined {
     /// The number of users who were not members before.
     joined: u32,
+    /// The number of users who were skipped because they are banned.
+    banned: u32,
 }
 
 /// A member.
@@ -122,12 +125,17 @@ pub fn check_user_count(users: &[UserId]) -> Result<(), ApiError> {
 
 /// Add members to a group
 ///
-/// Atomic: either all users are added or none. Existing members are unchanged.
+/// Atomic: either all users are added or none. Existing members are unchanged. Banned users are skipped and counted, but a list
+/// with a single name is refused if that user is banned.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/members",
     request_body = NewMembers,
-    responses((status = OK, description = "All users are members", body = Joined), NoGroup),
+    responses(
+        (status = OK, description = "All users who are not banned are members", body = Joined),
+        (status = FORBIDDEN, description = "The only user is banned, or the group is full or a direct chat"),
+        NoGroup,
+    ),
 ))]
 pub async fn add_members(
     State(api): State<Api>,
@@ -144,10 +152,17 @@ pub async fn add_members(
         other => return Err(unexpected(&other)),
     }
     let numbers = numbers(api, app, new.users.clone()).await?;
-    let members = new.users.into_iter().zip(numbers).collect();
+    let members = new.users.iter().cloned().zip(numbers).collect();
     let request = GroupRequest::JoinAll { members }.of(app, &group);
     match api.ask(request).await? {
-        Reply::Joined { joined } => Ok(Json(Joined { joined })),
+        Reply::Joined { joined } => Ok(Json(Joined { joined, banned: 0 })),
+        Reply::Bans(BanReply::Joined { joined, banned }) => match &new.users[..] {
+            [user] => Err(ApiError::new(
+                Code::Forbidden,
+                format!("{user} is banned from {group}"),
+            )),
+            _ => Ok(Json(Joined { joined, banned })),
+        },
         other => Err(unexpected(&other)),
     }
 }

@@ -3,10 +3,12 @@
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::bans::{BanRequest, BanUsers};
 use throng_protocol::cluster::{FenceRequest, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelId, GroupId, UserId};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId, UserNumber};
 
+use crate::bans::{self, BanTerms};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Input, Names};
@@ -28,6 +30,8 @@ pub struct Removal {
     /// Removes only members whose `joined_at_ms` is greater than this, in Unix milliseconds. A value of fewer than 13 digits
     /// is refused, since it is probably in seconds.
     joined_after_ms: Option<u64>,
+    /// Also bans the users. Without `joined_after_ms`, that includes those who are not members. Needs cluster version 4.
+    ban: Option<BanTerms>,
 }
 
 /// The result of a bulk removal, with its propagation status.
@@ -49,7 +53,7 @@ pub struct RemovalResult {
 
 /// Remove (kick) many members from a group
 ///
-/// Atomic and idempotent. Users who are not members are ignored. Needs cluster version 3.
+/// Atomic and idempotent. Users who are not members are ignored, unless they are to be banned. Needs cluster version 3.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/removals",
@@ -73,19 +77,28 @@ pub async fn remove_members(
         );
         return Err(ApiError::invalid(text).in_fields(&["joined_after_ms"]));
     }
-    let members = match existing_users(api, app, removal.users).await {
-        // The lookup's own error text refers to push, which would mislead here.
-        Err(error) if error.code() == Code::NotSupported => {
-            let text = "bulk removal needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
-            return Err(ApiError::new(Code::NotSupported, text));
+    let request = match removal.ban {
+        None => FenceRequest::Remove {
+            members: existing(api, app, removal.users).await?,
+            joined_after_ms,
         }
-        members => members?,
+        .of(app, &group),
+        Some(terms) => {
+            let request = terms.request("ban.")?;
+            let users = match joined_after_ms {
+                Some(_) => existing(api, app, removal.users).await?,
+                None => bans::register(api, app, &group, &request, removal.users).await?,
+            };
+            let request = BanUsers {
+                users,
+                is_bulk: true,
+                joined_after_ms,
+                ..request
+            };
+            BanRequest::Ban(request).of(app, &group)
+        }
     };
-    let request = FenceRequest::Remove {
-        members,
-        joined_after_ms,
-    };
-    match api.ask(request.of(app, &group)).await? {
+    match api.ask(request).await? {
         Reply::Removed {
             removed,
             version,
@@ -99,5 +112,16 @@ pub async fn remove_members(
             more,
         })),
         other => Err(unexpected(&other)),
+    }
+}
+
+async fn existing(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<(UserId, UserNumber)>, ApiError> {
+    match existing_users(api, app, users).await {
+        // The lookup's own error text refers to push, which would mislead here.
+        Err(error) if error.code() == Code::NotSupported => {
+            let text = "bulk removal needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
+            Err(ApiError::new(Code::NotSupported, text))
+        }
+        members => members,
     }
 }

@@ -43,6 +43,12 @@ pub async fn fenced(api: &Api, request: Request) -> Result<Fenced, ApiError> {
             version,
             pending,
             more,
+        }
+        | Reply::Removed {
+            version,
+            pending,
+            more,
+            ..
         } => Ok(Fenced {
             version,
             done: pending.is_empty() && more == 0,

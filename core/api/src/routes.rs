@@ -11,8 +11,8 @@ use futures_util::future::BoxFuture;
 
 use crate::openapi::Operation;
 use crate::{
-    Api, access, badges, changes, channels, deletion, delivery, devices, direct, directory, erasure, events,
-    groups, headings, list_updates, members, memberships, mentions, messages, notifications, openapi,
+    Api, access, badges, bans, changes, channels, deletion, delivery, devices, direct, directory, erasure,
+    events, groups, headings, list_updates, members, memberships, mentions, messages, notifications, openapi,
     presence, profiles, push, rate_limits, reading, removals, retention, roles, settings, signals,
     user_groups, users, webhooks,
 };
@@ -112,6 +112,10 @@ pub const ALL: &[Routes] = &[
         members::mute_member,
         members::unmute_member,
         removals::remove_members,
+        bans::list_bans,
+        bans::ban_user,
+        bans::get_ban,
+        bans::unban_user,
         mentions::list_mentions
     ],
     routes![

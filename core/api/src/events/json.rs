@@ -93,6 +93,9 @@ struct MemberEventData {
     /// With `member.muted`: the end of the mute, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     muted_until_ms: Option<u64>,
+    /// With `member.banned`, unless the ban is permanent: its end, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    banned_until_ms: Option<u64>,
     /// With `member.roles_changed`: the roles after the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     roles: Option<Vec<String>>,
@@ -209,6 +212,8 @@ impl EventData {
                 user: user.to_string(),
                 user_number: number.0,
                 muted_until_ms: (kind == EventType::MemberMuted).then_some(muted_until_ms),
+                banned_until_ms: (kind == EventType::MemberBanned && muted_until_ms != 0)
+                    .then_some(muted_until_ms),
                 roles: (kind == EventType::MemberRolesChanged)
                     .then(|| roles.iter().map(ToString::to_string).collect()),
             }),

@@ -107,6 +107,11 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
     world.delete(mute).await;
     world.post("/v1/groups/town/removals", json!({"users": []})).await;
     world.delete("/v1/groups/town/members/bob").await;
+    world
+        .put("/v1/groups/town/policy", json!({"join": "closed"}))
+        .await;
+    world.put("/v1/groups/town/bans/eve", Value::Null).await;
+    world.delete("/v1/groups/town/bans/eve").await;
     world.patch(limits, json!({"api_call": null})).await;
     let lifted = async {
         while world.ask("GET", "/v1/groups/town", Value::Null).await.0 != StatusCode::OK {

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
+mod bans;
 mod basics;
 mod call_limit;
 mod deletion;
