@@ -1,6 +1,7 @@
-//! `throng ctl members`: bulk import, export and removal of a group's members through the Server API.
+//! `throng ctl members`: bulk import, export and removal of a group's members, and its bans, through the Server API.
 
 mod artifact;
+mod bans;
 mod cell;
 mod client;
 mod export;
@@ -33,8 +34,12 @@ pub enum MembersCommand {
     Import(import::ImportArgs),
     /// Write a group's members as CSV
     Export(export::ExportArgs),
-    /// Remove all members who joined after a given time
+    /// Remove, and optionally ban, all members who joined after a given time
     Remove(remove::RemoveArgs),
+    /// List a group's bans
+    Bans(GroupArgs),
+    /// Lift a user's ban from a group
+    Unban(bans::UnbanArgs),
 }
 
 /// The arguments that all subcommands share.
@@ -59,6 +64,8 @@ pub async fn run(command: MembersCommand) -> Result<Exit, Failure> {
         MembersCommand::Import(args) => &args.common,
         MembersCommand::Export(args) => &args.common,
         MembersCommand::Remove(args) => &args.common,
+        MembersCommand::Bans(args) => args,
+        MembersCommand::Unban(args) => &args.common,
     };
     let file = ClusterFile::read(&common.cluster)?;
     let client = Client::connect(&file, common).await?;
@@ -67,6 +74,8 @@ pub async fn run(command: MembersCommand) -> Result<Exit, Failure> {
             MembersCommand::Import(args) => import::run(&client, args).await,
             MembersCommand::Export(args) => export::run(&client, args).await,
             MembersCommand::Remove(args) => remove::run(&client, args).await,
+            MembersCommand::Bans(args) => bans::list(&client, args).await,
+            MembersCommand::Unban(args) => bans::unban(&client, args).await,
         }
     };
     waiting::or_say_why(&file, Box::pin(work)).await

@@ -73,7 +73,7 @@ pub enum CtlCommand {
         #[arg(long)]
         seconds: u64,
     },
-    /// Import or export a group's members, or remove those who joined after a given time
+    /// Import or export a group's members, remove or ban those who joined after a given time, or list and lift bans
     #[command(subcommand)]
     Members(bulk::MembersCommand),
     /// Send a request to the Server API

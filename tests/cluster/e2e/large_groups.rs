@@ -135,7 +135,7 @@ fn import_a_raid(cluster: &Cluster) {
 
     let first = members(cluster, "import|raid.csv|--group|big", 1);
     let expected = json!({
-        "group": "big", "joined": 1_100, "unchanged": 1, "refused": 2, "refused_file": "raid.refused.csv",
+        "group": "big", "joined": 1_100, "unchanged": 1, "banned": 0, "refused": 2, "refused_file": "raid.refused.csv",
     });
     assert_eq!(first, expected);
     let refused = fs::read_to_string(cluster.dir.join("raid.refused.csv")).expect("refused rows");

@@ -86,9 +86,14 @@ impl<'a> Client<'a> {
 
     /// The page of members that follows a cursor.
     pub async fn page(&self, after: Option<&str>) -> Result<Page, Failure> {
+        self.page_of("members", after).await
+    }
+
+    /// The page of a list of the group that follows a cursor.
+    pub async fn page_of<T: DeserializeOwned>(&self, list: &str, after: Option<&str>) -> Result<T, Failure> {
         let route = match after {
-            Some(after) => format!("members?after={}", utf8_percent_encode(after, NON_ALPHANUMERIC)),
-            None => "members".to_owned(),
+            Some(after) => format!("{list}?after={}", utf8_percent_encode(after, NON_ALPHANUMERIC)),
+            None => list.to_owned(),
         };
         self.call(Method::GET, &route, Bytes::new())
             .await
@@ -98,6 +103,10 @@ impl<'a> Client<'a> {
     pub async fn post<T: DeserializeOwned>(&self, route: &str, body: &Value) -> Result<T, Error> {
         self.call(Method::POST, route, Bytes::from(body.to_string()))
             .await
+    }
+
+    pub async fn delete<T: DeserializeOwned>(&self, route: &str) -> Result<T, Error> {
+        self.call(Method::DELETE, route, Bytes::new()).await
     }
 
     async fn call<T: DeserializeOwned>(&self, method: Method, route: &str, body: Bytes) -> Result<T, Error> {

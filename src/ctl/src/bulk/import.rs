@@ -53,6 +53,8 @@ struct Batch {
     accepted: usize,
     /// The number of new members.
     joined: usize,
+    /// The number of users who were skipped because they are banned.
+    banned: usize,
     unsent: Vec<Row>,
     refused: Vec<Refused>,
 }
@@ -60,6 +62,9 @@ struct Batch {
 #[derive(Debug, Deserialize)]
 struct Joined {
     joined: usize,
+    /// Absent in older releases.
+    #[serde(default)]
+    banned: usize,
 }
 
 /// Imports the file. Refused rows make the exit code 1.
@@ -73,7 +78,7 @@ pub async fn run(client: &Client<'_>, args: &ImportArgs) -> Result<Exit, Failure
     let parser = tokio::task::spawn_blocking(move || parse(Reader::new(input, &layout, &name)?, &queue));
     let requests = stream::poll_fn(|context| batches.poll_recv(context)).map(|batch| add(client, batch));
     let mut results = pin!(requests.buffer_unordered(REQUESTS_IN_FLIGHT));
-    let (mut accepted, mut joined) = (0_usize, 0_usize);
+    let (mut accepted, mut joined, mut banned) = (0_usize, 0_usize, 0_usize);
     let mut progress = Progress::start();
     loop {
         let result = tokio::select! {
@@ -89,6 +94,7 @@ pub async fn run(client: &Client<'_>, args: &ImportArgs) -> Result<Exit, Failure
         let batch = result.inspect_err(|_| note_stop(joined))?;
         accepted += batch.accepted;
         joined += batch.joined;
+        banned += batch.banned;
         for row in &batch.refused {
             if refused.rows < REFUSALS_SHOWN_MAX {
                 tell::note(format_args!("line {} is refused: {}", row.line, row.reason));
@@ -114,7 +120,7 @@ pub async fn run(client: &Client<'_>, args: &ImportArgs) -> Result<Exit, Failure
             "check the export that produced it",
         ));
     }
-    report(args, accepted, joined, &refused);
+    report(args, [accepted, joined, banned], &refused);
     Ok(if refused.rows == 0 {
         Exit::Holds
     } else {
@@ -197,9 +203,16 @@ async fn add(client: &Client<'_>, mut batch: Batch) -> Result<Batch, Failure> {
     while let Some(rows) = parts.pop() {
         let mut users: Vec<&str> = rows.iter().map(|row| row.user.as_str()).collect();
         users.dedup();
+        // The server skips a banned user only in a list of several names, and refuses a single one.
+        if let [user] = users[..] {
+            users.push(user);
+        }
         let body = json!({ "users": users });
         match (client.post::<Joined>("members", &body).await, rows) {
-            (Ok(response), _) => batch.joined += response.joined,
+            (Ok(response), _) => {
+                batch.joined += response.joined;
+                batch.banned += response.banned;
+            }
             (Err(Error::Invalid(failure)), [row]) => {
                 batch.accepted -= 1;
                 batch.refused.push(Refused {
@@ -238,15 +251,16 @@ fn note_stop(joined: usize) {
     }
 }
 
-fn report(args: &ImportArgs, accepted: usize, joined: usize, refused: &RefusedFile) {
+fn report(args: &ImportArgs, [accepted, joined, banned]: [usize; 3], refused: &RefusedFile) {
     let group = &args.common.group;
-    let unchanged = accepted.saturating_sub(joined);
+    let unchanged = accepted.saturating_sub(joined + banned);
     let path = (refused.rows > 0).then(|| refused.path.display().to_string());
     if args.common.json {
         tell::say(json!({
             "group": group,
             "joined": joined,
             "unchanged": unchanged,
+            "banned": banned,
             "refused": refused.rows,
             "refused_file": path,
         }));
@@ -255,6 +269,9 @@ fn report(args: &ImportArgs, accepted: usize, joined: usize, refused: &RefusedFi
     tell::say(format_args!(
         "added to {group}: {joined}; already members or duplicates: {unchanged}"
     ));
+    if banned > 0 {
+        tell::say(format_args!("skipped because they are banned: {banned}"));
+    }
     if let Some(path) = path {
         tell::say(format_args!(
             "refused: {}; see {path} for the lines and reasons",

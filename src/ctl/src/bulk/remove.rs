@@ -1,4 +1,4 @@
-//! `throng ctl members remove`: removes the members who joined after a given time, for example in a raid.
+//! `throng ctl members remove`: removes, and optionally bans, the members who joined after a given time, for example in a raid.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use throng_admin::when;
 use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::ids::UserId;
+use throng_protocol::limits::DELETE_MESSAGES_S_MAX;
 use throng_server_api::UNIX_MS_MIN;
 
 use super::client::Client;
@@ -23,6 +24,15 @@ pub struct RemoveArgs {
     /// A time with its zone ("2026-12-20 10:31 UTC", 2026-12-20T11:31:00+01:00), Unix milliseconds, or a duration before now (30m, 2h)
     #[arg(long, value_name = "TIME", value_parser = when::parse_moment)]
     joined_after: u64,
+    /// Also ban them, permanently unless --ban-for is given
+    #[arg(long)]
+    ban: bool,
+    /// The duration of the bans, such as 12h or 30d
+    #[arg(long, value_name = "DURATION", requires = "ban", value_parser = parse_ban_span)]
+    ban_for: Option<Duration>,
+    /// Delete their messages of this past duration in the group, such as 30m; at most 24h
+    #[arg(long, value_name = "DURATION", requires = "ban", value_parser = parse_deletion_span)]
+    delete_messages: Option<Duration>,
     /// List the members who would be removed, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -38,6 +48,8 @@ struct Report {
     matched: usize,
     removed: usize,
     unknown_join_time: usize,
+    /// Whether the removed members are banned.
+    ban: bool,
     /// Whether every channel had applied each removal when it was acknowledged.
     done: bool,
     /// The matching users of a dry run.
@@ -57,6 +69,7 @@ pub async fn run(client: &Client<'_>, args: &RemoveArgs) -> Result<Exit, Failure
         group: args.common.group.to_string(),
         joined_after_ms: args.joined_after,
         dry_run: args.dry_run,
+        ban: args.ban,
         done: true,
         users: (args.dry_run && args.common.json).then(Vec::new),
         ..Report::default()
@@ -80,7 +93,11 @@ pub async fn run(client: &Client<'_>, args: &RemoveArgs) -> Result<Exit, Failure
     } else if args.dry_run {
         tell::note(format_args!("{found}; nothing was changed"));
     } else {
-        tell::say(format_args!("{found}; removed: {}", report.removed));
+        let action = if args.ban { "removed and banned" } else { "removed" };
+        tell::say(format_args!("{found}; {action}: {}", report.removed));
+    }
+    if args.delete_messages.is_some() && report.removed > 0 {
+        tell::note("their messages are being deleted in the background");
     }
     let ahead = Duration::from_millis(args.joined_after.saturating_sub(when::now_ms()));
     if matched == 0 && !ahead.is_zero() {
@@ -116,7 +133,7 @@ async fn scan(client: &Client<'_>, args: &RemoveArgs, report: &mut Report) -> Re
                 None => report.unknown_join_time += 1,
             }
             if batch.len() == BATCH_USERS {
-                remove(client, std::mem::take(&mut batch), report).await?;
+                remove(client, args, std::mem::take(&mut batch), report).await?;
             }
         }
         progress.report(format_args!(
@@ -125,13 +142,18 @@ async fn scan(client: &Client<'_>, args: &RemoveArgs, report: &mut Report) -> Re
         ));
         after = page.next;
         if after.is_none() {
-            return remove(client, batch, report).await;
+            return remove(client, args, batch, report).await;
         }
     }
 }
 
 /// Removes a batch, or lists it in a dry run.
-async fn remove(client: &Client<'_>, users: Vec<UserId>, report: &mut Report) -> Result<(), Failure> {
+async fn remove(
+    client: &Client<'_>,
+    args: &RemoveArgs,
+    users: Vec<UserId>,
+    report: &mut Report,
+) -> Result<(), Failure> {
     report.matched += users.len();
     if let Some(listed) = &mut report.users {
         listed.extend(users);
@@ -143,10 +165,31 @@ async fn remove(client: &Client<'_>, users: Vec<UserId>, report: &mut Report) ->
     } else if !users.is_empty() {
         // The server would take an earlier date for Unix seconds. Both select the same members.
         let joined_after_ms = report.joined_after_ms.max(UNIX_MS_MIN);
-        let body = json!({ "users": users, "joined_after_ms": joined_after_ms });
+        let mut body = json!({ "users": users, "joined_after_ms": joined_after_ms });
+        if args.ban {
+            let [seconds, deleted] =
+                [args.ban_for, args.delete_messages].map(|span| span.map(|span| span.as_secs()));
+            body["ban"] = json!({ "seconds": seconds, "delete_messages_seconds": deleted });
+        }
         let response = client.post::<Removed>("removals", &body).await?;
         report.removed += response.removed;
         report.done &= response.done;
     }
     Ok(())
+}
+
+fn parse_ban_span(text: &str) -> Result<Duration, String> {
+    match when::parse_span(text)? {
+        span if span.is_zero() => {
+            Err("a ban lasts at least 1s; omit the flag for a permanent one".to_owned())
+        }
+        span => Ok(span),
+    }
+}
+
+fn parse_deletion_span(text: &str) -> Result<Duration, String> {
+    match when::parse_span(text)? {
+        span if (1..=u64::from(DELETE_MESSAGES_S_MAX)).contains(&span.as_secs()) => Ok(span),
+        _ => Err("expected 1s to 24h".to_owned()),
+    }
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::api::escape_controls;
 
 /// The fields that a line shows, as labels and JSON pointers. An event has some of them.
-const FIELDS: [(&str, &str); 12] = [
+const FIELDS: [(&str, &str); 13] = [
     ("group", "/data/group"),
     ("channel", "/data/channel"),
     ("message", "/data/place"),
@@ -13,6 +13,7 @@ const FIELDS: [(&str, &str); 12] = [
     ("user", "/data/user"),
     ("user_number", "/data/user_number"),
     ("muted_until_ms", "/data/muted_until_ms"),
+    ("banned_until_ms", "/data/banned_until_ms"),
     ("roles", "/data/roles"),
     ("through_epoch", "/data/through_epoch"),
     ("id", "/id"),
