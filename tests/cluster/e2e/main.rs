@@ -54,6 +54,7 @@ mod pools;
 mod profiles;
 mod push;
 mod python;
+mod raid;
 mod rate_limits;
 mod readiness;
 mod recover;
