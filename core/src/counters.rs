@@ -21,6 +21,10 @@ pub(crate) struct Counters {
     pub appended_bytes: Counter,
     /// Changes to messages appended by this node as the leader, without deduplicated retries.
     pub changed: Counter,
+    /// Reports of messages accepted by this node as the leader, including those that wrote nothing.
+    pub reports: Counter,
+    /// The same for requests to close a report.
+    pub report_closes: Counter,
     /// Commands applied by this node's replicas.
     pub applied: Counter,
     /// Fences applied by this node's replicas of message shards.

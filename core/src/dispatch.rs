@@ -47,6 +47,7 @@ mod profiles;
 pub(crate) mod push;
 mod rate_limits;
 pub(crate) mod recovery;
+mod reports;
 mod signal;
 mod typing;
 mod unread;
@@ -137,6 +138,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Devices(request) => devices::execute(ctx, *request).await,
         Request::Push(request) => push::execute(ctx, *request).await,
         Request::Events(request) => events::execute(ctx, *request).await,
+        Request::Reports(request) => reports::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

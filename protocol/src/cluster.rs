@@ -48,6 +48,8 @@ mod rate_limits;
 #[doc(hidden)]
 pub mod recovery;
 mod reply;
+#[doc(hidden)]
+pub mod reports;
 mod request;
 mod settings;
 mod shards;

@@ -18,6 +18,7 @@ mod push_options;
 mod rate_limits;
 mod recovery;
 mod replies;
+mod reports;
 mod requests;
 mod sample;
 mod shards;
@@ -65,6 +66,7 @@ fn samples(version: u16) -> Samples {
     rate_limits::add(&mut samples);
     shards::add(&mut samples);
     recovery::add(&mut samples);
+    reports::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

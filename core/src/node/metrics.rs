@@ -191,6 +191,7 @@ impl Metrics {
         let mut registry = Registry::default();
         self.register_requests(&mut registry);
         self.register_rate_limits(&mut registry);
+        self.register_reports(&mut registry);
         self.register_diffusion(&mut registry);
         self.register_pages(&mut registry);
         self.register_feeds(&mut registry);
@@ -300,6 +301,19 @@ impl Metrics {
             "throng_core_rate_limit_evictions",
             "Token buckets dropped for lack of room before they were full",
             limits.evictions.clone(),
+        );
+    }
+
+    fn register_reports(&self, r: &mut Registry) {
+        r.register(
+            "throng_core_reports",
+            "Reports of messages accepted as leader, including repeats",
+            self.counters.reports.clone(),
+        );
+        r.register(
+            "throng_core_report_closes",
+            "Requests to close a report accepted as leader, including repeats",
+            self.counters.report_closes.clone(),
         );
     }
 

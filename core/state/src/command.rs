@@ -15,6 +15,7 @@ mod message;
 mod meta;
 mod notifications;
 mod push;
+mod reports;
 mod session;
 mod spec;
 
@@ -33,6 +34,7 @@ pub use message::*;
 pub use meta::*;
 pub use notifications::{ChangeNotifySettings, SetNotifyDefault};
 pub use push::{AppPushChange, PushCommand};
+pub use reports::ReportCommand;
 pub use session::{ForgetStep, SessionCommand, UserRead};
 pub(crate) use spec::Events;
 

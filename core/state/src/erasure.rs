@@ -22,7 +22,7 @@ mod batch;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{ErasurePhase, NameDigest};
+use throng_protocol::cluster::{ErasurePhase, NameDigest, erased_user};
 use throng_protocol::code::Code;
 use throng_protocol::encoding;
 use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
@@ -157,6 +157,15 @@ pub(crate) fn is_among(subjects: &[Marked<'_>], number: UserNumber) -> bool {
 /// Whether this shard has the tombstone of a user.
 pub fn is_erased(view: &dyn View, number: UserNumber) -> Result<bool, ApplyError> {
     Ok(view.get(&keys::erased(number))?.is_some())
+}
+
+/// Hides an erased name before the scrub reaches it: `user.erased` may have been delivered already.
+pub(crate) fn unless_erased(view: &dyn View, user: UserId, number: UserNumber) -> Result<UserId, ApplyError> {
+    Ok(if is_erased(view, number)? {
+        erased_user()
+    } else {
+        user
+    })
 }
 
 /// Applies a step to a shard of `plane`.

@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use throng_protocol::cluster::erased_user;
 use throng_protocol::cluster::events::EventType;
-use throng_protocol::ids::{AppId, ChannelNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, UserNumber};
 use throng_protocol::model::EntryKind;
 use throng_protocol::placement::Plane;
 
 pub(crate) use management::group_of;
 
-use crate::command::{Cause, EventsCommand, RecordEvents};
+use crate::command::{Cause, EventsCommand, MessageCommand, RecordEvents};
 use crate::effect::Effects;
 use crate::erasure::{self, Marked, is_among};
 use crate::format::Stored as _;
@@ -83,6 +83,9 @@ fn record(at: &At<'_>, plane: Plane, command: &RecordEvents, effects: &mut Effec
             let mut captured = new_entries(at.view, effects.as_slice())?;
             add_scrubbed(at.view, effects.as_slice(), &mut captured)?;
             captured
+        }
+        (Cause::Message(MessageCommand::Report(report)), _) if !effects.as_slice().is_empty() => {
+            vec![message::report::event(report)]
         }
         _ => new_entries(at.view, effects.as_slice())?,
     };
@@ -217,6 +220,11 @@ pub(crate) fn scrub(
 ) -> Result<Option<EventRecord>, ApplyError> {
     let (mut record, mut has_changed) = (EventRecord::decode(key, value)?, false);
     for reference in &mut record.references {
+        if let EventReference::Report(report) = reference
+            && let Some(by) = report.by.as_mut().filter(|by| is_among(subjects, by.1))
+        {
+            (*by, has_changed) = ((erased_user(), UserNumber(0)), true);
+        }
         let EventReference::Members { members, .. } = reference else {
             continue;
         };

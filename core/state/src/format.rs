@@ -186,6 +186,8 @@ records! {
     WebhookRecord: THIRD 1;
     RecoveriesRecord: FOURTH 1;
     RecoveryRecord: FOURTH 1;
+    ReportRecord: FOURTH 1;
+    QueuedReportRecord: FOURTH 1;
 }
 
 #[cfg(test)]

@@ -121,6 +121,9 @@
 //! | 0xca | management | end u64, app, group, user number u64 | `BanExpiryRecord` | the index of timed bans by their end |
 //! | 0xcb | message    | app, group, log index u64    | `MessageScanRecord`     | scans that delete the messages of banned users |
 //! | 0xcc | message    | log index u64, user number u64 | `ScanTargetRecord`    | the users of those scans |
+//! | 0xd0 | message    | channel u64, seq u64         | `ReportRecord`          | open reports of messages |
+//! | 0xd1 | message    | app, group, ts u64, channel u64, seq u64 | `QueuedReportRecord` | their queue per group |
+//! | 0xd2 | message    | app, ts u64, channel u64, seq u64 | `QueuedReportRecord` | their queue per app |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
@@ -140,6 +143,7 @@ mod profile;
 mod push;
 mod rate_limits;
 mod recovery;
+mod reports;
 mod session;
 
 use bytes::Bytes;
@@ -167,6 +171,7 @@ pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
 pub use recovery::*;
+pub use reports::*;
 pub use session::*;
 
 /// The kinds of records that are counted in reports for operators.

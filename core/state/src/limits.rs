@@ -107,6 +107,23 @@ pub const VERSIONS_LOOKED_MAX: usize = 10_000;
 /// continuation.
 pub const MENTIONS_LOOKED_MAX: usize = 1_000;
 
+/// The maximum number of open reports of a group on one shard. One read examines them all in about 10 ms, so a moderator's page never ends
+/// at a hidden report.
+#[doc(hidden)]
+pub const OPEN_REPORTS_MAX: usize = 5_000;
+
+/// The number of those that one member may have opened: more than a person reports between two reviews, and a small part of the queue.
+#[doc(hidden)]
+pub const OPEN_REPORTS_PER_MEMBER_MAX: usize = 200;
+
+/// The length from which a queue is congested, and the lower quota applies.
+#[doc(hidden)]
+pub const CONGESTED_REPORTS_MIN: usize = 1_000;
+
+/// A member's quota in a congested queue. Filling the queue thus takes 800 accounts, and until then every member can open reports.
+#[doc(hidden)]
+pub const CONGESTED_REPORTS_PER_MEMBER_MAX: usize = 5;
+
 /// The maximum number of index entries that a mention count scans per user, role or user group: about 10 ms. The count saturates there.
 pub const MENTIONS_COUNTED_MAX: usize = 10_000;
 

@@ -20,6 +20,7 @@ pub(crate) mod open;
 pub(crate) mod page;
 mod quote;
 pub(crate) mod recovery;
+pub(crate) mod report;
 pub(crate) mod retention;
 pub(crate) mod rights;
 mod roster;
@@ -64,6 +65,7 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
         } => deliver::deliver(at, *source, *number, delivery, effects),
         MessageCommand::Append(message) => append::append(at, message, effects),
         MessageCommand::Change(change) => change::change(at, change, effects),
+        MessageCommand::Report(command) => report::apply(at.view, command, effects),
         MessageCommand::TrimJournal { through } => journal::trim(at.view, *through, effects),
         MessageCommand::Purge => purge::purge(at, effects),
         MessageCommand::ScanMessages {

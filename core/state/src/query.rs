@@ -30,6 +30,7 @@ mod push_state;
 mod rate_limits;
 mod reads;
 mod references;
+mod reports;
 mod unread;
 
 use throng_protocol::model::Level;
@@ -95,6 +96,7 @@ pub use rate_limits::{
 };
 pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};
+pub use reports::{changes_report, reports};
 pub use unread::{has_changed, unread};
 
 /// The shard's cluster version.

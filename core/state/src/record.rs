@@ -19,6 +19,7 @@ mod profile;
 mod push;
 mod rate_limits;
 mod recovery;
+mod reports;
 mod session;
 
 use bytes::Bytes;
@@ -51,6 +52,7 @@ pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
 pub use recovery::*;
+pub use reports::*;
 pub use session::*;
 
 use crate::command::ClusterKey;

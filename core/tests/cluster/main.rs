@@ -36,6 +36,7 @@ mod recover;
 mod refill;
 mod removals;
 mod replicas;
+mod reports;
 mod retention;
 mod shards;
 mod signals;

@@ -1,7 +1,7 @@
 //! Rate limits at the leaders of shards, and across nodes.
 
 mod one_node;
-mod town;
+pub mod town;
 
 use std::time::Duration;
 

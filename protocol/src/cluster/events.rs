@@ -6,9 +6,10 @@ mod webhook;
 
 use serde::{Deserialize, Serialize};
 
+use super::encoding::{self, As};
 use super::{ClusterIdentity, Entry, Reply, Request};
-use crate::model::Level;
 use crate::model::ids::{AppId, ChannelId, Epoch, GroupId, RoleId, Seq, ShardId, UserId, UserNumber};
+use crate::model::{Level, ReportReason};
 
 pub use webhook::{
     ActiveWebhook, WEBHOOKS_PER_APP_MAX, Webhook, WebhookChange, WebhookError, WebhookProgress, WebhookState,
@@ -61,6 +62,8 @@ event_types! {
     UserErased = "user.erased",
     MemberBanned = "member.banned",
     MemberUnbanned = "member.unbanned",
+    MessageReported = "message.reported",
+    ReportClosed = "report.closed",
 }
 
 impl EventType {
@@ -160,6 +163,15 @@ pub enum EventSubject {
     },
     /// An erased user.
     User(UserNumber),
+    /// A report of a message, or its close. From cluster version 4.
+    #[doc(hidden)]
+    Report {
+        /// Its `by` is the reporter or the closing moderator, with the number 0 if that user is erased.
+        message: Box<MessageEvent>,
+        /// `None` for a close.
+        #[serde(with = "As::<Option<encoding::ReportReason>>")]
+        reason: Option<ReportReason>,
+    },
 }
 
 /// A new or changed message.

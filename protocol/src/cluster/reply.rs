@@ -321,4 +321,7 @@ pub enum Reply {
     /// The reply to a request about bans.
     #[doc(hidden)]
     Bans(super::bans::BanReply),
+    /// A page of a shard's open reports.
+    #[doc(hidden)]
+    Reports(super::reports::ReportPage),
 }

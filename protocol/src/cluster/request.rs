@@ -60,6 +60,9 @@ pub enum Request {
     Push(Box<super::push::PushRequest>),
     /// About events and webhooks.
     Events(Box<super::events::EventsRequest>),
+    /// About reports of messages.
+    #[doc(hidden)]
+    Reports(Box<super::reports::ReportsRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

@@ -3,6 +3,7 @@
 use throng_protocol::cluster::events::*;
 use throng_protocol::cluster::{ClusterIdentity, Request};
 use throng_protocol::ids::Seq;
+use throng_protocol::model::ReportReason;
 
 use super::sample::Samples;
 use super::values::*;
@@ -129,16 +130,19 @@ fn progress() -> Vec<WebhookProgress> {
 }
 
 fn subjects() -> Vec<EventSubject> {
+    let message = Box::new(MessageEvent {
+        group: group(),
+        channel: channel(),
+        epoch: EPOCH,
+        seq: Seq(9),
+        target: Seq(4),
+        by: Some((user(), NUMBER)),
+        message: entries().pop(),
+    });
+    let reason = Some(ReportReason::Spam);
     vec![
-        EventSubject::Message(Box::new(MessageEvent {
-            group: group(),
-            channel: channel(),
-            epoch: EPOCH,
-            seq: Seq(9),
-            target: Seq(4),
-            by: Some((user(), NUMBER)),
-            message: entries().pop(),
-        })),
+        EventSubject::Message(message.clone()),
+        EventSubject::Report { message, reason },
         EventSubject::Member {
             group: group(),
             user: user(),

@@ -48,6 +48,7 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Devices(DeviceReply::SignedOut { at_ms: 1 })],
         vec![push::PushReply::Saved { superseded: false }.into()],
         vec![events::EventsReply::Ahead.into()],
+        vec![super::reports::reply()],
     ];
     samples.answers(replies.concat(), Ok);
     samples.answers(access(), |answer| Ok(Reply::Access(answer)));

@@ -5,6 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Serialize;
 use throng_protocol::cluster::events::{self as wire, EventPosition, EventSubject, EventType};
 use throng_protocol::ids::ShardId;
+use throng_protocol::model::ReportReason;
 #[cfg(test)]
 use utoipa::openapi::{Object, ObjectBuilder, Type};
 
@@ -57,7 +58,7 @@ enum EventData {
     Gap(GapEventData),
 }
 
-/// The data of `message.*`.
+/// The data of `message.*` and `report.closed`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct MessageEventData {
@@ -70,12 +71,15 @@ struct MessageEventData {
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
-    /// The seq of the entry that caused the event: the message itself, or the change. For a change by an erasure, that of the message.
+    /// The seq of the entry that caused the event: the message itself, or the change. For an erasure or a report, that of the message.
     seq: u64,
-    /// The author of that entry; null for the app and an erasure, or if the entry is gone.
+    /// The author of that entry, the reporter or the closing moderator; null for the app and an erasure, or if the entry is gone.
     by: Option<String>,
-    /// The author's user number.
+    /// That user's number; also null for an erased reporter or moderator.
     by_number: Option<u64>,
+    /// With `message.reported`: the reporter's reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
     /// The message as it is now; null if retention or the deletion of its channel has removed it.
     message: Option<Message>,
 }
@@ -191,16 +195,8 @@ impl Event {
 impl EventData {
     fn new(kind: EventType, subject: EventSubject) -> Self {
         match subject {
-            EventSubject::Message(event) => Self::Message(Box::new(MessageEventData {
-                group: event.group.to_string(),
-                channel: event.channel.to_string(),
-                place: place(event.epoch, event.target),
-                epoch: event.epoch.0,
-                seq: event.seq.0,
-                by: event.by.as_ref().map(|(user, _)| user.to_string()),
-                by_number: event.by.map(|(_, number)| number.0),
-                message: event.message.map(|entry| Message::new(event.epoch, entry)),
-            })),
+            EventSubject::Message(event) => Self::of_message(*event, None),
+            EventSubject::Report { message, reason } => Self::of_message(*message, reason),
             EventSubject::Member {
                 group,
                 user,
@@ -231,5 +227,19 @@ impl EventData {
                 user_number: number.0,
             }),
         }
+    }
+
+    fn of_message(event: wire::MessageEvent, reason: Option<ReportReason>) -> Self {
+        Self::Message(Box::new(MessageEventData {
+            group: event.group.to_string(),
+            channel: event.channel.to_string(),
+            place: place(event.epoch, event.target),
+            epoch: event.epoch.0,
+            seq: event.seq.0,
+            by: event.by.as_ref().map(|(user, _)| user.to_string()),
+            by_number: event.by.map(|(_, number)| number.0).filter(|number| *number != 0),
+            reason: reason.map(ReportReason::name),
+            message: event.message.map(|entry| Message::new(event.epoch, entry)),
+        }))
     }
 }

@@ -353,7 +353,10 @@ fn merge(
 }
 
 fn has_message(event: &wire::Event) -> bool {
-    matches!(event.subject, EventSubject::Message(_))
+    matches!(
+        event.subject,
+        EventSubject::Message(_) | EventSubject::Report { .. }
+    )
 }
 
 fn query(start: EventStart, filter: &EventFilter, limit: u32, with_messages: bool) -> EventQuery {

@@ -78,6 +78,7 @@ impl Command {
                 let claims = match command {
                     MessageCommand::Append(message) => &message.claims,
                     MessageCommand::Change(change) => &change.claims,
+                    MessageCommand::Report(report) => &report.claims,
                     _ => return None,
                 };
                 (vec![stream(&claims.app)?], Cause::Message(command.clone()))

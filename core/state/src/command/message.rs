@@ -56,6 +56,9 @@ pub enum MessageCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
+    /// Reports a message, or closes its report. Reply: `Done`.
+    #[doc(hidden)]
+    Report(super::ReportCommand),
 }
 
 impl MessageCommand {
@@ -73,6 +76,7 @@ impl MessageCommand {
             Self::OutboxAcked { .. } | Self::Sweep { .. } | Self::Purge => Spec::internal(Level::FIRST),
             Self::TrimJournal { .. } => Spec::internal(Level::THIRD),
             Self::ScanMessages { .. } => Spec::internal(Level::FOURTH),
+            Self::Report(command) => command.spec(),
         }
     }
 }

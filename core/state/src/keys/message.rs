@@ -204,7 +204,8 @@ pub fn of_channel(channel: ChannelNumber, level: Level) -> Vec<(Bytes, Bytes)> {
             start(*table, channel.0.saturating_add(1)),
         )
     };
-    first.iter().chain(later).map(range).collect()
+    let reports = level.stores_reports().then_some(&REPORT);
+    first.iter().chain(later).chain(reports).map(range).collect()
 }
 
 /// The fences of a group up to a version, as a range.

@@ -22,6 +22,7 @@ pub(crate) const NAMING: [u8; 15] = [
     READ_ALL,
     KEPT_CHANNEL,
     BAN,
+    REPORT,
 ];
 
 /// The last recovery of each shard.

@@ -343,6 +343,7 @@ impl Changing<'_> {
                     Change::Recall => Hole::Recalled,
                     _ => Hole::Deleted,
                 };
+                super::report::close(self.view, self.channel, self.seq, effects)?;
                 self.empty(hole, effects)?;
             }
             Change::Expand { set, remove } => {

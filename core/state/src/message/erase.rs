@@ -10,7 +10,7 @@ use throng_protocol::cluster::{Whom, erased_user};
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, Position, Seq, UserId, UserNumber};
 use throng_protocol::model::{Change, EntryKind, GrantClaims, Hole, KeptQualities, Permissions};
 
-use super::{At, change, unread};
+use super::{At, change, report, unread};
 use crate::command::ChangeMessage;
 use crate::effect::{Effects, ListChange};
 use crate::erasure::{Batch, Marked, is_among};
@@ -19,9 +19,9 @@ use crate::outbox::everybody;
 use crate::outcome::Outcome;
 use crate::record::{
     ChangedRecord, DoomedRecord, EntryRecord, FenceRecord, JournalRecord, LogRecord, MentionRecord, Record,
-    RewrittenRecord, TailRecord, read, read_present,
+    ReportRecord, RewrittenRecord, TailRecord, read, read_present,
 };
-use crate::{ApplyError, View, keys};
+use crate::{ApplyError, View, events, keys};
 
 /// One step of the scan.
 pub(crate) struct Scrub<'a> {
@@ -43,6 +43,14 @@ impl Scrub<'_> {
                 batch.run(|_, effects| self.fence(key, value, effects))
             } else if let Some(index) = keys::mention_index(key) {
                 batch.run(|_, effects| self.mention(key, value, index, effects))
+            } else if let Some(place) = keys::report_place(key) {
+                batch.run(|_, effects| {
+                    report::scrub(place, &ReportRecord::decode(key, value)?, self.subjects, effects);
+                    Ok(())
+                })
+            } else if keys::table(key) == keys::EVENT {
+                let scrubbed = events::scrub(key, value, self.subjects)?;
+                scrubbed.map_or(Ok(()), |record| batch.put(key, &record))
             } else if keys::last_number(key).is_some_and(|number| is_among(self.subjects, UserNumber(number)))
             {
                 // An erased user's entry on a channel's access list.

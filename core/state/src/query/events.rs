@@ -8,15 +8,15 @@ use throng_protocol::cluster::events::{
     EVENTS_PAGE_MAX, Event, EventPage, EventPosition, EventQuery, EventStart, EventSubject, EventType,
     EventsReply, MessageEvent, Webhook,
 };
-use throng_protocol::ids::{AppId, ChannelNumber, Seq, UserId, UserNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, Seq, UserNumber};
 
-use crate::erasure::is_erased;
+use crate::erasure::{is_erased, unless_erased};
 use crate::events::{self, Stream};
 use crate::limits::{EVENT_PAGE_BYTES_TARGET, EVENTS_EXAMINED_MAX};
 use crate::message::changes;
 use crate::record::{
     AppSettingsRecord, ClosedLogRecord, EntryRecord, EventRecord, EventReference, EventsTrimmedRecord,
-    LogRecord, Record, TailRecord, WebhookRecord, read,
+    LogRecord, Record, ReportReference, TailRecord, WebhookRecord, read,
 };
 use crate::{ApplyError, View, keys};
 
@@ -210,7 +210,7 @@ impl PageReader<'_> {
                 let (user, number) = members[member].clone();
                 let subject = EventSubject::Member {
                     group: group.clone(),
-                    user: self.unless_erased(user, number)?,
+                    user: unless_erased(self.view, user, number)?,
                     number,
                     muted_until_ms: *muted_until_ms,
                     roles: roles.clone(),
@@ -233,11 +233,29 @@ impl PageReader<'_> {
                     },
                 ))
             }
+            EventReference::Report(report) => self.report(report)?,
             EventReference::Erased(number) if selects(&EventType::UserErased, None) => {
                 Some((EventType::UserErased, EventSubject::User(*number)))
             }
             _ => None,
         })
+    }
+
+    /// The event of a report or of its close; `None` if the filter does not select it.
+    fn report(&self, report: &ReportReference) -> Result<Option<(EventType, EventSubject)>, ApplyError> {
+        let reason = report.reason;
+        let kind = reason.map_or(EventType::ReportClosed, |_| EventType::MessageReported);
+        let Some(mut message) = self
+            .message(kind, report.channel, None, report.seq)?
+            .map(Box::new)
+        else {
+            return Ok(None);
+        };
+        message.by = match &report.by {
+            Some((_, number)) if is_erased(self.view, *number)? => Some((erased_user(), UserNumber(0))),
+            by => by.clone(),
+        };
+        Ok(Some((kind, EventSubject::Report { message, reason })))
     }
 
     /// The event of the entry `cause`, or of a change to the message `target` that has no entry.
@@ -297,7 +315,7 @@ impl PageReader<'_> {
         };
         if has_entry && cause.sender_number != UserNumber(0) {
             event.by = Some((
-                self.unless_erased(cause.sender.clone(), cause.sender_number)?,
+                unless_erased(self.view, cause.sender.clone(), cause.sender_number)?,
                 cause.sender_number,
             ));
         }
@@ -307,7 +325,7 @@ impl PageReader<'_> {
             entry(event.target)?
         };
         if let Some(mut record) = target {
-            record.sender = self.unless_erased(record.sender, record.sender_number)?;
+            record.sender = unless_erased(self.view, record.sender, record.sender_number)?;
             let changed = read(self.view, &keys::changed(channel, event.target))?;
             event.message = Some(changes::shown(
                 self.view,
@@ -319,15 +337,6 @@ impl PageReader<'_> {
         }
         Ok(())
     }
-
-    /// Hides an erased name before the scrub reaches it: `user.erased` may have been delivered already.
-    fn unless_erased(&self, user: UserId, number: UserNumber) -> Result<UserId, ApplyError> {
-        Ok(if is_erased(self.view, number)? {
-            erased_user()
-        } else {
-            user
-        })
-    }
 }
 
 /// An upper bound of an event's size on the wire.
@@ -336,7 +345,9 @@ fn size(subject: &EventSubject) -> usize {
     const FIXED: usize = 256;
     FIXED
         + match subject {
-            EventSubject::Message(event) => event.message.as_ref().map_or(0, |message| message.size()),
+            EventSubject::Message(event) | EventSubject::Report { message: event, .. } => {
+                event.message.as_ref().map_or(0, |message| message.size())
+            }
             EventSubject::Member { roles, .. } => roles.iter().map(|role| role.as_str().len() + 1).sum(),
             EventSubject::Group { .. } | EventSubject::User(_) => 0,
         }

@@ -13,6 +13,7 @@ use super::{Rebuild, ShardPair};
 use crate::effect::Effects;
 use crate::limits::CHANNEL_COUNTER_BITS;
 use crate::message::open::empty_tail;
+use crate::message::report;
 use crate::outbox::Delivery;
 use crate::record::{
     ChannelRecord, DeletedChannelsRecord, ListedRecord, LogRecord, OutboxRecord, OutgoingRecord, Record as _,
@@ -178,17 +179,17 @@ impl Channels {
                     effects.delete(entry);
                 }
             }
-            _ => self.remove_leftover(key, effects),
+            _ => self.remove_leftover(key, value, effects)?,
         }
         Ok(())
     }
 
     /// Finishes the purge of a deleted log that starts again. Otherwise the purge would remove its new entries.
-    fn remove_leftover(&self, key: &[u8], effects: &mut Effects) {
+    fn remove_leftover(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Result<(), ApplyError> {
         let number = key.get(1..).and_then(<[u8]>::first_chunk);
         let channel = number.map(|number| ChannelNumber(u64::from_be_bytes(*number)));
         let Some(channel) = channel.filter(|channel| self.exists(*channel) && !self.has_log(*channel)) else {
-            return;
+            return Ok(());
         };
         let ranges = keys::of_channel(channel, effects.level());
         if *key == keys::doomed_log(channel)[..]
@@ -196,8 +197,10 @@ impl Channels {
                 .iter()
                 .any(|(from, to)| (&from[..]..&to[..]).contains(&key))
         {
+            report::dequeue(key, value, effects)?;
             effects.delete(key);
         }
+        Ok(())
     }
 }
 

@@ -25,7 +25,7 @@ use crate::erasure::{Checkpoint, Subject};
 use crate::record::{
     BanRecord, BlockedUserRecord, ClusterKeyRecord, EntryRecord, ErasedRecord, ErasureJobRecord,
     ErasureNoticeRecord, ErasureRecord, ErasuresRecord, EventRecord, EventReference, LedgerRecord,
-    LevelRecord, LogRecord, MemberRecord, MentionRecord, Record as _, UserRecord,
+    LevelRecord, LogRecord, MemberRecord, MentionRecord, Record as _, ReportRecord, UserRecord,
 };
 use crate::{ApplyError, keys, message, meta};
 
@@ -162,7 +162,13 @@ impl Users {
                 self.refer(shard, by, None);
                 self.refer(shard, last, None);
             }
-            keys::EVENT if is_management(shard) => self.add_event(shard, EventRecord::decode(key, value)?),
+            keys::EVENT => self.add_event(shard, EventRecord::decode(key, value)?),
+            keys::REPORT => {
+                let report = ReportRecord::decode(key, value)?;
+                for reporter in &report.reporters {
+                    self.refer_by_name(shard, reporter.number, Some(&report.app), &reporter.user);
+                }
+            }
             keys::LOG => {
                 let info = LogRecord::decode(key, value)?.info;
                 self.apps.insert(info.number, info.app);
@@ -268,6 +274,11 @@ impl Users {
 
     fn add_event(&mut self, shard: ShardId, event: EventRecord) {
         for reference in event.references {
+            if let EventReference::Report(report) = &reference
+                && let Some((user, number)) = &report.by
+            {
+                self.refer_by_name(shard, *number, None, user);
+            }
             if let EventReference::Members { members, .. } = reference {
                 for (user, number) in members {
                     self.refer_by_name(shard, number, None, &user);

@@ -55,6 +55,9 @@ pub enum EventReference {
         /// The message.
         seq: Seq,
     },
+    /// A report of a message, or its close. From cluster version 4.
+    #[doc(hidden)]
+    Report(ReportReference),
 }
 
 /// Management and message: the low watermark of a stream; absent until an event is trimmed.

@@ -16,7 +16,7 @@ use crate::erasure::Batch;
 use crate::outcome::verdict;
 use crate::record::{
     ClockRecord, DeletedChannelsRecord, EntryRecord, ErasureRecord, ErasuresRecord, LogRecord, MentionRecord,
-    Record as _, read,
+    Record as _, ReportRecord, read,
 };
 use crate::{ApplyError, View, keys};
 
@@ -112,6 +112,10 @@ pub fn names(view: &dyn View, cursor: &[u8]) -> Result<Page<Name>, ApplyError> {
                 let named = kept.said.targets.iter().chain(&kept.said.mentions.users);
                 users.extend(named.map(|user| (user.clone(), None)));
             }
+        } else if keys::table(key) == keys::REPORT {
+            let report = ReportRecord::decode(key, value)?;
+            app = Some(report.app);
+            users.extend(report.reporters.into_iter().map(|by| (by.user, Some(by.number))));
         } else if keys::mention_index(key).is_some() {
             let mention = MentionRecord::decode(key, value)?;
             users.push((mention.sender, Some(mention.sender_number)));

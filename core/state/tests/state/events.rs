@@ -66,6 +66,7 @@ fn describe(event: &Event) -> String {
             channel.as_ref().map_or(group.to_string(), ToString::to_string)
         }
         EventSubject::User(number) => number.to_string(),
+        EventSubject::Report { message, .. } => format!("{} {}", message.channel, message.target),
     };
     format!("{} {subject}", event.kind.name())
 }

@@ -18,6 +18,7 @@ mod push;
 mod rate_limits;
 mod records;
 mod recovery;
+mod reports;
 mod specs;
 mod values;
 

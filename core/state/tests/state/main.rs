@@ -61,6 +61,7 @@ mod rebuild;
 mod recovery;
 mod removals;
 mod replay;
+mod reports;
 mod retention;
 mod retention_model;
 mod rights;

@@ -71,6 +71,7 @@ impl State {
             | Request::Profile(_)
             | Request::Devices(_)
             | Request::Push(_)
+            | Request::Reports(_)
             | Request::Events(_) => Ok(Reply::Done),
         }
     }

@@ -50,6 +50,18 @@ pub enum Hole {
     NoPermission,
 }
 
+#[doc(hidden)]
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "model::ReportReason")]
+pub enum ReportReason {
+    Other,
+    Spam,
+    Harassment,
+    Sexual,
+    Violence,
+    Illegal,
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "model::Permissions")]
 pub struct Permissions(u32);
@@ -271,6 +283,7 @@ shape_of! {
     ChannelInfo => model::ChannelInfo;
     EntryKind => model::EntryKind;
     Hole => model::Hole;
+    ReportReason => model::ReportReason;
     Permissions => model::Permissions;
     GroupLimits => model::GroupLimits;
     Retention => model::Retention;

@@ -13,6 +13,7 @@ use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
 use crate::cluster::push::{PushRequest, RecipientsRequest};
 use crate::cluster::recovery::RecoveryRequest;
+use crate::cluster::reports::{ReportChange, ReportQueue, ReportsRequest};
 use crate::cluster::{
     AppsRequest, By, CappedRequest, Change, ChannelRequest, DeviceOperation, DeviceRequest, ErasureRequest,
     FenceRequest, GroupRequest, InventoryRequest, LimitsRequest, MetaRequest, NodeRequest, NodesRequest,
@@ -38,6 +39,7 @@ impl Feature {
     pub const PROFILES: Self = Self::new(Level::stores_profiles, "profiles and app settings need").on_entry();
     pub const PUSH: Self = Self::new(Level::supports_push, "push needs");
     pub const RATE_LIMITS: Self = Self::new(Level::stores_rate_limits, "rate limits need").on_entry();
+    pub const REPORTS: Self = Self::new(Level::stores_reports, "reports need");
 }
 
 /// Edges act for users, who need their own permission in the group. The app itself uses the Server API of a core node.
@@ -63,6 +65,7 @@ impl Request {
             Self::Devices(request) => request.spec(),
             Self::Push(request) => request.spec(),
             Self::Events(request) => request.spec(),
+            Self::Reports(request) => request.spec(),
         }
     }
 }
@@ -367,6 +370,32 @@ impl PushRequest {
             Self::Members { app, group, .. } => row(11, NOT_EDGE).to(Route::Key(Group(app, group))),
             Self::Explain { app, group, .. } => row(11, NOT_EDGE).to(Route::Key(Group(app, group))),
             Self::Test { app, user, .. } => row(11, NOT_EDGE).to(Route::Key(Directory(app, user))),
+        }
+    }
+}
+
+impl ReportsRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |peers, shard| {
+            Spec::new(12, peers)
+                .needs(Feature::REPORTS)
+                .to(Route::Shard(shard))
+        };
+        let peers = |by: &By| edge_if(matches!(by, By::Member(_)));
+        match self {
+            Self::Change {
+                shard, by, change, ..
+            } => {
+                let spec = row(peers(by), *shard).paid(Payer::sender(by));
+                match change {
+                    ReportChange::Add(_) => spec,
+                    ReportChange::Close => spec.moderation(),
+                }
+            }
+            Self::Read { shard, queue, .. } => match queue {
+                ReportQueue::Group(by) => row(peers(by), *shard).harmless().paid(Payer::sender(by)),
+                ReportQueue::App(app) => row(NOT_EDGE, *shard).harmless().paid(Payer::App(app)),
+            },
         }
     }
 }

@@ -38,6 +38,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Notify(_)
         | Request::Devices(_)
         | Request::Push(_)
+        | Request::Reports(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

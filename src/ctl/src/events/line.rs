@@ -5,11 +5,12 @@ use serde_json::Value;
 use crate::api::escape_controls;
 
 /// The fields that a line shows, as labels and JSON pointers. An event has some of them.
-const FIELDS: [(&str, &str); 13] = [
+const FIELDS: [(&str, &str); 14] = [
     ("group", "/data/group"),
     ("channel", "/data/channel"),
     ("message", "/data/place"),
     ("by", "/data/by"),
+    ("reason", "/data/reason"),
     ("user", "/data/user"),
     ("user_number", "/data/user_number"),
     ("muted_until_ms", "/data/muted_until_ms"),

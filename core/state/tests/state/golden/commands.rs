@@ -152,6 +152,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::ScanMessages { .. } => "scan messages",
         MessageCommand::Purge => "purge",
         MessageCommand::TrimJournal { .. } => "trim journal",
+        MessageCommand::Report(command) => super::reports::name(command),
     }
 }
 
@@ -177,6 +178,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::push::commands());
     let commands = commands.chain(super::events::commands());
     let commands = commands.chain(super::recovery::commands());
+    let commands = commands.chain(super::reports::commands());
     let commands = commands.chain([super::rate_limits::command()]);
     commands.map(|command| (name(&command), command)).collect()
 }

@@ -80,6 +80,7 @@ fn samples() -> Vec<Sample> {
     all.extend(super::diffusion::records());
     all.extend(super::erasure::records());
     all.extend(super::recovery::records());
+    all.extend(super::reports::records());
     all.extend(super::notifications::records());
     all.extend(super::inbox::records());
     all.extend(super::profiles::records());

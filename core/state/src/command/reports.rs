@@ -1,0 +1,35 @@
+//! The command that reports a message or closes its report.
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::reports::ReportChange;
+use throng_protocol::encoding;
+use throng_protocol::fair::Priority;
+use throng_protocol::ids::{ChannelNumber, Position};
+use throng_protocol::model::{GrantClaims, Level};
+
+use super::spec::Spec;
+
+/// A change of a message's report, with the caller's grant and the leader's time.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportCommand {
+    pub channel: ChannelNumber,
+    /// The message.
+    pub position: Position,
+    /// As in [`AppendMessage`](super::AppendMessage).
+    #[serde(with = "encoding::GrantClaims")]
+    pub claims: GrantClaims,
+    /// The leader's clock when it proposed this, Unix milliseconds.
+    pub proposed_ms: u64,
+    pub change: ReportChange,
+}
+
+impl ReportCommand {
+    pub(super) fn spec(&self) -> Spec<'_> {
+        let spec = Spec::group(Level::FOURTH, &self.claims.app, &self.claims.group);
+        match self.change {
+            ReportChange::Add(_) => spec,
+            ReportChange::Close => spec.priority(Priority::Moderation),
+        }
+    }
+}

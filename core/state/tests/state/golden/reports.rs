@@ -1,0 +1,62 @@
+//! The commands and records of reports.
+
+use throng_protocol::cluster::reports::{ReportChange, Reporter};
+use throng_protocol::ids::{ChannelNumber, Seq, Ts, UserNumber};
+use throng_protocol::model::ReportReason;
+use throng_state::Command;
+use throng_state::command::{MessageCommand, ReportCommand};
+use throng_state::record::{EventRecord, EventReference, QueuedReportRecord, ReportRecord, ReportReference};
+
+use super::records::{Sample, of};
+use super::values;
+use crate::support::{NOW, app, group, in_epoch, user};
+
+pub fn name(command: &ReportCommand) -> &'static str {
+    match command.change {
+        ReportChange::Add(_) => "report",
+        ReportChange::Close => "close report",
+    }
+}
+
+pub fn commands() -> [Command; 2] {
+    [ReportChange::Add(ReportReason::Spam), ReportChange::Close].map(|change| {
+        Command::Message(MessageCommand::Report(ReportCommand {
+            channel: ChannelNumber(70_000),
+            position: in_epoch(2, 300),
+            claims: values::claims(),
+            proposed_ms: NOW,
+            change,
+        }))
+    })
+}
+
+pub fn records() -> [Sample; 3] {
+    let number = UserNumber(300);
+    let reporter = |reason: &ReportReason| Reporter {
+        user: user(5),
+        number,
+        reason: *reason,
+    };
+    let (_, event) = of(EventRecord {
+        at_ms: NOW,
+        references: vec![EventReference::Report(ReportReference {
+            channel: ChannelNumber(70_000),
+            seq: Seq(9),
+            by: Some((user(5), number)),
+            reason: Some(ReportReason::Spam),
+        })],
+    });
+    [
+        of(ReportRecord {
+            app: app(),
+            group: group("g"),
+            ts: Ts::from_millis(NOW),
+            reporters: ReportReason::ALL.iter().map(reporter).collect(),
+            readers: Some(vec![number]),
+        }),
+        of(QueuedReportRecord {
+            first_reporter: number,
+        }),
+        ("EventRecord report".to_owned(), event),
+    ]
+}
