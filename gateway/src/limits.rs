@@ -400,6 +400,9 @@ pub(crate) const INBOX_SHARD_BYTES: u32 = 64 * 1024;
 /// The cost of one `ReadInbox` under [`PLACES_RATE`], which thus allows 50 pages a second.
 pub(crate) const INBOX_READ_PLACES: u32 = 4;
 
+/// The cost of a `Report` or `ReadReports` under [`PLACES_RATE`], which thus allows 20 a second: each may scan its group's queue.
+pub(crate) const REPORT_PLACES: u32 = 10;
+
 /// The maximum number of bytes of `InboxNews` queued for a slow client. Once it is reached, a hint replaces further frames.
 pub(crate) const INBOX_NEWS_BYTES_MAX: usize = 256 * 1024;
 

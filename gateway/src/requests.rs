@@ -22,6 +22,7 @@ mod preferences;
 mod presence;
 mod profiles;
 mod read_batches;
+mod reports;
 mod send;
 mod signal;
 mod subscribe;

@@ -10,7 +10,7 @@ use throng_protocol::session::server::ServerRequest;
 
 use crate::limits::{
     CONTROL_FRAMES_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, INBOX_READ_PLACES, PLACES_RATE,
-    SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
+    REPORT_PLACES, SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
 };
 
 /// The frame types of ping, pong and error, which are also charged to a lower rate of their own.
@@ -45,12 +45,14 @@ impl Budget {
         wait.max(self.control_frames.owe(CONTROL_FRAMES_RATE, now_ms, 1))
     }
 
-    /// Charges a request. One rate covers subscriptions, opening direct chats, and reads of the inbox, members, bans, presence, profiles,
+    /// Charges a request. One rate covers subscriptions, opening direct chats, reports, and reads of the inbox, members, bans, presence, profiles,
     /// notification settings, devices and blocks. Writes of the last four share another rate. Other requests are not charged here.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
             ServerRequest::ReadInbox(_) => INBOX_READ_PLACES,
+            ServerRequest::Report(_) | ServerRequest::ReadReports(_) => REPORT_PLACES,
+            ServerRequest::CloseReport(_) => 1,
             ServerRequest::Resume(resume) => u32::try_from(resume.places.len()).unwrap_or(u32::MAX),
             ServerRequest::ReadMembers(_)
             | ServerRequest::ReadProfiles(_)

@@ -6,7 +6,7 @@ pub(crate) const RECOVERIES: u8 = 0x1e;
 pub(crate) const RECOVERY: u8 = 0xe1;
 
 /// The tables that hold the names of users, of all planes, ascending.
-pub(crate) const NAMING: [u8; 15] = [
+pub(crate) const NAMING: [u8; 16] = [
     USER,
     MEMBER,
     LEDGER,
