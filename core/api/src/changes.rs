@@ -50,7 +50,7 @@ pub struct Recalling {
     by: Option<UserId>,
 }
 
-/// Query parameters for deleting a message.
+/// Query parameters for deleting a message or closing its report.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]
@@ -58,7 +58,7 @@ pub struct Recalling {
 pub struct DeleteQuery {
     /// The acting member; defaults to the app.
     #[cfg_attr(test, param(value_type = Option<String>))]
-    by: Option<UserId>,
+    pub by: Option<UserId>,
 }
 
 /// Extension keys to set and remove: 1 to 20 distinct keys in total.

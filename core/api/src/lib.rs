@@ -57,6 +57,7 @@ mod rate_limits;
 mod reading;
 mod removals;
 mod replies;
+mod reports;
 mod retention;
 mod roles;
 mod routes;

@@ -207,6 +207,7 @@ pub const ALL: &[Routes] = &[
     delivery::ROUTES,
     presence::ROUTES,
     push::ROUTES,
+    crate::reports::ROUTES,
     events::ROUTES,
     webhooks::ROUTES,
     routes!["api", openapi::read_document],

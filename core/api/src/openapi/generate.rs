@@ -29,6 +29,7 @@ use crate::{call_limit, routes, webhooks};
         (name = "roles", description = "Roles and permissions"),
         (name = "access", description = "Access lists of private channels, and user groups"),
         (name = "messages", description = "Messages of channels"),
+        (name = "reports", description = "Reports of messages, and their queues"),
         (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
         (name = "notifications", description = "Notification levels of users, groups and channels; quiet hours"),
         (name = "devices", description = "Devices of users and their push tokens; sign-out"),

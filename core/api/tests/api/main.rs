@@ -21,6 +21,7 @@ mod push_engine;
 mod push_options;
 mod rate_limits;
 mod removals;
+mod reports;
 mod support;
 mod users;
 mod webhooks;

@@ -9,8 +9,9 @@ use crate::support::World;
 
 /// Every operation with an acting user and a channel, and its body with the placeholders `USER` and `CHANNEL`. Methods and paths come
 /// from the OpenAPI document.
-const OPERATIONS: [(&str, &str); 16] = [
+const OPERATIONS: [(&str, &str); 18] = [
     ("archive_channel", ""),
+    ("close_report", ""),
     ("delete_channel", ""),
     ("delete_message", ""),
     ("expand_message", r#"{"by": "USER", "set": {"like": "1"}}"#),
@@ -21,6 +22,7 @@ const OPERATIONS: [(&str, &str); 16] = [
     ("recall_message", r#"{"by": "USER"}"#),
     ("remove_channel_notification_default", ""),
     ("reopen_channel", ""),
+    ("report_message", r#"{"by": "USER"}"#),
     ("send_message", r#"{"sender": "USER", "text": "hello"}"#),
     ("send_signal", r#"{"sender": "USER", "channel": "CHANNEL"}"#),
     ("set_channel_notification_default", r#"{"level": "none"}"#),

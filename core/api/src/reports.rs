@@ -1,0 +1,308 @@
+//! Reports of messages: reporting, closing, and the queues of a group and of the whole app.
+
+use axum::Json;
+use axum::extract::State;
+use futures_util::future::try_join_all;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::reports::{
+    OpenReport, QueuePosition, ReportChange, ReportPage, ReportQueue, ReportsRequest,
+};
+use throng_protocol::cluster::{By, Reply};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
+use throng_protocol::limits::REPORTS_LISTED_MAX;
+use throng_protocol::model::ReportReason;
+use throng_protocol::placement::Plane;
+
+use crate::caller::Caller;
+use crate::changes::{DeleteQuery, place, position};
+use crate::channel_lookup::{self, channel_for_write};
+use crate::error::ApiError;
+use crate::input::{Names, OptionalJson, Parameters, limit, non_null};
+#[cfg(test)]
+use crate::openapi::responses::{NeedsVersion4, NoGroup};
+use crate::replies::extent;
+use crate::routes::{Routes, routes};
+use crate::user_numbers::by as authority;
+use crate::{Api, unexpected};
+
+pub(crate) const ROUTES: Routes = routes![
+    "reports",
+    list_reports,
+    list_group_reports,
+    report_message,
+    close_report
+];
+
+/// A report to add.
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+struct NewReport {
+    /// The reporting member; defaults to the app.
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
+    #[serde(default, deserialize_with = "non_null")]
+    by: Option<UserId>,
+    /// One of `other` (the default), `spam`, `harassment`, `sexual`, `violence` and `illegal`.
+    #[cfg_attr(test, schema(example = "spam"))]
+    reason: Option<String>,
+}
+
+/// The result of reporting a message or closing its report.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct ReportState {
+    /// Whether the message has an open report now.
+    open: bool,
+}
+
+/// The open report of a message.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct MessageReport {
+    /// The group or direct chat.
+    group: String,
+    /// The channel.
+    channel: String,
+    /// The id of the message: its epoch and seq.
+    #[cfg_attr(test, schema(example = "1-42"))]
+    place: String,
+    /// The message's sender; null for the app.
+    sender: Option<String>,
+    /// The sender's user number.
+    sender_number: Option<u64>,
+    /// The time of the first report, in Unix milliseconds.
+    reported_ms: u64,
+    /// The first 20 reporters, in order.
+    reporters: Vec<Reporter>,
+}
+
+/// A reporter of a message.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct Reporter {
+    /// The member; null for the app.
+    user: Option<String>,
+    /// The member's user number.
+    user_number: Option<u64>,
+    /// The reason. Later releases may add some.
+    #[cfg_attr(test, schema(example = "spam"))]
+    reason: &'static str,
+}
+
+impl From<OpenReport> for MessageReport {
+    fn from(report: OpenReport) -> Self {
+        let reporters = report.reporters.iter().map(|reporter| {
+            let is_member = reporter.number != UserNumber(0);
+            Reporter {
+                user: is_member.then(|| reporter.user.to_string()),
+                user_number: is_member.then_some(reporter.number.0),
+                reason: reporter.reason.name(),
+            }
+        });
+        Self {
+            group: report.group.to_string(),
+            channel: report.channel.to_string(),
+            place: place(report.position.epoch, report.position.seq),
+            sender: report.sender.as_ref().map(|(user, _)| user.to_string()),
+            sender_number: report.sender.as_ref().map(|(_, number)| number.0),
+            reported_ms: report.queued.ts.millis(),
+            reporters: reporters.collect(),
+        }
+    }
+}
+
+/// A page of open reports.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct Reports {
+    /// The reports, oldest first.
+    reports: Vec<MessageReport>,
+    /// The `after` of the next page, which may be empty; null on the last page.
+    next: Option<String>,
+}
+
+/// Pagination of reports.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(test, into_params(parameter_in = Query))]
+struct ReportsAfter {
+    /// The `next` of the previous page.
+    after: Option<String>,
+    /// Page size; default 100.
+    #[cfg_attr(test, param(minimum = 1, maximum = 100))]
+    limit: Option<u32>,
+}
+
+type Target = (GroupId, ChannelId, String);
+
+/// List the open reports of the app
+///
+/// Covers all groups and direct chats.
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/v1/reports",
+    params(ReportsAfter),
+    responses(
+        (status = OK, description = "A page of reports", body = Reports),
+        NeedsVersion4,
+    ),
+))]
+async fn list_reports(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Parameters(paging): Parameters<ReportsAfter>,
+) -> Result<Json<Reports>, ApiError> {
+    list(&api, &app, None, paging).await
+}
+
+/// List the open reports of a group
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/v1/groups/{group}/reports",
+    params(ReportsAfter),
+    responses(
+        (status = OK, description = "A page of reports", body = Reports),
+        NeedsVersion4,
+        NoGroup,
+    ),
+))]
+async fn list_group_reports(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+    Parameters(paging): Parameters<ReportsAfter>,
+) -> Result<Json<Reports>, ApiError> {
+    list(&api, &app, Some(&group), paging).await
+}
+
+/// Report a message
+///
+/// A member must be able to read it. Idempotent per reporter; only the first 20 reporters are recorded.
+#[cfg_attr(test, utoipa::path(
+    post,
+    path = "/v1/groups/{group}/channels/{channel}/messages/{message}/report",
+    request_body = Option<NewReport>,
+    responses(
+        (status = OK, description = "The message has an open report", body = ReportState),
+        (status = FORBIDDEN, description = "The group or the member has too many open reports, or the cluster version is below 4"),
+        (status = NOT_FOUND, description = "No such message, group, channel or member"),
+        (status = GONE, description = "The message was recalled or deleted"),
+    ),
+))]
+async fn report_message(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(target): Names<Target>,
+    OptionalJson(new): OptionalJson<NewReport>,
+) -> Result<Json<ReportState>, ApiError> {
+    let Some(reason) = ReportReason::from_name(new.reason.as_deref().unwrap_or("other")) else {
+        let names = Vec::from_iter(ReportReason::ALL.iter().map(|reason| reason.name()));
+        return Err(ApiError::invalid(format!(
+            "`reason`: expected one of {}",
+            names.join(", ")
+        )));
+    };
+    change_report(&api, &app, target, new.by, ReportChange::Add(reason)).await
+}
+
+/// Close the report of a message
+///
+/// A member needs the permission `delete_messages`, and must be able to read the message. In a direct chat only the app may. Idempotent.
+#[cfg_attr(test, utoipa::path(
+    delete,
+    path = "/v1/groups/{group}/channels/{channel}/messages/{message}/report",
+    params(DeleteQuery),
+    responses(
+        (status = OK, description = "The message has no open report", body = ReportState),
+        (status = FORBIDDEN, description = "The member lacks permission, or the cluster version is below 4"),
+        (status = NOT_FOUND, description = "No such message, group, channel or member"),
+    ),
+))]
+async fn close_report(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(target): Names<Target>,
+    Parameters(query): Parameters<DeleteQuery>,
+) -> Result<Json<ReportState>, ApiError> {
+    change_report(&api, &app, target, query.by, ReportChange::Close).await
+}
+
+async fn change_report(
+    api: &Api,
+    app: &AppId,
+    (group, channel, message): Target,
+    member: Option<UserId>,
+    change: ReportChange,
+) -> Result<Json<ReportState>, ApiError> {
+    let position = position("message", &message)?;
+    let by = authority(api, app, &group, member.as_ref()).await?;
+    let info = channel_for_write(api, app, &group, &channel, member.as_ref()).await?;
+    let request = ReportsRequest::Change {
+        shard: info.shard,
+        channel: info.number,
+        position,
+        by,
+        change,
+    };
+    let open = change != ReportChange::Close;
+    match channel_lookup::ask(api, &info, request.into()).await? {
+        Reply::Done => Ok(Json(ReportState { open })),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Merges the pages of the message shards of a group, or of all message shards.
+async fn list(
+    api: &Api,
+    app: &AppId,
+    group: Option<&GroupId>,
+    paging: ReportsAfter,
+) -> Result<Json<Reports>, ApiError> {
+    let limit = limit(paging.limit, REPORTS_LISTED_MAX as u32, REPORTS_LISTED_MAX as u32)?;
+    let after = match &paging.after {
+        Some(cursor) => QueuePosition::from_cursor(cursor, app, group)
+            .ok_or_else(|| ApiError::invalid("`after`: expected the `next` of a page of this list"))?,
+        None => QueuePosition::default(),
+    };
+    let (queue, shards) = match group {
+        Some(group) => {
+            let (_, shards) = extent(api, app, group, None).await?;
+            let (app, group) = (app.clone(), group.clone());
+            (ReportQueue::Group(By::App { app, group }), shards)
+        }
+        None => {
+            let map = api.map().await?;
+            let shards = Vec::from_iter(map.shard_ids(Plane::Message));
+            (ReportQueue::App(app.clone()), shards)
+        }
+    };
+    let mut reads = Vec::new();
+    for shard in shards {
+        reads.push(of_shard(api, shard, queue.clone(), after, limit));
+    }
+    let page = ReportPage::merge(try_join_all(reads).await?, limit as usize);
+    Ok(Json(Reports {
+        next: page.next.map(|next| next.to_cursor(app, group)),
+        reports: page.reports.into_iter().map(MessageReport::from).collect(),
+    }))
+}
+
+async fn of_shard(
+    api: &Api,
+    shard: ShardId,
+    queue: ReportQueue,
+    after: QueuePosition,
+    limit: u32,
+) -> Result<ReportPage, ApiError> {
+    let request = ReportsRequest::Read {
+        shard,
+        queue,
+        after,
+        limit,
+    };
+    match api.ask(request.into()).await? {
+        Reply::Reports(page) => Ok(page),
+        other => Err(unexpected(&other)),
+    }
+}
