@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use throng_protocol::ids::AppId;
+use throng_protocol::model::Level;
 use throng_state::command::EventsCommand;
 use throng_state::{ApplyError, Command, View, query};
 
@@ -41,9 +42,11 @@ impl EventRecorder {
         self.apps.read().contains(app)
     }
 
-    /// The command to propose in place of one that must record its events.
-    pub fn mark(&self, command: &Command) -> Option<Command> {
-        command.recording(|app| self.records(app), || self.clock.now_ms())
+    /// The command to propose in place of one that must record its events, or that needs the leader's time to check a mute.
+    pub fn mark(&self, command: &Command, level: Level) -> Option<Command> {
+        let now_ms = || self.clock.now_ms();
+        let recording = command.recording(|app| self.records(app), now_ms);
+        recording.or_else(|| command.timed(level, now_ms))
     }
 }
 

@@ -231,7 +231,7 @@ impl Replica {
         }
         let marked = level
             .records_events()
-            .then(|| self.events.mark(command))
+            .then(|| self.events.mark(command, level))
             .flatten();
         Ok(Encoded {
             bytes: marked.as_ref().unwrap_or(command).encode(level),

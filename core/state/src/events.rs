@@ -76,6 +76,9 @@ fn record(at: &At<'_>, plane: Plane, command: &RecordEvents, effects: &mut Effec
         Cause::Message(cause) => message::apply(at, cause, effects),
         Cause::Erase(step) => erasure::apply(at.view, at.index, at.bounds, plane, step, effects),
     }?;
+    if let Cause::Management(cause) = &command.cause {
+        crate::management::mute::refuse_muted(at.view, cause, command.proposed_ms, effects)?;
+    }
     let captured = match (&command.cause, plane) {
         (Cause::Management(cause), _) => management::of_command(at.view, cause, effects.as_slice())?,
         (Cause::Erase(step), Plane::Management) => management::of_erasure(at.view, step, effects.as_slice())?,

@@ -21,7 +21,7 @@ mod list_interval;
 mod manage;
 mod member;
 pub(crate) mod membership;
-mod mute;
+pub(crate) mod mute;
 pub(crate) mod notifications;
 pub(crate) mod presence;
 mod profile;

@@ -43,7 +43,7 @@ impl EventsCommand {
 /// the meta shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordEvents {
-    /// The streams of those apps. Only an erasure step can have several.
+    /// The streams of those apps. Only an erasure step can have several, and only a command from `Command::timed` has none.
     pub streams: Vec<Stream>,
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
@@ -62,6 +62,21 @@ pub enum Cause {
 }
 
 impl Command {
+    /// The command with the leader's time, if `apply` needs that to check a mute. The released commands have no field for the time, so
+    /// it travels in the envelope of events, here without a stream.
+    #[doc(hidden)]
+    pub fn timed(&self, level: Level, now_ms: impl FnOnce() -> u64) -> Option<Self> {
+        let Self::Management(command) = self else {
+            return None;
+        };
+        crate::management::mute::author(command).filter(|_| level.restricts_muted_members())?;
+        Some(Self::Events(EventsCommand::Record(Box::new(RecordEvents {
+            streams: Vec::new(),
+            proposed_ms: now_ms(),
+            cause: Cause::Management(command.clone()),
+        }))))
+    }
+
     /// The command as one that also records its events; `None` if it causes none, or none of its apps `records` them.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other commands cause no events")]
     pub fn recording(&self, records: impl Fn(&AppId) -> bool, now_ms: impl FnOnce() -> u64) -> Option<Self> {

@@ -1,13 +1,15 @@
-//! Mutes: until a given time, a member can read but not send.
+//! Mutes: until a given time, a member can read, but neither send nor change the group.
 
-use throng_protocol::ids::UserNumber;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupRef, UserNumber};
 use throng_protocol::model::Permissions;
 
 use super::fence::{self, Change, Target};
 use super::group;
+use crate::command::ManagementCommand as Command;
 use crate::effect::Effects;
-use crate::outcome::Outcome;
-use crate::record::{GroupRecord, MemberRecord, read};
+use crate::outcome::{Outcome, Stop};
+use crate::record::{GroupRecord, LedgerRecord, MemberRecord, read};
 use crate::{Reply, View, keys};
 
 /// Mutes a member until `until_ms`; 0 unmutes. A no-op is answered with the version of the change that set the current value, or with the
@@ -47,4 +49,43 @@ pub(super) fn mute(
         changed: true,
         sent,
     })
+}
+
+/// The group and the acting member of a command that a mute forbids. Kicks and mutes are exempt, like deletions of messages: they
+/// publish nothing.
+pub(crate) fn author(command: &Command) -> Option<(GroupRef<'_>, UserNumber)> {
+    let by = match command {
+        Command::CreateChannel { by, .. }
+        | Command::ArchiveChannel { by, .. }
+        | Command::Access { by, .. } => *by,
+        Command::SetHeading(set) => set.by,
+        Command::SetNotifyDefault(set) => set.by,
+        Command::SetRetention(set) => set.by,
+        _ => None,
+    }?;
+    Some((command.spec().group_ref()?, by))
+}
+
+/// Refuses a successful command with these effects if its author is muted at `now_ms`. `view` is the state before it.
+///
+/// A command without effects passes, so a retry from before the mute still succeeds.
+pub(crate) fn refuse_muted(
+    view: &dyn View,
+    command: &Command,
+    now_ms: u64,
+    effects: &Effects,
+) -> Outcome<()> {
+    let applies = effects.level().restricts_muted_members() && !effects.as_slice().is_empty();
+    let Some((GroupRef { app, group }, number)) = author(command).filter(|_| applies) else {
+        return Ok(());
+    };
+    match read::<LedgerRecord>(view, &keys::ledger(app, group, number))? {
+        Some(LedgerRecord {
+            name, muted_until, ..
+        }) if now_ms < muted_until => {
+            let text = format!("{name} is muted in {group} until {muted_until} (Unix milliseconds)");
+            Err(Stop::refused(Code::Muted, text))
+        }
+        _ => Ok(()),
+    }
 }

@@ -3,6 +3,7 @@
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, UserNumber};
 use throng_protocol::model::{AccessChange, Permissions};
+use throng_protocol::notify::NotifyLevel;
 use throng_protocol::placement::Plane;
 use throng_state::command::ManagementCommand;
 use throng_state::testing::MapView;
@@ -126,4 +127,39 @@ fn only_the_app_changes_user_groups_or_closes_or_deletes_a_group() {
     ] {
         refused(&mut shard, &of_member(1, access(change)), Code::Forbidden);
     }
+}
+
+#[test]
+fn a_muted_member_changes_nothing_until_the_mute_ends() {
+    const END_MS: u64 = NOW + 1_000;
+    let muted_at = |level| {
+        let mut shard = town();
+        raise(&mut shard, level);
+        decides(&mut shard, &mute("g", BOB, END_MS, None));
+        shard
+    };
+    let timed = |command: &Command, now_ms: u64| {
+        let timed = command.timed(Level::FOURTH, || now_ms);
+        timed.expect("a member's command")
+    };
+    let others = [
+        create_channel("g", "new", BOB),
+        set_heading(None, Some(BOB), Some("title"), None),
+        set_heading(Some("open"), Some(BOB), None, Some("topic")),
+        set_notify_default(None, Some(BOB), Some(NotifyLevel::All)),
+    ];
+    let administered = decisions("open").map(|decision| of_member(BOB, decision));
+    for command in others.iter().chain(&administered) {
+        refused(&mut muted_at(4), &timed(command, END_MS - 1), Code::Muted);
+        for (level, now_ms) in [(4, END_MS), (3, NOW)] {
+            let reply = muted_at(level).reply(&timed(command, now_ms));
+            assert!(!matches!(reply, Reply::Refused { .. }), "{level}: {reply:?}");
+        }
+        assert_eq!(command.timed(Level::THIRD, || NOW), None);
+    }
+    // Requests that change nothing succeed, as the retry of one from before the mute must.
+    let shard = &mut muted_at(4);
+    assert!(!creates(shard, &timed(&create_channel("g", "open", BOB), NOW)));
+    let same = timed(&set_heading(None, Some(BOB), Some(""), None), NOW);
+    assert!(matches!(shard.reply(&same), Reply::Profile(_)));
 }
