@@ -132,7 +132,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Shard { shard, request } => by_shard(ctx, shard, request).await,
         Request::User(request) => user::execute(ctx, request).await,
         Request::Erasure(request) => erasure::execute(ctx, request).await,
-        Request::Profile(request) => profiles::execute(ctx, request).await,
+        Request::Profile(request) => profiles::execute(ctx, peer, request).await,
         Request::Limits(request) => rate_limits::execute(ctx, request).await,
         Request::Notify(request) => notifications::execute(ctx, request).await,
         Request::Devices(request) => devices::execute(ctx, *request).await,

@@ -22,7 +22,7 @@ use crate::{Api, now_ms, unexpected};
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, into_params(parameter_in = Query))]
 pub struct Actor {
-    /// The acting member, who needs the permission `manage` and access to the channel; defaults to the app.
+    /// The acting member, who needs the permission `manage` and access to the channel, and must not be muted; defaults to the app.
     #[cfg_attr(test, param(value_type = Option<String>))]
     pub(crate) by: Option<UserId>,
 }

@@ -8,7 +8,7 @@ use throng_protocol::cluster::{
     GroupRequest, ListedChannel, Reply, RuleChange,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
+use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, UserId};
 use throng_protocol::rate_limit::Target;
 
 use crate::access_requests::{Actor, ask, change_by, unexpected_answer};
@@ -102,6 +102,10 @@ pub struct ChannelsAfter {
 pub struct NewChannel {
     /// Whether to create the channel as private, with an empty access list; default false.
     private: Option<bool>,
+    /// The acting member, who needs the permission `create_channels` and must not be muted; defaults to the app. An existing channel
+    /// needs only the member's access to it, which creating a private channel does not give.
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    by: Option<UserId>,
 }
 
 /// Create a channel
@@ -114,8 +118,8 @@ pub struct NewChannel {
     params(("channel" = String, Path, description = "The name, 1 to 64 bytes"), NewChannel),
     responses(
         (status = OK, description = "The channel", body = Channel),
-        NoGroup,
-        (status = FORBIDDEN, description = "The group has reached its channel limit"),
+        (status = NOT_FOUND, description = "No such group, or `by` is not a member"),
+        (status = FORBIDDEN, description = "The group has reached its channel limit, or `by` is muted or lacks permission"),
         (status = CONFLICT, description = "A private channel was requested, but a public one exists"),
     ),
 ))]
@@ -125,13 +129,15 @@ pub async fn put_channel(
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Parameters(new): Parameters<NewChannel>,
 ) -> Result<Json<Channel>, ApiError> {
-    let request = GroupRequest::CreateChannel {
-        channel,
-        by: None,
-        private: new.private.unwrap_or(false),
-    }
-    .of(&caller.app, &group);
+    let (actor, private) = (Actor { by: new.by }, new.private.unwrap_or(false));
+    let by = actor.number(&api, &caller.app, &group).await?;
+    let request = GroupRequest::CreateChannel { channel, by, private }.of(&caller.app, &group);
     match api.ask(request).await? {
+        // The shard refuses this only for the app. For a member it returns any channel that the member can access.
+        Reply::Channel { info, private: false } if private && by.is_some() => {
+            let text = format!("{} already exists and is public", info.channel);
+            Err(ApiError::new(Code::AlreadyExists, text))
+        }
         Reply::Channel { info, .. } => Ok(Json(info.into())),
         other => Err(unexpected(&other)),
     }

@@ -5,11 +5,12 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{self, HeadingUpdate, ProfileReply, ProfileRequest, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::ids::{ChannelId, GroupId, UserId};
 
+use crate::access_requests::Actor;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::input::{Input, Names, clearable};
+use crate::input::{Input, Names, clearable, non_null};
 #[cfg(test)]
 use crate::openapi::responses::{NeedsVersion3, NoChannel, NoGroup};
 use crate::profiles::execute;
@@ -43,6 +44,10 @@ pub struct HeadingPatch {
     /// At most 1,024 bytes, without control characters other than newline and tab.
     #[serde(default, deserialize_with = "clearable")]
     topic: Option<String>,
+    /// The acting member, who needs the permission `manage` and must not be muted; defaults to the app.
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
+    #[serde(default, deserialize_with = "non_null")]
+    by: Option<UserId>,
 }
 
 /// Get the title and topic of a group
@@ -68,7 +73,7 @@ pub async fn get_group_profile(
     request_body = HeadingPatch,
     responses(
         (status = OK, description = "The title and topic after the update", body = Heading),
-        NeedsVersion3,
+        (status = FORBIDDEN, description = "The cluster version is below 3, or `by` is muted or lacks permission"),
         NoGroup,
     ),
 ))]
@@ -104,7 +109,7 @@ pub async fn get_channel_profile(
     request_body = HeadingPatch,
     responses(
         (status = OK, description = "The title and topic after the update", body = Heading),
-        NeedsVersion3,
+        (status = FORBIDDEN, description = "The cluster version is below 3, or `by` is muted or lacks permission"),
         NoChannel,
     ),
 ))]
@@ -147,17 +152,19 @@ async fn write(
     caller: Caller,
     group: GroupId,
     channel: Option<ChannelId>,
-    HeadingPatch { title, topic }: HeadingPatch,
+    HeadingPatch { title, topic, by }: HeadingPatch,
 ) -> Result<Json<Heading>, ApiError> {
     let update = HeadingUpdate { title, topic };
     update
         .check()
         .map_err(|error| ApiError::invalid(error.to_string()))?;
+    let actor = Actor { by };
+    let by = actor.number(api, &caller.app, &group).await?;
     let request = ProfileRequest::SetHeading {
         app: caller.app,
         group,
         channel,
-        by: None,
+        by,
         update,
     };
     match execute(api, request).await? {

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use throng_protocol::cluster::spec::Feature;
-use throng_protocol::cluster::{Answer, AppSettings, ProfileReply, ProfileRequest, Refusal, Reply, Request};
+use throng_protocol::cluster::{
+    Answer, AppSettings, PeerId, ProfileReply, ProfileRequest, Refusal, Reply, Request,
+};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupRef, ShardId};
 use throng_protocol::limits::{CHANNEL_PROFILES_MAX, PROFILES_MAX};
@@ -15,7 +17,7 @@ use super::{Context, forward, upgrade, user_numbers};
 use crate::refusal::{denied, refused, unexpected};
 use crate::shard::replica::Replica;
 
-pub(super) async fn execute(ctx: &Context, request: ProfileRequest) -> Answer {
+pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ProfileRequest) -> Answer {
     let replica = leader(ctx, &request).await?;
     let reply = match request {
         ProfileRequest::Users { app, users, .. } => {
@@ -40,7 +42,7 @@ pub(super) async fn execute(ctx: &Context, request: ProfileRequest) -> Answer {
         ProfileRequest::Settings { app } => {
             ProfileReply::Settings(replica.read(|view| query::app_settings(view, &app))?)
         }
-        write => match replica.propose(command(ctx, write).await?).await? {
+        write => match replica.propose(command(ctx, peer, write).await?).await? {
             StateReply::Profile(reply) => reply,
             other => return Err(unexpected(&other)),
         },
@@ -65,7 +67,7 @@ async fn leader(ctx: &Context, request: &ProfileRequest) -> Result<Arc<Replica>,
 }
 
 /// The command of a write, if the app's settings allow it.
-async fn command(ctx: &Context, write: ProfileRequest) -> Result<Command, Refusal> {
+async fn command(ctx: &Context, peer: PeerId, write: ProfileRequest) -> Result<Command, Refusal> {
     Ok(match write {
         ProfileRequest::SetUser {
             app,
@@ -92,7 +94,8 @@ async fn command(ctx: &Context, write: ProfileRequest) -> Result<Command, Refusa
             by,
             update,
         } => {
-            if by.is_some() && !settings(ctx, &app).await?.clients_set_titles {
+            // The setting restricts clients, not a back end that acts for a member.
+            if matches!(peer, PeerId::Edge(_)) && !settings(ctx, &app).await?.clients_set_titles {
                 return Err(disabled("titles and topics", "clients_set_titles"));
             }
             Command::Management(ManagementCommand::SetHeading(SetHeading {

@@ -9,7 +9,7 @@ use crate::support::World;
 
 /// Every operation with an acting user and a channel, and its body with the placeholders `USER` and `CHANNEL`. Methods and paths come
 /// from the OpenAPI document.
-const OPERATIONS: [(&str, &str); 18] = [
+const OPERATIONS: [(&str, &str); 19] = [
     ("archive_channel", ""),
     ("close_report", ""),
     ("delete_channel", ""),
@@ -28,6 +28,7 @@ const OPERATIONS: [(&str, &str); 18] = [
     ("set_channel_notification_default", r#"{"level": "none"}"#),
     ("set_default_channel", r#"{"channel": "CHANNEL"}"#),
     ("set_retention", r#"{"max_entries": 1000}"#),
+    ("update_channel_profile", r#"{"by": "USER", "title": "new"}"#),
 ];
 
 /// The kinds of cluster requests (the first word of their `Debug` output), without reads of the cluster map and of API keys.
@@ -73,7 +74,11 @@ async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
         .await;
 
     let document = document(&world).await;
-    for operation in operations(&document) {
+    // Creating a channel necessarily reveals that its name is taken.
+    for operation in operations(&document)
+        .iter()
+        .filter(|one| one.id() != "put_channel")
+    {
         let fields = operation.fields(&document);
         let by = operation.has_parameter("query", "by");
         let of_user = by || fields.contains("by") || fields.contains("sender");
