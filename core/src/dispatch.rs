@@ -8,6 +8,7 @@ pub(crate) mod admission;
 mod apps;
 mod authorization;
 mod bans;
+mod blocks;
 mod capped;
 mod changes;
 mod channel;
@@ -181,6 +182,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
             number,
         } => user_numbers::directory(ctx, shard, &app, after.as_ref(), limit, number).await,
         ShardRequest::Blocks(query) => capped::blocks(ctx, shard, &query).await,
+        ShardRequest::CheckBlocks(check) => blocks::answer(ctx, shard, check).await,
         ShardRequest::Read { reads } => unread::mark_read(ctx, shard, reads).await,
         ShardRequest::Presence { users } => online::states(ctx, shard, &users).await,
         ShardRequest::Unread { groups } => unread::count(ctx, shard, groups).await,

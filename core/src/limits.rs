@@ -188,6 +188,10 @@ pub const BACK_END_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 /// edge fetches the rest itself.
 pub const PREFETCH_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// How long a request waits for a lookup of blocks, in addition to two round trips. It leaves time for the commit, because an edge
+/// takes a node that has not answered within 900 ms for dead.
+pub const BLOCK_LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// The pause between two attempts to find a leader: a tenth of the shortest default election timeout.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
 

@@ -14,6 +14,8 @@ mod audience;
 mod backup;
 #[doc(hidden)]
 pub mod bans;
+#[doc(hidden)]
+pub mod blocks;
 mod capped;
 mod codes;
 mod delivery;

@@ -135,7 +135,8 @@ pub async fn list_listed(
 
 /// Add members to a channel's access list
 ///
-/// Existing entries are kept. An entry ends with the group membership and is not restored on rejoining.
+/// Existing entries are kept. An entry ends with the group membership and is not restored on rejoining. With `by`, the whole
+/// request is `forbidden` if one of the users has blocked that member.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/access/members",

@@ -133,8 +133,9 @@ pub async fn get_direct_chat(
 
 /// Block a user
 ///
-/// The blocked user can neither open the direct chat of the two nor write in it. Neither the users nor the chat need exist yet. Idempotent.
-/// Needs cluster version 3.
+/// The blocked user can neither open the direct chat of the two nor write in it. From cluster version 4 on, the block also stops targeted
+/// messages, signals, mentions by name and their pushes in groups. Neither the users nor the chat need exist yet. Idempotent. Needs cluster
+/// version 3.
 #[cfg_attr(test, utoipa::path(
     put,
     path = "/v1/users/{user}/blocks/{other}",

@@ -209,7 +209,7 @@ pub struct HistoryQuery {
     responses(
         (status = OK, description = "The message is committed", body = Sent),
         (status = NOT_FOUND, description = "No such group, channel or member"),
-        (status = FORBIDDEN, description = "The sender is muted, or has no permission to send"),
+        (status = FORBIDDEN, description = "The sender is muted, has no permission to send, or is blocked by a target"),
         (status = CONFLICT, description = "The idempotency key was used for a different message, or the channel is archived"),
         (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB"),
     ),

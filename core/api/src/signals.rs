@@ -69,7 +69,7 @@ pub struct Passed {
     responses(
         (status = OK, description = "The signal was forwarded", body = Passed),
         (status = NOT_FOUND, description = "No such group, channel or member"),
-        (status = FORBIDDEN, description = "The sender is muted, or has no permission to send"),
+        (status = FORBIDDEN, description = "The sender is muted, has no permission to send, or is blocked by one of `users`"),
         (status = CONFLICT, description = "The channel is archived"),
         (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 1,024 bytes"),
     ),
@@ -171,7 +171,7 @@ struct SignalTarget {
     shard: ShardId,
     /// The channel whose subscribers receive the signal.
     channel: Option<ChannelInfo>,
-    /// The recipients on this shard.
+    /// All recipients, because any shard may be the one that checks their blocks.
     users: Vec<UserNumber>,
 }
 
@@ -225,8 +225,8 @@ async fn shard_targets(
     };
     if !shards.is_empty() {
         return Ok(shards
-            .into_iter()
-            .map(|(shard, users)| target(shard, users))
+            .into_keys()
+            .map(|shard| target(shard, users.clone()))
             .collect());
     }
     let all = map.shard_ids(Plane::Message);

@@ -31,7 +31,7 @@ use crate::shard::replica::{Encoded, Replica};
 pub(super) enum Submission<'a> {
     /// No limit applies.
     Unlimited(Encoded),
-    /// Admits and commits it. Boxed to keep the future of an unlimited message small.
+    /// Checks, admits and commits it. Boxed to keep the future of an unlimited message small.
     Limited(BoxFuture<'a, Result<StateReply, Refusal>>),
 }
 

@@ -7,8 +7,9 @@ use throng_state::Reply as StateReply;
 use throng_state::command::{ChangeMessage, MessageCommand};
 
 use super::Context;
-use super::admission::{Submission, submit};
+use super::admission::Submission;
 use super::authorization::writer;
+use super::blocks::submit;
 use super::message::{inboxes, redact_refusal};
 use crate::refusal::{refused, unexpected};
 

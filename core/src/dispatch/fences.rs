@@ -43,6 +43,7 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
         replica.linearize().await?;
         upgrade::require(ctx, &replica, feature)?;
     }
+    super::blocks::check_access(ctx, &app, &request).await?;
     let command = command(app.clone(), group.clone(), request, ctx.cluster.now_ms());
     let permit = match takes_epoch {
         true => super::incarnation::permit_deletion(ctx, &replica, &app, &group).await?,

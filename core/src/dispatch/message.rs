@@ -18,8 +18,9 @@ use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
 use super::Context;
-use super::admission::{Submission, submit};
+use super::admission::Submission;
 use super::authorization::{claims, read_refusal, writer};
+use super::blocks::submit;
 use crate::limits::OUTBOX_BATCH;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;

@@ -9,7 +9,7 @@ use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::command::{Command, ManagementCommand};
 use throng_state::query;
 
-use super::{Context, upgrade};
+use super::{Context, blocks, upgrade};
 use crate::limits::PRESENCE_GRACE;
 use crate::refusal::{denied, refused};
 
@@ -51,7 +51,8 @@ pub(super) async fn visible_members(
     replica.linearize().await?;
     upgrade::require(ctx, &replica, Feature::PRESENCE)?;
     let verdict = replica.read(|view| query::visible_members(view, GroupRef { app, group }, by, users))?;
-    let (version, members) = verdict.map_err(denied)?;
+    let (version, mut members) = verdict.map_err(denied)?;
+    blocks::hide_blockers(ctx, app, by, &mut members).await?;
     Ok(Reply::MembersAmong { version, members })
 }
 

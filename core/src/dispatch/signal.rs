@@ -3,13 +3,13 @@
 
 use throng_protocol::cluster::{Answer, FedSignal, GrantClaims, Refusal, Reply, Signal, SignalContent};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ShardId};
+use throng_protocol::ids::{ChannelNumber, ShardId, UserNumber};
 use throng_protocol::placement::Plane;
 use throng_protocol::rate_limit::Kind;
 use throng_state::query;
 
-use super::Context;
 use super::authorization::writer;
+use super::{Context, blocks};
 use crate::cluster::rate_limits::Demand;
 use crate::refusal::{denied, refused};
 use crate::shard::replica::Replica;
@@ -32,7 +32,8 @@ pub(super) async fn forward(ctx: &Context, shard: ShardId, signal: Signal) -> An
 }
 
 /// Forwards a signal to the named users at all edges where they are online. A session shard has no group state, so the caller
-/// must have checked the recipients' membership with the management shard.
+/// must have checked the recipients' membership with the management shard. Recipients of other shards are not online here; they are
+/// named so that the first shard checks the blocks of all.
 async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let (id, mut content) = (signal.id, signal.content);
     let users = std::mem::take(&mut content.users);
@@ -44,7 +45,7 @@ async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let now_ms = ctx.cluster.now_ms();
     let claims = writer(ctx, signal.by, now_ms)?;
     check_grant(replica, &claims, now_ms)?;
-    admit(ctx, &claims, None, signal.is_copy)?;
+    admit(ctx, &claims, None, &users, signal.is_copy).await?;
     let group = claims.group.clone();
     let signal = to_feed_signal(id, None, claims, now_ms, 0, content);
     let dropped = ctx.presence.signal(replica.shard(), &group, &users, &signal);
@@ -64,7 +65,7 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
     let shard = replica.shard();
     replica.check_lease().await?;
     if let Some(channel) = channel.filter(|_| content.is_typing()) {
-        return super::typing::single(ctx, replica, channel, by, id);
+        return super::typing::single(ctx, replica, channel, by, id).await;
     }
     let now_ms = ctx.cluster.now_ms();
     let claims = writer(ctx, by, now_ms)?;
@@ -72,12 +73,12 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
     if channel.is_none() && !ctx.feeds.is_followed(&group) {
         // There is no recipient here, and the shard may have no state of the group, so check only the grant.
         check_grant(replica, &claims, now_ms)?;
-        admit(ctx, &claims, None, is_copy)?;
+        admit(ctx, &claims, None, &content.users, is_copy).await?;
         return Ok(Reply::Done);
     }
     let verdict = replica.read(|view| query::signal(view, channel, &claims, now_ms))?;
     let fenced = verdict.map_err(denied)?;
-    admit(ctx, &claims, channel, is_copy)?;
+    admit(ctx, &claims, channel, &content.users, is_copy).await?;
     let signal = to_feed_signal(id, channel, claims, now_ms, fenced, content);
     let dropped = match channel {
         Some(channel) => ctx.feeds.signal((shard, channel), &signal),
@@ -86,15 +87,19 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
     Ok(count_forwarded(ctx, dropped))
 }
 
-/// Charges an authorized signal to its rate limits, unless another shard has done so.
-fn admit(
+/// Checks an authorized signal against the blocks of its recipients and charges it to its rate limits, unless another shard has done so.
+async fn admit(
     ctx: &Context,
     claims: &GrantClaims,
     channel: Option<ChannelNumber>,
+    users: &[UserNumber],
     is_copy: bool,
 ) -> Result<(), Refusal> {
     if is_copy {
         return Ok(());
+    }
+    if !users.is_empty() {
+        blocks::refuse_blocked(ctx, &claims.app, claims.number, users).await?;
     }
     let demand = Demand::granted(claims, channel, Kind::Signal);
     ctx.cluster.rate_limits.admit(&demand).map(drop)

@@ -8,8 +8,8 @@ use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_protocol::placement::Plane;
 use throng_state::query;
 
-use super::Context;
 use super::authorization::writer;
+use super::{Context, blocks};
 use crate::feed::Typing;
 use crate::refusal::{denied, refused};
 use crate::shard::replica::Replica;
@@ -49,15 +49,21 @@ pub(super) async fn report(ctx: &Context, shard: ShardId, report: TypingReport) 
     }
     // Without one verified typist, the channel may be archived or gone.
     if let Some(fenced) = last_fence {
-        record(ctx, (shard, channel), fenced, accepted);
+        record(ctx, &replica, channel, fenced, accepted).await?;
     }
     Ok(Reply::Typing(verdicts))
 }
 
 /// Records a typing signal that came by itself. The caller has checked the lease.
-pub(super) fn single(ctx: &Context, replica: &Replica, channel: ChannelNumber, by: By, id: u64) -> Answer {
+pub(super) async fn single(
+    ctx: &Context,
+    replica: &Replica,
+    channel: ChannelNumber,
+    by: By,
+    id: u64,
+) -> Answer {
     let (fenced, typing) = authorize(ctx, replica, channel, by, id)?;
-    record(ctx, (replica.shard(), channel), fenced, vec![(0, typing)]);
+    record(ctx, replica, channel, fenced, vec![(0, typing)]).await?;
     Ok(Reply::Done)
 }
 
@@ -81,10 +87,22 @@ fn authorize(
     Ok((verdict.map_err(denied)?, typing))
 }
 
-fn record(ctx: &Context, channel: (ShardId, ChannelNumber), fenced: u64, signals: Vec<(u16, Typing)>) {
+/// Records typing signals, except those of a blocker in a direct chat. A chat without any fence has no block, and needs no lookup.
+async fn record(
+    ctx: &Context,
+    replica: &Replica,
+    channel: ChannelNumber,
+    fenced: u64,
+    signals: Vec<(u16, Typing)>,
+) -> Result<(), Refusal> {
+    if fenced > 0 && blocks::is_blocked_chat(ctx, replica, channel).await? {
+        return Ok(());
+    }
+    let channel = (replica.shard(), channel);
     ctx.cluster.counters().typing_signals.inc_by(signals.len() as u64);
     for signal in ctx.feeds.audiences.on_typing(channel, fenced, signals) {
         let dropped = ctx.feeds.signal(channel, &signal);
         ctx.cluster.counters().signals_dropped.inc_by(dropped);
     }
+    Ok(())
 }

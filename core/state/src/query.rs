@@ -43,7 +43,7 @@ use crate::{ApplyError, View, purge};
 #[doc(hidden)]
 pub use crate::management::ban::{ban_in_effect, bans, has_expired_bans};
 pub use crate::management::delivery::delivery_policy;
-pub use crate::management::direct::{blocked_users, direct_chat};
+pub use crate::management::direct::{blocked_users, blocks_among, direct_chat};
 pub use crate::management::presence::visible_members;
 #[doc(hidden)]
 pub use crate::message::ban_scan::next_message_scan;
@@ -74,7 +74,7 @@ pub use mentions::{MentionsWanted, inbox_mentions, mentions};
 pub use message::{
     ChannelHead, Expansion, Sent, changes, channel, channel_head, expansion, is_for_others, is_to_be_told,
     messages, page, page_place, right_in, right_to_read, sent, signal, signal_by_grant, stretch, sweeps_due,
-    versions,
+    targeted_readers, versions,
 };
 pub(crate) use meta::app_history;
 pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms, placement};

@@ -1,27 +1,28 @@
-//! A cluster that has lost a message shard and its session shard.
+//! A cluster that has lost some of its shards.
 
 use futures_util::FutureExt as _;
 use throng_protocol::cluster::{Refusal, Reply, Request, ShardRequest, ShardsChange};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, NodeId, ShardId};
+use throng_protocol::model::KeptQualities;
 use tokio::time::{Duration, timeout};
 
 use crate::support::{
-    SESSION, TIMEOUT, TestCluster, http, join, kick, message_of, metric, new_channel, quick_failover,
-    until_async,
+    SESSION, TIMEOUT, TestCluster, append, edit_append, http, join, kick, message_of, metric, new_channel,
+    quick_failover, until_async, user,
 };
 
 const LOST: ShardId = ShardId(101);
 
-/// Five nodes. The two shards are on nodes 3 to 5, and the others on nodes 1 to 3.
-async fn divided() -> TestCluster {
+/// Five nodes. The `lost` shards are on nodes 3 to 5, and the others on nodes 1 to 3.
+async fn divided(lost: &[ShardId]) -> TestCluster {
     let cluster = TestCluster::placed_with(5, quick_failover).await;
     let map = cluster.ask_shards(None, false).await.unwrap().map;
     for info in &map.shards[1..] {
         let shard = info.id;
-        let wanted = match shard {
-            LOST | SESSION => [3, 4, 5].map(NodeId),
-            _ => [1, 2, 3].map(NodeId),
+        let wanted = match lost.contains(&shard) {
+            true => [3, 4, 5].map(NodeId),
+            false => [1, 2, 3].map(NodeId),
         };
         let sources = info.voters.iter().filter(|node| !wanted.contains(node));
         let targets = wanted.iter().filter(|node| !info.voters.contains(node));
@@ -71,7 +72,7 @@ async fn only_holders_are_unready(cluster: &TestCluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_restarts_and_manages_groups_while_shards_of_other_nodes_are_down() {
-    let mut cluster = divided().await;
+    let mut cluster = divided(&[LOST, SESSION]).await;
     let edge = cluster.edge();
     let (map, ann) = (edge.map().await, edge.create_group("town", "ann").await);
     let names = (0..).map(|number| format!("c{number}"));
@@ -103,4 +104,49 @@ async fn until_pending(cluster: &TestCluster, kick: &Request, channels: &[Channe
         matches!(until_done(cluster, kick.clone()).await, Reply::Fenced { pending, .. } if pending == channels)
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn without_the_shards_of_blocks_a_mention_is_sent_and_a_new_targeted_message_is_not() {
+    let mut cluster = divided(&[ShardId(1), ShardId(2)]).await;
+    let edge = cluster.edge();
+    let ann = edge.create_group("town", "ann").await;
+    let bob = edge.join("bob").await;
+    let hall = edge.create_channel("town", "hall", ann).await;
+    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let send = |id: u64, options: &KeptQualities| {
+        let plain = append(&hall, &grant, id, "hi");
+        edit_append(plain, |append| append.qualities = options.clone().boxed())
+    };
+    let mut targeted = KeptQualities::default();
+    let mut mention = targeted.clone();
+    (targeted.said.targets, targeted.target_numbers) = (vec![user("bob")], vec![bob]);
+    mention.said.mentions.users = vec![user("bob")];
+    edge.ask(&send(1, &targeted)).await.unwrap();
+    for index in [3, 4] {
+        cluster.kill(index).await;
+    }
+
+    // Whether the leader has stored a message; `None` if it has refused it for the failed lookup.
+    let is_stored = async |request: Request| {
+        let leader = cluster.leader_of(hall.shard).await;
+        match edge.ask_node(leader, &request).await {
+            Some(Err(Refusal::Code { text, .. })) if text.contains("blocks cannot be checked") => None,
+            answer => Some(matches!(answer, Some(Ok(_)))),
+        }
+    };
+    // The last lease of the lost shards still answers lookups.
+    let mut id = 2;
+    until_async("a targeted message is refused", async || {
+        id += 1;
+        is_stored(send(id, &targeted)).await.is_none()
+    })
+    .await;
+    // The shards do not count as down yet.
+    for request in [send(1, &targeted), send(2, &mention)] {
+        until_async("the leader stores it", async || {
+            is_stored(request.clone()).await.expect("no lookup is required")
+        })
+        .await;
+    }
 }

@@ -16,7 +16,7 @@ use crate::live::channels::Typing;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
-/// A shard that relays a signal, and the recipients named on it.
+/// A shard that relays a signal, and the named recipients.
 type Recipients = (ShardId, Vec<UserNumber>);
 
 carry_out! {
@@ -154,7 +154,11 @@ impl Requests {
         if shards.is_empty() {
             return self.message_shards(numbers, by).await;
         }
-        Ok(shards.into_iter().collect())
+        // Each shard gets all recipients, because any may be the one that checks their blocks.
+        Ok(shards
+            .into_keys()
+            .map(|shard| (shard, numbers.to_vec()))
+            .collect())
     }
 
     /// Sends a signal to one shard. Retries keep its id, so sessions deduplicate it.

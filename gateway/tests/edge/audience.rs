@@ -1,10 +1,10 @@
 //! Typing and viewers at an edge: its reports to the core, `Audience` frames, and signals for subscriptions without them.
 
 use futures_util::future::join_all;
-use throng_protocol::cluster::{AudienceState, FedSignal, NamedTypist, SignalContent};
+use throng_protocol::cluster::{AudienceState, FedSignal, NamedTypist, SignalContent, direct_group};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Position, UserNumber};
-use throng_protocol::message::{Message, SubscribeOptions};
+use throng_protocol::message::{Message, Subscribe, SubscribeOptions};
 use tokio::time::{Duration, Instant};
 
 use crate::client::{Client, in_time};
@@ -155,6 +155,23 @@ async fn the_viewer_count_is_reported_again_to_a_new_feed() {
     reported(2).await;
     bob.link.close(0, "");
     reported(1).await;
+}
+
+#[tokio::test]
+async fn a_direct_chat_reports_no_viewers_after_a_fence() {
+    let edge = Edge::start().await;
+    let mut viewers = edge.core.audiences.viewers.subscribe();
+    let mut ann = Client::open(&edge, "ann").await;
+    let subscribe = Subscribe {
+        group: direct_group(["ann", "bob"].map(|name| edge.core.number_of(&user(name)))),
+        ..frames::subscribe(ann.next_request(), HALL, Position::default())
+    };
+    assert!(matches!(ann.ask(subscribe).await, Message::Subscribed(_)));
+    let counted = in_time("a viewer", viewers.wait_for(|now| *now == 1));
+    counted.await.unwrap();
+    edge.core.mute(&user("bob"), u64::MAX);
+    let hidden = in_time("no viewer", viewers.wait_for(|now| *now == 0));
+    hidden.await.unwrap();
 }
 
 #[tokio::test]

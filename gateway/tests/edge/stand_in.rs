@@ -458,7 +458,7 @@ impl State {
     }
 
     fn grant(&self, app: &AppId, group: &GroupId, user: &UserId) -> Answer {
-        if group.as_str() != "group" {
+        if group.as_str() != "group" && cluster::direct_users(group).is_none() {
             return Err(refusal_of(Code::GroupUnknown));
         }
         if self.non_members.lock().contains(user) {

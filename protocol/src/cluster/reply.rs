@@ -324,4 +324,7 @@ pub enum Reply {
     /// A page of a shard's open reports.
     #[doc(hidden)]
     Reports(super::reports::ReportPage),
+    /// Reply to `CheckBlocks`: the blocks that exist.
+    #[doc(hidden)]
+    Blocked(Vec<super::blocks::BlockPair>),
 }

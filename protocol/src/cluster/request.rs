@@ -530,6 +530,9 @@ pub enum ShardRequest {
         /// Only the user with this number. The shard then ignores `limit`, and may scan a long range.
         number: Option<UserNumber>,
     },
+    /// Looks up blocks between given users. Not from edges.
+    #[doc(hidden)]
+    CheckBlocks(super::blocks::BlockCheck),
 }
 
 impl ShardRequest {

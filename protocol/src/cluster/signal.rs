@@ -22,8 +22,8 @@ pub struct Signal {
     /// The sender's authorization.
     pub by: By,
     pub content: SignalContent,
-    /// Whether another shard has admitted this signal. A signal for several shards goes to one first, which charges its rate
-    /// limits. The copies for the others are never limited, so no limit causes a partial delivery.
+    /// Whether another shard has admitted this signal. A signal for several shards goes to one first, which checks the blocks
+    /// of all recipients and charges its rate limits. The copies for the others skip both, so neither causes a partial delivery.
     #[serde(with = "Since::<3>")]
     pub is_copy: bool,
 }

@@ -1,7 +1,7 @@
 //! The nodes' internal form of a message: the sender's input plus the data that nodes resolve (look up) for it, such as shards.
 
 use super::{Change, Mentions, Qualities, QualityError, Quote};
-use crate::model::ids::{ShardId, UserNumber};
+use crate::model::ids::{ShardId, UserId, UserNumber};
 
 /// The data that nodes look up for a message's mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,9 +11,47 @@ pub struct Found {
     pub as_of: u64,
     /// The session shard of each mentioned user, in the order of the mentioned users. Empty if the message shard keeps the mention record
     /// instead of sending it to those shards. The node that stores the message sets it.
+    ///
+    /// If a mentioned user has blocked the sender, the message shard keeps the record, and this list marks the blockers instead.
     pub inboxes: Vec<ShardId>,
-    /// The Raft log index that keys the mention record on the message shard, if `inboxes` is empty.
+    /// The Raft log index that keys the mention record on the message shard, if that keeps it.
     pub place: u64,
+}
+
+/// The marks in [`Found::inboxes`]. No shard has these ids.
+const BLOCKER: ShardId = ShardId(u32::MAX);
+const NOT_BLOCKER: ShardId = ShardId(u32::MAX - 1);
+
+#[doc(hidden)]
+impl Found {
+    /// Records which of the mentioned `users` have blocked the sender. The sender's own fields stay, and so does the idempotency hash.
+    pub fn mark_blockers(&mut self, users: &[UserId], blockers: &[UserId]) {
+        if users.iter().any(|user| blockers.contains(user)) {
+            let mark = |user: &UserId| {
+                if blockers.contains(user) {
+                    BLOCKER
+                } else {
+                    NOT_BLOCKER
+                }
+            };
+            self.inboxes = users.iter().map(mark).collect();
+        }
+    }
+
+    /// Whether the mentioned user at this index had blocked the sender.
+    pub fn is_blocker(&self, index: usize) -> bool {
+        self.inboxes.get(index) == Some(&BLOCKER)
+    }
+
+    /// Whether any mentioned user had blocked the sender.
+    pub fn has_blockers(&self) -> bool {
+        self.inboxes.contains(&BLOCKER)
+    }
+
+    /// Whether `inboxes` names session shards.
+    pub fn has_inboxes(&self) -> bool {
+        !self.inboxes.is_empty() && !self.has_blockers()
+    }
 }
 
 /// A message's mentions, with the data resolved for them.

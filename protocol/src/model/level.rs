@@ -135,8 +135,10 @@ gates! {
     stores_reports: FOURTH;
     /// Whether the meta shard stores word lists, pre-send hooks and moderation policies.
     stores_moderation_policies: FOURTH;
-    /// Whether `apply` refuses a muted member's new channels, titles and topics.
+    /// Whether `apply` refuses a muted member's new channels, titles, topics and other changes of a group.
     restricts_muted_members: FOURTH;
+    /// Whether a block also holds in groups, for presence and for pushes.
+    enforces_blocks_everywhere: FOURTH;
 }
 
 impl fmt::Display for Level {

@@ -1,9 +1,15 @@
 //! Samples of the requests and replies about capped groups, direct chats and blocks.
 
+use throng_protocol::cluster::blocks::{BlockCheck, BlockPair};
 use throng_protocol::cluster::*;
 
 use super::sample::Samples;
 use super::values::*;
+
+pub const BLOCK: BlockPair = BlockPair {
+    blocker: NUMBER,
+    blocked: OTHER,
+};
 
 pub fn add(samples: &mut Samples) {
     let pair = UserPair {
@@ -30,6 +36,11 @@ pub fn read_blocks() -> ShardRequest {
         after: OTHER,
         limit: 10,
     })
+}
+
+pub fn check_blocks() -> ShardRequest {
+    let (app, pairs) = (app(), vec![BLOCK]);
+    ShardRequest::CheckBlocks(BlockCheck { app, pairs })
 }
 
 pub fn direct() -> Reply {

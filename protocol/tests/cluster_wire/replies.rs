@@ -169,6 +169,7 @@ fn node() -> Vec<Reply> {
         Reply::Delivered { count: 2 },
         super::capped::direct(),
         Reply::Blocks(vec![(NUMBER, user())]),
+        Reply::Blocked(vec![super::capped::BLOCK]),
         Reply::GrantLifetime { seconds: 3_600 },
         recovery::RecoveryReply::Done.into(),
         Reply::Inbox(Box::new(super::inbox::watermark())),

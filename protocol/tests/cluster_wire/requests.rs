@@ -509,6 +509,7 @@ fn shard_reads() -> Vec<ShardRequest> {
             questions: vec![page],
         },
         super::capped::read_blocks(),
+        super::capped::check_blocks(),
         ShardRequest::Directory {
             app: app(),
             after: Some(user()),

@@ -4,6 +4,7 @@
 
 mod bans;
 mod basics;
+mod blocks;
 mod call_limit;
 mod deletion;
 mod delivery;

@@ -1,5 +1,6 @@
 //! Direct chats and blocks. A pair's blocks are on the shard of its chat, so that grants reflect them, and they exist without the chat.
 
+use throng_protocol::cluster::blocks::BlockPair;
 use throng_protocol::cluster::{
     BLOCKS_PER_SHARD_MAX, BlocksQuery, GroupKind, UserPair, direct_channel, direct_users, erased_user,
 };
@@ -44,6 +45,17 @@ pub fn blocked_users(view: &dyn View, query: &BlocksQuery) -> Result<Vec<(UserNu
     Ok(users)
 }
 
+/// Those of the blocks that exist on this shard.
+#[doc(hidden)]
+pub fn blocks_among(view: &dyn View, pairs: &[BlockPair]) -> Result<Vec<BlockPair>, ApplyError> {
+    let mut found = Vec::new();
+    for pair in pairs {
+        let block = view.get(&keys::blocked_user([pair.blocker, pair.blocked]))?;
+        found.extend(block.map(|_| *pair));
+    }
+    Ok(found)
+}
+
 /// The name of the other user of a chat.
 pub(crate) fn peer(view: &dyn View, of: GroupRef<'_>, number: UserNumber) -> Result<UserId, ApplyError> {
     let other = other_number(of.group, number);
@@ -84,6 +96,8 @@ pub(super) fn open(
         return Ok(Reply::Channel { info, created: false });
     }
     let (UserPair { user, other }, name) = (pair, direct_channel());
+    let has_block = effects.level().enforces_blocks_everywhere()
+        && !blocks_among(view, &BlockPair::between([user.1, other.1]))?.is_empty();
     let mut batch = Batch::new(view, effects);
     batch.run(|view, effects| group::create_group(view, of, &user.0, user.1, GroupKind::Direct, effects))?;
     let key = keys::group(of.app, of.group);
@@ -95,6 +109,10 @@ pub(super) fn open(
     };
     // No join time: as for a creator, no entry precedes the membership.
     batch.run(|view, effects| member::begin(view, of, &mut record, &other.0, other.1, 0, effects))?;
+    if has_block {
+        // As after a later block: message shards and edges take a chat without any fence to have no block.
+        record.fenced = record.version;
+    }
     batch.put(&key, &record)?;
     batch.run(|view, effects| capped::send_roster(view, of, record.version, effects))?;
     let wanted = channel::Wanted::new(of.app, of.group, &name, None, false, GroupLimits::default());

@@ -6,6 +6,8 @@
 //! users is sent to their inboxes on session shards. If the outbox to one of those shards is full, or the
 //! cluster has no session shards, the message is recorded here like a wide mention. An unavailable session
 //! shard therefore neither blocks messages nor loses mentions.
+//!
+//! A user who had blocked the sender stays among the message's mentions, but is in no index. Such a message is recorded here too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -138,7 +140,7 @@ fn retract(log: &LogRecord, entry: &EntryRecord, effects: &mut Effects) -> BySha
 /// The users to whose inboxes the message's mentions were sent.
 fn inbox_recipients(entry: &EntryRecord) -> ByShard {
     let qualities = entry.qualities.as_deref();
-    let qualities = qualities.filter(|qualities| !qualities.found.inboxes.is_empty());
+    let qualities = qualities.filter(|qualities| qualities.found.has_inboxes());
     let named = qualities.map(|qualities| named(qualities, &entry.sender, entry.sender_number));
     named.and_then(|named| by_shard(&named)).unwrap_or_default()
 }
@@ -197,17 +199,24 @@ fn write(
         },
     };
     // Only this shard can check access to a private channel, which it does when the mention is read.
-    let stays = qualities.said.mentions.is_wide() || said.log.private > 0;
+    let (is_wide, has_blockers) = (qualities.said.mentions.is_wide(), qualities.found.has_blockers());
+    let stays = is_wide || has_blockers || said.log.private > 0;
     let recipients = match stays {
         true => None,
         false => reserve(at.view, &named, before.clone())?,
     };
     let Some(recipients) = recipients else {
         let key = keys::mention(&info.app, &info.group, at.index);
-        if !(planted!("wide_mention_lost") && at.index.is_multiple_of(8)) {
+        // Every member's query scans these records, so a blocked user must not add ones that mention nobody.
+        let is_void = has_blockers && !is_wide && named.is_empty();
+        let is_lost = planted!("wide_mention_lost") && at.index.is_multiple_of(8);
+        if !is_void && !is_lost {
             effects.put(key, &record(named.into_keys().collect()));
         }
-        (qualities.found.place, qualities.found.inboxes) = (at.index, Vec::new());
+        qualities.found.place = at.index;
+        if !has_blockers {
+            qualities.found.inboxes.clear();
+        }
         return unmention(at.view, info, said.position, before, effects);
     };
     for InboxChanges {
@@ -231,7 +240,7 @@ fn write(
 /// Deletes a message's mention record on this shard, for example in a retention pass or a purge. Inbox entries stay and refer to a missing
 /// message, because those commands add at most one record per outbox, but can remove hundreds of messages.
 pub(crate) fn delete_local_record(app: &AppId, group: &GroupId, entry: &EntryRecord, effects: &mut Effects) {
-    let beside = |kept: &&KeptQualities| !kept.said.mentions.is_empty() && kept.found.inboxes.is_empty();
+    let beside = |kept: &&KeptQualities| !kept.said.mentions.is_empty() && !kept.found.has_inboxes();
     if let Some(kept) = entry.qualities.as_deref().filter(beside) {
         effects.delete(keys::mention(app, group, kept.found.place));
     }
@@ -254,22 +263,25 @@ fn as_of(
     Ok(forwarded.max(of_grant).max(ends.last).max(ends.rights))
 }
 
-/// The distinct users whom a message mentions by name, with their session shards if known. Leaves out the sender and, for a targeted
-/// message, users who are not its targets.
+/// The distinct users whom a message mentions by name, with their session shards if known. Leaves out the sender, users who had
+/// blocked the sender and, for a targeted message, users who are not its targets.
 pub(super) fn named(
     qualities: &KeptQualities,
     sender: &UserId,
     number: UserNumber,
 ) -> BTreeMap<UserId, Option<ShardId>> {
-    let (users, inboxes) = (&qualities.said.mentions.users, &qualities.found.inboxes);
+    let (users, found) = (&qualities.said.mentions.users, &qualities.found);
     let targets = &qualities.said.targets;
     let means = |user: &UserId| {
         let sent = user == sender && number != UserNumber(0);
         !sent && (targets.is_empty() || targets.contains(user))
     };
-    let shards = inboxes.iter().copied().map(Some).chain(std::iter::repeat(None));
-    let named = users.iter().cloned().zip(shards);
-    named.filter(|(user, _)| means(user)).collect()
+    let inboxes: &[ShardId] = if found.has_inboxes() { &found.inboxes } else { &[] };
+    let named = users.iter().enumerate();
+    named
+        .filter(|(index, user)| means(user) && !found.is_blocker(*index))
+        .map(|(index, user)| (user.clone(), inboxes.get(index).copied()))
+        .collect()
 }
 
 /// Groups users by session shard; `None` if any user's shard is unknown.

@@ -204,7 +204,9 @@ fn count_all(
 /// Whether a message of another user mentions the holder of a grant by name, during this membership.
 fn names(entry: &EntryRecord, claims: &GrantClaims) -> bool {
     entry.qualities.as_deref().is_some_and(|kept| {
-        kept.said.mentions.users.contains(&claims.user)
+        let users = &kept.said.mentions.users;
+        let index = users.iter().position(|user| *user == claims.user);
+        index.is_some_and(|index| !kept.found.is_blocker(index))
             && claims.since <= kept.found.as_of
             && entry.sender_number != claims.number
     })

@@ -202,6 +202,26 @@ pub fn is_for_others(
     Ok(entry.is_some_and(|entry| !entry.is_for(user)))
 }
 
+/// The targets and the sender of a targeted message that `user` may read; empty for any other position.
+#[doc(hidden)]
+pub fn targeted_readers(
+    view: &dyn View,
+    channel: ChannelNumber,
+    seq: Seq,
+    user: UserNumber,
+) -> Result<Vec<UserNumber>, ApplyError> {
+    let entry = read::<EntryRecord>(view, &keys::entry(channel, seq))?;
+    let Some(entry) = entry.filter(|entry| entry.is_targeted() && entry.is_for(user)) else {
+        return Ok(Vec::new());
+    };
+    let mut readers = entry
+        .qualities
+        .map(|kept| kept.target_numbers)
+        .unwrap_or_default();
+    readers.push(entry.sender_number);
+    Ok(readers)
+}
+
 /// Validates a grant for reading one channel; `None` if the channel's log is not on this shard.
 pub fn right_in(
     view: &dyn View,

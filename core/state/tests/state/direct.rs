@@ -9,6 +9,7 @@ use throng_protocol::model::{AccessChange, Permissions};
 use throng_protocol::placement::Plane;
 use throng_state::command::{CappedChange, ManagementCommand};
 use throng_state::erasure::Task;
+use throng_state::outbox::Delivery;
 use throng_state::query::{self, Standing};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply};
@@ -167,6 +168,21 @@ fn a_blocked_user_can_read_but_neither_write_nor_open() {
     assert_eq!(permissions(shard), [USUAL, Permissions::NONE]);
     assert_eq!(sent(shard, &set_block([1, 2], false)), "");
     assert_eq!(permissions(shard), [USUAL; 2]);
+}
+
+#[test]
+fn a_chat_that_is_opened_after_a_block_starts_with_a_fence_floor() {
+    for (level, blocked, expected) in [(4, true, true), (4, false, false), (3, true, false)] {
+        let shard = &mut shard_at(Plane::Management, level);
+        shard.reply(&set_block([1, 2], blocked));
+        assert!(creates(shard, &open([1, 2])));
+        let has_floor = |delivery: &Delivery| matches!(delivery, Delivery::OpenChannel { floor: 1.., .. });
+        assert_eq!(
+            deliveries(shard, MESSAGE).iter().any(has_floor),
+            expected,
+            "{level}"
+        );
+    }
 }
 
 #[test]

@@ -16,6 +16,7 @@ use throng_state::{Command, Effect, Reply};
 
 use crate::changes::{command, modify};
 use crate::support::*;
+use crate::unread::{C, ask};
 
 /// The session shards of these tests: users with an even number are on the first.
 pub const SESSIONS: [ShardId; 2] = [ShardId(201), ShardId(202)];
@@ -209,6 +210,45 @@ fn mention_instead(target: u64, id: u64, mentions: KeptMentions) -> Command {
     };
     let found = mentions.found;
     command(&moderation(id, target, KeptChange { said, found }))
+}
+
+/// Mentions of users 2 and 4, of whom user 2 has blocked the sender.
+fn with_blocker(all: bool) -> KeptMentions {
+    let (said, mut found) = (mentions_of(all, &[], &[2, 4]), Found::default());
+    found.mark_blockers(&said.users, &[user(2)]);
+    KeptMentions { said, found }
+}
+
+#[test]
+fn a_user_who_has_blocked_the_sender_is_not_mentioned_by_name() {
+    let mut shard = message_shard_at(1, 4);
+    let mut session = MapView::new(Plane::Session);
+    // For users 2 and 4: the listed mentions, and the number of unread ones by name.
+    let mut known = |shard: &MapView| {
+        deliver_pending(shard, session_of(2), &mut session);
+        [2, 4].map(|number| {
+            let unread = query::unread(shard, &ask(C, Some(at_seq(0))), &reader(number), NOW).present();
+            let listed = [stored_mentions(shard, number), inbox_seqs(&session, number)].concat();
+            (listed, unread.named)
+        })
+    };
+    appends(&mut shard, &mentioning(1, 1, with_blocker(false)));
+    assert_eq!(known(&shard), [(vec![], 0), (vec![1], 1)]);
+    // The block is lifted before the retry.
+    let retry = append(&naming(1, 1, &[2, 4]));
+    unchanged(&mut shard, &retry, &appended(1, stamp(1), true));
+
+    appends(&mut shard, &message(1, 2, "plain"));
+    applies_change(&mut shard, &mention_instead(2, 3, with_blocker(false)));
+    assert_eq!(known(&shard), [(vec![], 0), (vec![2, 1], 2)]);
+    for target in [1, 2] {
+        applies_change(&mut shard, &recall(target, Change::Recall));
+    }
+    assert_eq!(known(&shard), [(vec![], 0), (vec![], 0)]);
+
+    // A mention of everyone still includes the blocker.
+    appends(&mut shard, &mentioning(1, 4, with_blocker(true)));
+    assert_eq!(known(&shard), [(vec![6], 0), (vec![6], 1)]);
 }
 
 #[test]

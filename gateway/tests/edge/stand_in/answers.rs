@@ -243,6 +243,7 @@ impl State {
             | ShardRequest::Listed { .. }
             | ShardRequest::Deletion { .. }
             | ShardRequest::Blocks(_)
+            | ShardRequest::CheckBlocks(_)
             | ShardRequest::Directory { .. }
             | ShardRequest::Inbox(_)
             | ShardRequest::Inventory(_) => Ok(Reply::Done),

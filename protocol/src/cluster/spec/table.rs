@@ -29,6 +29,7 @@ const META: Route<'_> = Route::Shard(META_SHARD);
 #[doc(hidden)]
 impl Feature {
     pub const BANS: Self = Self::new(Level::stores_bans, "bans need");
+    pub const BLOCKS: Self = Self::new(Level::enforces_blocks_everywhere, "checks of blocks need").on_entry();
     pub const BULK_REMOVAL: Self = Self::new(Level::removes_in_bulk, "bulk removal needs");
     pub const CAPPED: Self = Self::new(Level::caps_groups, "capped groups, direct chats and blocks need");
     pub const DELIVERY: Self = Self::new(Level::stores_delivery_policies, "delivery policies need");
@@ -189,6 +190,7 @@ impl ShardRequest {
             Self::GroupChanges { .. } => read(11, ALL),
             Self::Presence { .. } => read(11, ALL).needs(Feature::PRESENCE),
             Self::Blocks(query) => read(11, ALL).needs(Feature::CAPPED).paid(Payer::App(&query.app)),
+            Self::CheckBlocks(_) => Spec::control(12, NOT_EDGE).needs(Feature::BLOCKS).leaf(),
             Self::Inventory(
                 InventoryRequest::Deleted { .. } | InventoryRequest::Issued | InventoryRequest::Logs { .. },
             ) => row(11, NOT_EDGE).leaf(),
@@ -355,12 +357,12 @@ impl PushRequest {
         match self {
             Self::Poll { shard, .. }
             | Self::Messages { shard, .. }
-            | Self::Numbers { shard, .. }
             | Self::Followers { shard, .. }
             | Self::Recipients(RecipientsRequest { shard, .. })
             | Self::Claim { shard }
             | Self::Rounds { shard, .. }
             | Self::Save { shard, .. } => row(11, NOT_EDGE).to(Route::Shard(*shard)),
+            Self::Numbers { shard, .. } => row(11, NOT_EDGE).to(Route::Shard(*shard)).leaf(),
             Self::WorkerStatus { shard, .. } => row(11, NOT_EDGE).to(Route::Shard(*shard)).leaf(),
             Self::Apps { .. } | Self::Pause { .. } | Self::Status { .. } => row(11, NOT_EDGE).to(META),
             Self::Policy { app, group, .. } => match group {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use throng_fanout::Seat;
-use throng_protocol::cluster::FeedEvent;
+use throng_protocol::cluster::{FeedEvent, direct_users};
 use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
@@ -37,9 +37,14 @@ impl Channel {
             FeedEvent::Audience { state, .. } if inner.fanout.knows_fences(state.fenced) => {
                 inner.audience.on_state(self.clock.now_ms(), state.clone());
             }
+            FeedEvent::Fence { .. } if self.is_direct() => {}
             _ => return,
         }
         self.audience_timer.notify_one();
+    }
+
+    fn is_direct(&self) -> bool {
+        direct_users(&self.info.group).is_some()
     }
 
     /// Never returns.
@@ -64,7 +69,13 @@ impl Channel {
                 receiver.note(self);
             }
         }
-        let count = u32::try_from(inner.fanout.subscribers()).unwrap_or(u32::MAX);
+        // Any fence of a direct chat may be a block, and the count would show the blocked user when the other has the chat open.
+        // Until the feed is open, its fences are unknown.
+        let may_be_fenced = !inner.fanout.knows_fences(0) || inner.fanout.knows_fences(1);
+        let count = match may_be_fenced && self.is_direct() {
+            true => 0,
+            false => u32::try_from(inner.fanout.subscribers()).unwrap_or(u32::MAX),
+        };
         if inner.viewer_reports.take(now_ms, count)
             && let Some(node) = inner.node
             && lanes.report_viewers(node, self.info.number, count)

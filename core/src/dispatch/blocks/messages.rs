@@ -1,0 +1,135 @@
+//! Blocks against messages and changes that name users.
+//!
+//! The result of the check travels in the command, outside the fields of the idempotency hash. Only `apply` is ordered after an earlier
+//! attempt that is still in flight, so only it can refuse a retry.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use throng_protocol::cluster::{Change, Permissions, Refusal};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{UserId, UserNumber};
+use throng_state::Reply as StateReply;
+use throng_state::command::MessageCommand;
+use throng_state::query::{self, Forecast};
+
+use super::{blockers_by_name, is_enforced, refuse_blocked};
+use crate::dispatch::Context;
+use crate::dispatch::admission::{self, Submission};
+use crate::refusal::accepted;
+use crate::shard::replica::Replica;
+
+/// The users whom a member's message or change addresses in particular.
+enum Addressed {
+    /// The readers of a targeted message. Its mentions reach only them, and need no check of their own.
+    Readers(Vec<UserNumber>),
+    /// The users that an untargeted message mentions by name.
+    Mentioned(Vec<UserId>),
+}
+
+/// [`admission::submit`], after a check of the blocks of the users that the command names.
+pub(in crate::dispatch) fn submit<'a>(
+    ctx: &'a Context,
+    replica: &Arc<Replica>,
+    command: MessageCommand,
+) -> Result<Submission<'a>, Refusal> {
+    match addressed(replica, &command)? {
+        Some(addressed) if is_enforced(ctx) => {
+            let checked = check_and_commit(ctx, Arc::clone(replica), command, addressed);
+            Ok(Submission::Limited(checked.boxed()))
+        }
+        _ => admission::submit(ctx, replica, command),
+    }
+}
+
+fn addressed(replica: &Replica, command: &MessageCommand) -> Result<Option<Addressed>, Refusal> {
+    let (readers, mentions) = match command {
+        MessageCommand::Append(message) => match message.qualities.as_deref() {
+            Some(kept) if message.claims.number != UserNumber(0) => {
+                (kept.target_numbers.clone(), Some(&kept.said.mentions))
+            }
+            _ => return Ok(None),
+        },
+        MessageCommand::Change(change) if change.claims.number != UserNumber(0) => {
+            let mentions = match &change.change.said {
+                Change::Modify { mentions, .. } => mentions.as_deref(),
+                Change::Expand { .. } => None,
+                Change::Recall | Change::Delete => return Ok(None),
+            };
+            let (channel, seq, by) = (change.channel, change.target.seq, change.claims.number);
+            let readers = replica.read(|view| query::targeted_readers(view, channel, seq, by))?;
+            (readers, mentions)
+        }
+        _ => return Ok(None),
+    };
+    if !readers.is_empty() {
+        return Ok(Some(Addressed::Readers(readers)));
+    }
+    let mentions = mentions.filter(|mentions| !mentions.users.is_empty());
+    Ok(mentions.map(|mentions| Addressed::Mentioned(mentions.users.clone())))
+}
+
+async fn check_and_commit(
+    ctx: &Context,
+    replica: Arc<Replica>,
+    mut command: MessageCommand,
+    addressed: Addressed,
+) -> Result<StateReply, Refusal> {
+    let blocked = match check(ctx, &mut command, addressed).await {
+        Ok(blocked) => blocked,
+        // The retry of a stored message needs no check, and an inaccessible channel must look nonexistent.
+        Err(refusal) => {
+            return match replica.read(|view| query::forecast(view, &command))? {
+                Forecast::Stored(reply) => accepted(reply),
+                Forecast::Refused(StateReply::NoAccess) => Err(Refusal::NoAccess),
+                _ => Err(refusal),
+            };
+        }
+    };
+    let submission = admission::submit(ctx, &replica, command)?;
+    let result = match submission {
+        Submission::Unlimited(command) => replica.commit(command).await,
+        Submission::Limited(committing) => committing.await,
+    };
+    result.map_err(|refusal| blocked.filter(|_| is_forbidden(&refusal)).unwrap_or(refusal))
+}
+
+/// Writes the result of the check into the command. If a reader has blocked the sender, that takes all permissions, as in their direct
+/// chat, and returns the refusal to report in place of the one for a missing permission.
+async fn check(
+    ctx: &Context,
+    command: &mut MessageCommand,
+    addressed: Addressed,
+) -> Result<Option<Refusal>, Refusal> {
+    let (claims, found) = match command {
+        MessageCommand::Append(message) => {
+            let found = message.qualities.as_deref_mut().map(|kept| &mut kept.found);
+            (&mut message.claims, found)
+        }
+        MessageCommand::Change(change) => (&mut change.claims, Some(&mut change.change.found)),
+        _ => return Ok(None),
+    };
+    match addressed {
+        Addressed::Readers(readers) => {
+            let checked = refuse_blocked(ctx, &claims.app, claims.number, &readers).await;
+            match checked {
+                Err(refusal) if is_forbidden(&refusal) => {
+                    claims.permissions = Permissions::NONE;
+                    Ok(Some(refusal))
+                }
+                other => other.map(|()| None),
+            }
+        }
+        Addressed::Mentioned(users) => {
+            let blockers = blockers_by_name(ctx, &claims.app, claims.number, &users).await;
+            if let Some(found) = found {
+                found.mark_blockers(&users, &blockers);
+            }
+            Ok(None)
+        }
+    }
+}
+
+fn is_forbidden(refusal: &Refusal) -> bool {
+    matches!(refusal, Refusal::Code { code, .. } if *code == Code::Forbidden)
+}
