@@ -1,6 +1,9 @@
 //! Decides which notifications a user gets in a round. Pure.
 
+use std::collections::BTreeSet;
+
 use throng_protocol::cluster::LEADERS_APART_MS;
+use throng_protocol::cluster::blocks::BlockPair;
 use throng_protocol::cluster::push::{Audience, AudienceMember, Candidate, Recipient, Seen, Skip};
 use throng_protocol::ids::{ChannelNumber, GroupId, Seq, Ts, UserNumber};
 use throng_protocol::notify::{EffectiveLevel, GroupDefaults, NotifyLevel, Relevance};
@@ -186,6 +189,7 @@ pub struct Decider<'a> {
     grouping: Grouping,
     /// For each message of the selection, the reason to skip it that follows from its state or content type, if any.
     content_skips: Vec<Option<Skip>>,
+    blocks: BTreeSet<BlockPair>,
 }
 
 impl<'a> Decider<'a> {
@@ -197,7 +201,36 @@ impl<'a> Decider<'a> {
             rules,
             grouping: policy.grouping.unwrap_or_default(),
             content_skips: messages.map(|message| content_skip(policy, message)).collect(),
+            blocks: BTreeSet::new(),
         }
+    }
+
+    /// The blocks that would stop a message of this round to a member. Only direct chats and named rounds have any: they address users in
+    /// particular.
+    pub(crate) fn possible_blocks(&self, member: &AudienceMember) -> Vec<BlockPair> {
+        let messages = self.selection.messages();
+        let against = |message: &Candidate| BlockPair {
+            blocker: member.number,
+            blocked: message.sender_number,
+        };
+        if self.rules.defaults.direct {
+            return messages.iter().map(against).collect();
+        }
+        let mut pairs = Vec::new();
+        if self.selection.kind() == RoundKind::Named {
+            let mention = Subject::Mention(Audience::User(member.user.clone()));
+            for subject in [mention, Subject::Target(member.number)] {
+                for (_, list) in self.selection.lists(&subject) {
+                    pairs.extend(list.messages.iter().map(|index| against(&messages[*index])));
+                }
+            }
+        }
+        pairs
+    }
+
+    /// Sets those of the [possible blocks](Self::possible_blocks) that exist.
+    pub(crate) fn set_blocks(&mut self, blocks: BTreeSet<BlockPair>) {
+        self.blocks = blocks;
     }
 
     /// Decides for one member. The recipient's devices play no part.
@@ -254,12 +287,15 @@ impl<'a> Decider<'a> {
                 let Some(due) = due.filter(|_| concern.kind == self.selection.kind()) else {
                     continue;
                 };
+                let (blocker, blocked) = (member.number, message.sender_number);
+                let is_blocked = self.blocks.contains(&BlockPair { blocker, blocked });
                 let skip = self.content_skips[*index]
                     .or(is_expired(due, self.rules.now_ms).then_some(Skip::Expired))
                     .or_else(|| match &view {
                         Some(view) => view.skip(message, concern.relevance),
                         None => Some(Skip::NoAccess),
-                    });
+                    })
+                    .or(is_blocked.then_some(Skip::Blocked));
                 // These reasons also apply to the older messages that were dropped.
                 capped &= !matches!(skip, Some(Skip::Read | Skip::BeforeJoin));
                 last_skip = last_skip.max(skip);

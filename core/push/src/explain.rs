@@ -1,5 +1,8 @@
 //! Decides one message for one user, for `push explain`.
 
+use std::collections::BTreeSet;
+
+use throng_protocol::cluster::blocks::BlockPair;
 use throng_protocol::cluster::push::{
     AudienceMember, Candidate, Explanation, MemberSelection, MessageSelection, Recipient, RecipientChannel,
     RoundProgress, RoundStage, Skip,
@@ -8,6 +11,7 @@ use throng_protocol::cluster::{GroupRequest, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::device::ListedDevice;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Seq, ShardId, UserId, UserNumber};
+use throng_protocol::push::RoundKind;
 
 use crate::ProviderEntry;
 use crate::cluster::{refused, unexpected};
@@ -77,9 +81,8 @@ impl Reader {
             view.as_ref(),
         );
         let devices = devices(&recipient, providers);
-        let has_device = devices
-            .iter()
-            .any(|(_, progress)| progress.stage == RoundStage::Done);
+        let is_addressed = page.defaults.direct || concern.kind == RoundKind::Named;
+        let is_blocked = is_addressed && self.has_blocked(number, &message).await?;
         let skips = [
             filter.skip(&message),
             is_expired(concern.entry.1, now_ms).then_some(Skip::Expired),
@@ -87,12 +90,11 @@ impl Reader {
             view.as_ref().map_or(Some(Skip::NoAccess), |view| {
                 view.skip(&message, concern.relevance)
             }),
-            (!has_device).then_some(Skip::NoDevice),
-            recipient.active.then_some(Skip::Active),
         ];
+        let skip = skips.into_iter().flatten().min();
         Ok(Explained {
             explanation: Explanation {
-                skip: skips.into_iter().flatten().min(),
+                skip: skip.or(delivery_skip(is_blocked, &devices, &recipient)),
                 kind: concern.kind,
                 window_s: policy.window_s(concern.kind, page.group_members),
                 level: view.map(|view| view.level),
@@ -104,6 +106,14 @@ impl Reader {
             shard: place.shard,
             due_seq: concern.entry.0,
         })
+    }
+
+    async fn has_blocked(&self, blocker: UserNumber, message: &Candidate) -> Result<bool, Refusal> {
+        let blocked = message.sender_number;
+        let found = self
+            .blocks(BTreeSet::from([BlockPair { blocker, blocked }]))
+            .await?;
+        Ok(!found.is_empty())
     }
 
     /// A message and the location of its channel.
@@ -139,6 +149,21 @@ impl Reader {
         };
         Ok((place, message))
     }
+}
+
+/// The reason against a push that applies if no other does. `Blocked` precedes the others, although the wire puts it last in [`Skip`].
+fn delivery_skip(
+    is_blocked: bool,
+    devices: &[(ListedDevice, RoundProgress)],
+    recipient: &Recipient,
+) -> Option<Skip> {
+    let has_device = devices
+        .iter()
+        .any(|(_, progress)| progress.stage == RoundStage::Done);
+    is_blocked
+        .then_some(Skip::Blocked)
+        .or((!has_device).then_some(Skip::NoDevice))
+        .or(recipient.active.then_some(Skip::Active))
 }
 
 /// A user without roles or access, who may still be named in a message.

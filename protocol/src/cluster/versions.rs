@@ -6,7 +6,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, ClusterDecodeError, FeedEvent, Refusal, Request, wire8};
+use super::push::{PushReply, Skip};
+use super::{Answer, ClusterDecodeError, FeedEvent, Refusal, Reply, Request, wire8};
 use crate::cluster::encoding;
 use crate::model::Level;
 use crate::model::code::Code;
@@ -113,6 +114,15 @@ pub fn encode_answer(answer: &Answer, version: u16) -> Bytes {
             let (code, text) = (Code::RateLimited, limited.to_string());
             encode_at(&Answer::Err(Refusal::Code { code, text }), version)
         }
+        Ok(Reply::Push(reply)) if version < FOURTH_LEVEL_SINCE => match &**reply {
+            // An older `throng ctl` cannot decode this reason, so it gets the closest one.
+            PushReply::Explain(explanation) if explanation.skip == Some(Skip::Blocked) => {
+                let mut older = explanation.clone();
+                older.skip = Some(Skip::Hidden);
+                encode_at(&Answer::Ok(PushReply::Explain(older).into()), version)
+            }
+            _ => encode_at(answer, version),
+        },
         _ => encode_at(answer, version),
     }
 }

@@ -1,6 +1,7 @@
 //! A sample of every request and reply about offline push.
 
 use throng_protocol::cluster::push::*;
+use throng_protocol::cluster::{Answer, decode_answer, encode_answer};
 use throng_protocol::device::Device;
 use throng_protocol::ids::{DeviceId, NodeId, Seq, ShardId, Ts};
 use throng_protocol::notify::{EffectiveLevel, LocalTime, NotifyLevel, NotifyRule};
@@ -348,6 +349,22 @@ fn explanation() -> Explanation {
             9,
         )),
         devices: stages.map(at_stage).to_vec(),
+    }
+}
+
+#[test]
+fn an_older_peer_gets_a_reason_that_it_can_decode() {
+    let answer = |skip: Skip| -> Answer {
+        let skip = Some(skip);
+        Ok(PushReply::Explain(Explanation {
+            skip,
+            ..explanation()
+        })
+        .into())
+    };
+    for (version, expected) in [(11, Skip::Hidden), (12, Skip::Blocked)] {
+        let bytes = encode_answer(&answer(Skip::Blocked), version);
+        assert_eq!(decode_answer(&bytes, version).unwrap(), answer(expected));
     }
 }
 

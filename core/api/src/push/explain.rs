@@ -24,7 +24,7 @@ pub struct PushExplanation {
     /// Whether the message notifies the user.
     notifies: bool,
     /// The first reason against a push: `removed`, `silent`, `uncounted`, `expired`, `content_type`, `sender_role`, `not_member`,
-    /// `no_access`, `not_target`, `own_message`, `before_join`, `level`, `read`, `hidden`, `no_device` or `active`.
+    /// `no_access`, `not_target`, `own_message`, `before_join`, `level`, `read`, `hidden`, `blocked`, `no_device` or `active`.
     #[cfg_attr(test, schema(value_type = Option<String>, example = "level"))]
     skip: Option<&'static str>,
     /// The decision and its rule as an English sentence, whose wording may change.
@@ -186,6 +186,7 @@ fn summary(explanation: &Explanation) -> String {
         Skip::Level => &format!("{level} excludes the message"),
         Skip::Read => "the user has read the message",
         Skip::Hidden => "the user has hidden the message or its channel",
+        Skip::Blocked => "the user has blocked the sender",
         Skip::NoDevice => "the user has no device that a configured provider serves",
         Skip::Active => "the user is active on a client",
     };

@@ -88,6 +88,7 @@ async fn a_back_end_pauses_tests_and_explains_its_own_pushes() {
     world.until(STATUS, |status| status["healthy"] == true).await;
     pause_a_provider(&world).await;
     explain_a_held_message(&world).await;
+    drop_the_pushes_of_a_blocked_user(&world).await;
     test_the_devices(&world).await;
     drop(engine);
     world.node.stop().await;
@@ -141,6 +142,26 @@ async fn explain_a_held_message(world: &World) {
         explained["skip"] == "level" && explained["level"]["rule"] == "group_setting",
         "{explained}"
     );
+}
+
+/// Ann has no device and bob has the level `none`, so only eve could get a push.
+async fn drop_the_pushes_of_a_blocked_user(world: &World) {
+    let device = json!({"provider": "relay", "token": "eve"});
+    world.put("/v1/users/eve/devices/phone", device).await;
+    world.post("/v1/push/pause", json!({"provider": "relay"})).await;
+    world
+        .until(STATUS, |status| status["providers"][0]["paused"] == true)
+        .await;
+    let mention = json!({"sender": "ann", "text": "hey", "qualities": {"mentions": {"users": ["eve"]}}});
+    world.post_message("hall", mention, "2").await;
+    let explain = "/v1/users/eve/groups/town/channels/hall/messages/1-2/push/explain";
+    let has_stage = |stage| move |explained: &Value| explained["devices"][0]["progress"]["stage"] == stage;
+    assert_eq!(world.until(explain, has_stage("waiting")).await["notifies"], true);
+
+    world.put("/v1/users/eve/blocks/ann", Value::Null).await;
+    world.post("/v1/push/resume", json!({"provider": "relay"})).await;
+    assert_eq!(world.until(explain, has_stage("done")).await["skip"], "blocked");
+    assert_eq!(world.get(STATUS).await["providers"][0]["sent"], 1);
 }
 
 async fn test_the_devices(world: &World) {

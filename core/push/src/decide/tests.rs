@@ -211,6 +211,50 @@ fn an_edit_notifies_only_newly_mentioned_users() {
 }
 
 #[test]
+fn a_block_stops_only_the_messages_that_address_the_user() {
+    use RoundKind::{Named, Ordinary, Wide};
+    // Ann has blocked bob.
+    let decide = |messages: Vec<Candidate>, kind: RoundKind, direct: bool| {
+        let case = Case::of(messages);
+        let selection = case.select(kind);
+        let rules = Rules {
+            group: &GroupId::new("g").unwrap(),
+            defaults: &GroupDefaults {
+                direct,
+                ..GroupDefaults::default()
+            },
+            app_default: None,
+            now_ms: NOW_MS,
+        };
+        let mut decider = Decider::new(&selection, &case.policy, rules);
+        let possible = decider.possible_blocks(&case.member).into_iter();
+        decider.set_blocks(possible.filter(|pair| pair.blocked == UserNumber(2)).collect());
+        match decider.decide(&case.member, &case.recipient) {
+            Decision::Notify(notices) => Ok((notices[0].seq.0, notices[0].more)),
+            other => Err(other),
+        }
+    };
+    let blocked = Err(Decision::Skip(Skip::Blocked));
+    let targeted = Candidate {
+        targets: vec![ANN],
+        ..message(1)
+    };
+    assert_eq!(decide(vec![targeted], Named, false), blocked);
+    assert_eq!(decide(vec![mentioning(1, &[(ann(), 1)])], Named, false), blocked);
+    assert_eq!(decide(vec![message(1)], Ordinary, true), blocked);
+    assert_eq!(decide(vec![message(1)], Ordinary, false), Ok((1, 0)));
+    let to_all = mentioning(1, &[(Audience::Everybody, 1)]);
+    assert_eq!(decide(vec![to_all], Wide, false), Ok((1, 0)));
+
+    let of_another = Candidate {
+        sender_number: UserNumber(3),
+        ..mentioning(1, &[(ann(), 1)])
+    };
+    let both = vec![of_another, mentioning(2, &[(ann(), 2)])];
+    assert_eq!(decide(both, Named, false), Ok((1, 0)));
+}
+
+#[test]
 fn each_rule_skips_up_to_its_boundary() {
     let skip = |change: fn(&mut Case)| {
         let case = Case::of([mentioning(3, &[(ann(), 3)])]).with(change);

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::Refusal;
-use throng_protocol::cluster::push::{Audience, MemberSelection, Recipient, Skip};
+use throng_protocol::cluster::blocks::BlockPair;
+use throng_protocol::cluster::push::{Audience, AudienceMember, MemberSelection, Recipient, Skip};
 use throng_protocol::code::Code;
 use throng_protocol::device::Device;
 use throng_protocol::ids::{UserId, UserNumber};
@@ -121,7 +122,9 @@ impl Reader {
             app_default: self.app_default,
             now_ms: self.cluster.now_ms(),
         };
-        let decider = Decider::new(&round.selection, &group.effective_policy(&self.policy), rules);
+        let mut decider = Decider::new(&round.selection, &group.effective_policy(&self.policy), rules);
+        let possible = possible_blocks(&decider, &group.members, &snapshot.recipients);
+        decider.set_blocks(self.blocks(possible).await?);
         let users_per_yield = (DECISIONS_PER_YIELD / round.selection.messages().len().max(1)).max(1);
         let mut recipients = std::mem::take(&mut snapshot.recipients).into_iter().peekable();
         let mut notified = Vec::new();
@@ -158,6 +161,24 @@ impl Reader {
         }
         Ok((snapshot, notified))
     }
+}
+
+/// The blocks to look up for a page: those of the members who have a device. `recipients` are ascending.
+fn possible_blocks(
+    decider: &Decider<'_>,
+    members: &[AudienceMember],
+    recipients: &[Recipient],
+) -> BTreeSet<BlockPair> {
+    let mut pairs: BTreeSet<BlockPair> = members
+        .iter()
+        .flat_map(|member| decider.possible_blocks(member))
+        .collect();
+    pairs.retain(|pair| {
+        recipients
+            .binary_search_by_key(&pair.blocker, |one| one.number)
+            .is_ok()
+    });
+    pairs
 }
 
 /// The senders of the shown messages whose names the round has not read yet.

@@ -1,13 +1,16 @@
 //! The cluster requests of a round, split by shard and with typed replies.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use futures_util::future::{join_all, try_join_all};
+use throng_protocol::cluster::blocks::{BlockCheck, BlockPair};
 use throng_protocol::cluster::push::{
     AudiencePage, ChannelMessages, MemberSelection, MessageSelection, PushReply, PushRequest, Recipient,
     RecipientChannel, RecipientsRequest,
 };
-use throng_protocol::cluster::{ProfileReply, ProfileRequest, Refusal, Reply, Request, UserRequest};
+use throng_protocol::cluster::{
+    ProfileReply, ProfileRequest, Refusal, Reply, Request, ShardRequest, UserRequest,
+};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::{PlacementKey, Plane};
@@ -118,6 +121,27 @@ impl Reader {
             }
         }
         Ok(known)
+    }
+
+    /// Those of the blocks that exist; none below cluster version 4.
+    pub(crate) async fn blocks(&self, pairs: BTreeSet<BlockPair>) -> Result<BTreeSet<BlockPair>, Refusal> {
+        let mut calls = Vec::new();
+        for (shard, check) in BlockCheck::split(&self.map, &self.app, pairs) {
+            calls.push(self.cluster.call(ShardRequest::CheckBlocks(check).to(shard)));
+        }
+        let mut found = BTreeSet::new();
+        for answer in join_all(calls).await {
+            match answer {
+                Ok(Reply::Blocked(blocks)) => found.extend(blocks),
+                Ok(_) => return Err(unexpected()),
+                Err(Refusal::Code {
+                    code: Code::NotSupported,
+                    ..
+                }) => {}
+                Err(refusal) => return Err(refusal),
+            }
+        }
+        Ok(found)
     }
 
     /// Reads a page of the group's followers after `after` from each session shard, and merges them in ascending order. Beyond the size of

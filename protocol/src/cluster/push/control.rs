@@ -133,6 +133,8 @@ pub enum Skip {
     NoDevice,
     /// The user is active.
     Active,
+    /// The user has blocked its sender, and it is a direct message, is targeted at the user or mentions the user by name.
+    Blocked,
 }
 
 impl Skip {
@@ -155,6 +157,7 @@ impl Skip {
             Self::Hidden => "hidden",
             Self::NoDevice => "no_device",
             Self::Active => "active",
+            Self::Blocked => "blocked",
         }
     }
 }
@@ -162,7 +165,7 @@ impl Skip {
 /// The decision for a user and a message under the current state. No history of sent pushes is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// The first reason against a push, in the order of [`Skip`]; `None` if the message notifies.
+    /// The first reason against a push, in the order of [`Skip`], but with `Blocked` before `NoDevice`; `None` if the message notifies.
     pub skip: Option<Skip>,
     /// The kind of round to which the message belongs for this user.
     pub kind: RoundKind,
