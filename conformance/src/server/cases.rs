@@ -3,6 +3,7 @@ use crate::case::Cases;
 
 pub mod access;
 pub mod bans;
+pub mod blocks;
 pub mod direct;
 pub mod directory;
 pub mod filtering;
@@ -39,6 +40,7 @@ pub fn cases(cases: &mut Cases) {
     directory::cases(cases);
     profiles::cases(cases);
     direct::cases(cases);
+    blocks::cases(cases);
     limits::cases(cases);
     transport::cases(cases);
     user_state::cases(cases);

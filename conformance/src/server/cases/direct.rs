@@ -144,14 +144,14 @@ fn block_before_the_chat(t: &Server) -> Check {
         blocked: true
     }))?;
     bob.rejected(THIS, frame!(OpenDirect { user: alice.user }), "forbidden")?;
-    bob.accepted(THIS, room.message("other groups are unaffected"))?;
+    bob.accepted(THIS, room.message("group messages are unaffected"))?;
     let (_alice, _bob, chat) = open(t)?;
     bob.rejected(THIS, chat.message("blocked"), "forbidden")?;
     Ok(())
 }
 
 /// Two users and their chat, which the first has opened.
-fn open(t: &Server) -> Check<(Session, Session, Room)> {
+pub(super) fn open(t: &Server) -> Check<(Session, Session, Room)> {
     let alice = t.user("alice")?;
     let bob = t.user("bob")?;
     let direct = alice.ok(frame!(OpenDirect { user: bob.user }))?;

@@ -103,6 +103,9 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("DI-4.10-M5/block-and", "a block has no effect", |frame, _| {
         edit(frame, "SetBlock", "blocked", false)
     }),
+    Rewrite::fault("DI-4.10-M7/blocker-is", "a block stops no mention", |frame, _| {
+        edit(frame, "SetBlock", "blocked", false)
+    }),
     Rewrite::fault("KA-7.1-M1/pong-echoes", "Pong has no nonce", |frame, _| {
         edit(frame, "Pong", "nonce", 0)
     }),
