@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from os import PathLike
 from types import TracebackType
-from typing import Any, Self
+from typing import Self
 
 from . import _convert, _native, _session
 from ._arguments import (
@@ -38,6 +38,7 @@ from ._arguments import (
     native_text,
     wrong_type,
 )
+from ._calls import Calls
 from ._convert import ffi
 from ._errors import Error, translated
 from ._fork import is_owned, owned
@@ -62,7 +63,7 @@ from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
 
 
-class Client:
+class Client(Calls):
     """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
     Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a
@@ -109,7 +110,6 @@ class Client:
         self._delivered: dict[tuple[str, str], Place] = {}
         self._token = native_text("token", token) if isinstance(token, str) else token
         self._tokens: TokenSource | None = None
-        self._client: Any = None
 
     # The session
 
@@ -160,11 +160,6 @@ class Client:
         else:
             # The next run gets the entry whose handler has failed again.
             await self._disconnect()
-
-    async def _disconnect(self) -> None:
-        # Otherwise it was never started, or its session is that of the parent process.
-        if is_owned(self._client):
-            await self._client.disconnect()
 
     @property
     def user(self) -> str | None:
@@ -768,33 +763,3 @@ class Client:
         """Reports user input, which lapses after 60 seconds, or that the user has left. Only changes are sent."""
         with translated():
             self._started().submit(ffi.Command.SET_ACTIVE(native_flag("active", active)))
-
-    # Calls of the native library
-
-    def _started(self) -> Any:
-        if self._client is None:
-            raise Error("the client is not connected: use `async with`, or call `connect`", "closed")
-        return self._client
-
-    async def _request(self, command: Any) -> Any:
-        with translated():
-            return await owned(self._started().submit(command)).reply()
-
-    async def _in_group(self, group: str, command: Any) -> Any:
-        return await self._request(ffi.Command.IN_GROUP(native_text("group", group), command))
-
-    async def _in_channel(self, group: str, channel: str, command: Any) -> Any:
-        return await self._request(ffi.Command.IN_CHANNEL(*native_channel(group, channel), command))
-
-    async def _on_message(self, group: str, channel: str, target: Place, command: Any) -> Any:
-        key = native_channel(group, channel)
-        return await self._request(ffi.Command.ON_MESSAGE(*key, native_place("target", target), command))
-
-    async def _notify(self, group: str | None, channel: str | None, command: Any) -> Any:
-        return await self._request(ffi.Command.NOTIFY(**native_fields(group=group, channel=channel), command=command))
-
-    async def _change(self, group: str, channel: str, target: Place, command: Any) -> Ack:
-        return _convert.ack((await self._on_message(group, channel, target, command)).ack)
-
-    async def _page(self, group: str, channel: str, command: Any) -> Page:
-        return _convert.page((await self._in_channel(group, channel, command)).page)

@@ -1,0 +1,48 @@
+"""The private half of the client: its calls of the native library."""
+
+from typing import Any
+
+from . import _convert
+from ._arguments import native_channel, native_fields, native_place, native_text
+from ._convert import ffi
+from ._errors import Error, translated
+from ._fork import is_owned, owned
+from ._messages import Ack, Page, Place
+
+
+class Calls:
+    #: The native client, once it is started.
+    _client: Any = None
+
+    async def _disconnect(self) -> None:
+        # Otherwise it was never started, or its session is that of the parent process.
+        if is_owned(self._client):
+            await self._client.disconnect()
+
+    def _started(self) -> Any:
+        if self._client is None:
+            raise Error("the client is not connected: use `async with`, or call `connect`", "closed")
+        return self._client
+
+    async def _request(self, command: Any) -> Any:
+        with translated():
+            return await owned(self._started().submit(command)).reply()
+
+    async def _in_group(self, group: str, command: Any) -> Any:
+        return await self._request(ffi.Command.IN_GROUP(native_text("group", group), command))
+
+    async def _in_channel(self, group: str, channel: str, command: Any) -> Any:
+        return await self._request(ffi.Command.IN_CHANNEL(*native_channel(group, channel), command))
+
+    async def _on_message(self, group: str, channel: str, target: Place, command: Any) -> Any:
+        key = native_channel(group, channel)
+        return await self._request(ffi.Command.ON_MESSAGE(*key, native_place("target", target), command))
+
+    async def _notify(self, group: str | None, channel: str | None, command: Any) -> Any:
+        return await self._request(ffi.Command.NOTIFY(**native_fields(group=group, channel=channel), command=command))
+
+    async def _change(self, group: str, channel: str, target: Place, command: Any) -> Ack:
+        return _convert.ack((await self._on_message(group, channel, target, command)).ack)
+
+    async def _page(self, group: str, channel: str, command: Any) -> Page:
+        return _convert.page((await self._in_channel(group, channel, command)).page)
