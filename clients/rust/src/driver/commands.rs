@@ -251,7 +251,7 @@ impl Driver {
         match &outcome {
             _ if reply.is_background() => {}
             Err(MachineError::Deadline { last, .. }) => {
-                let last = last.as_ref().filter(|last| !last.is_rate_limited());
+                let last = last.as_ref().filter(|last| !last.is_deferral());
                 self.last_timeout = last.map(|last| last.message.clone());
             }
             _ => self.last_timeout = None,

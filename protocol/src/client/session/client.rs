@@ -14,8 +14,8 @@
 //! Send order: one send per (group, channel) is in flight, and the others wait. A retried send therefore
 //! cannot be overtaken, whichever edge or leader handles it; pipelining would require the server to reject a
 //! send while an earlier one is missing. A user's throughput in one channel is one message per round trip,
-//! and channels are independent. Last-writer-wins requests (mutes, drafts, pins, marks as unread, profiles,
-//! notification settings, devices) are ordered in the same way.
+//! and channels are independent. Last-writer-wins requests (mutes, bans, drafts, pins, marks as unread,
+//! profiles, notification settings, devices) are ordered in the same way.
 
 mod absence;
 mod activity;

@@ -1,12 +1,13 @@
 //! Client-side validation: a request over a protocol limit fails before it is sent.
 
 use super::CommandError;
-use crate::frames::message::{KeepChannel, Request, Send, SetNotifications, SetQuietHours, Signal};
+use crate::frames::message::{Ban, KeepChannel, Request, Send, SetNotifications, SetQuietHours, Signal};
 use crate::model::limits::{
-    BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DRAFT_BYTES_MAX, FRAME_BYTES_MAX,
-    HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX, LIST_VERSION_BYTES_MAX,
-    MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, ONLINE_USERS_MAX, PAGE_ENTRIES_MAX,
-    PROFILES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
+    BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DELETE_MESSAGES_S_MAX, DRAFT_BYTES_MAX,
+    FRAME_BYTES_MAX, HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX,
+    LIST_VERSION_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX,
+    ONLINE_USERS_MAX, PAGE_ENTRIES_MAX, PROFILES_MAX, REPORTS_CURSOR_BYTES_MAX, SIGNAL_BODY_BYTES_MAX,
+    TARGETS_MAX, TEXT_BYTES_MAX,
 };
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
 use crate::model::{KeepChange, Qualities, check_expansion};
@@ -26,6 +27,10 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         Request::ReadMembers(read) if read.cursor.len() > MEMBERS_CURSOR_BYTES_MAX => {
             return Err(CommandError::Cursor(read.cursor.len()));
         }
+        Request::ReadReports(read) if read.cursor.len() > REPORTS_CURSOR_BYTES_MAX => {
+            return Err(CommandError::Cursor(read.cursor.len()));
+        }
+        Request::Ban(ban) => check_ban(ban)?,
         Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
         Request::FindMembers(find) => at_most("users", find.users.len(), MEMBERS_MAX)?,
         Request::ReadOnline(read) if read.users.is_empty() => {
@@ -92,6 +97,11 @@ fn check_notifications(set: &SetNotifications) -> Result<(), CommandError> {
         true => Err(invalid("until_ms", "only a user's own level can expire")),
         false => Ok(()),
     }
+}
+
+fn check_ban(ban: &Ban) -> Result<(), CommandError> {
+    let (seconds, max) = (ban.delete_messages_s, DELETE_MESSAGES_S_MAX);
+    at_most("delete_messages_s", seconds as usize, max as usize)
 }
 
 fn at_most(field: &'static str, count: usize, max: usize) -> Result<(), CommandError> {

@@ -245,7 +245,7 @@ pub enum RequestError {
     /// The deadline has passed without a result, or a signal's connection was lost. A send that was attempted may have been stored.
     #[error("no response within the deadline{}", if *.attempted { "; the request may have taken effect" } else { "" })]
     Deadline {
-        /// Whether an attempt may have taken effect. One that a rate limit refused had none.
+        /// Whether an attempt may have taken effect. One that got `rate_limited` or `under_review` had none.
         attempted: bool,
         /// The last retryable refusal.
         last: Option<message::Error>,

@@ -68,7 +68,7 @@ struct Operation {
     deadline_ms: u64,
     attempts: u32,
     /// An earlier attempt may have taken effect: its response was lost, or was a retryable error, which a node also returns when the
-    /// outcome is unknown. A refusal by a rate limit does not count.
+    /// outcome is unknown. A rate limit or a pending review does not count.
     tried: bool,
     first_attempt_ms: Option<u64>,
     last: Option<Refusal>,
@@ -352,7 +352,7 @@ impl ClientMachine {
             };
             return self.answer(op, Err(refused));
         }
-        operation.tried |= !error.is_rate_limited();
+        operation.tried |= !error.is_deferral();
         operation.state = State::Backoff;
         let wait_ms = self.jitter.wait_after(&error, &mut operation.attempts);
         operation.last = Some(Refusal { error, at_ms: now_ms });

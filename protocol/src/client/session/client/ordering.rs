@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use super::operations::{Operations, Task};
 use super::{ClientMachine, Key, OpId};
-use crate::frames::message::{self, Change, CreateGroup, Join, Leave, MarkRead, Request, Send};
+use crate::frames::message::{self, Ban, Change, CreateGroup, Join, Leave, MarkRead, Request, Send, Unban};
 use crate::model::KeepChange;
-use crate::model::ids::{ChannelId, Epoch, GroupId, UserId};
+use crate::model::ids::{ChannelId, Epoch, GroupId, Position, UserId};
 
 /// The maximum number of channels whose marks as unread are remembered. A caller learns the new generation from the result or from its
 /// list, so only the latest marks matter.
@@ -29,6 +29,10 @@ pub(super) enum OrderingKey {
     Channel(Key),
     /// Mutes and unmutes of a member, of which the last wins. A kick overrides both, so it needs no ordering.
     Mute(GroupId, UserId),
+    /// Bans and unbans of a user, of which the last wins: a retried ban must not undo a later unban.
+    Ban(GroupId, UserId),
+    /// Reporting a message and closing its report.
+    Report(Key, Position),
     /// Creating, joining and leaving a group, which change the user's own membership.
     Own(GroupId),
     /// Whether a channel is pinned.
@@ -66,6 +70,15 @@ impl Operations {
                 OrderingKey::Channel((group.clone(), channel.clone()))
             }
             Request::Mute(mute) => OrderingKey::Mute(mute.group.clone(), mute.user.clone()),
+            Request::Ban(Ban { group, user, .. }) | Request::Unban(Unban { group, user, .. }) => {
+                OrderingKey::Ban(group.clone(), user.clone())
+            }
+            Request::Report(report) => {
+                OrderingKey::Report((report.group.clone(), report.channel.clone()), report.position)
+            }
+            Request::CloseReport(close) => {
+                OrderingKey::Report((close.group.clone(), close.channel.clone()), close.position)
+            }
             Request::CreateGroup(CreateGroup { group, .. })
             | Request::Join(Join { group, .. })
             | Request::Leave(Leave { group, .. }) => OrderingKey::Own(group.clone()),
@@ -185,7 +198,8 @@ impl Operations {
 
 impl ClientMachine {
     /// The last error of the oldest command that is being retried, or else of a subscription that is being retried; `None` if there is
-    /// none. It lets an application show why it is waiting. Rate limits are in [`Self::rate_limits`] instead.
+    /// none. It lets an application show why it is waiting. Rate limits are in [`Self::rate_limits`] instead, and a pending
+    /// review is no problem.
     pub fn refusal(&self) -> Option<&message::Error> {
         self.refusal_of(|_| true)
     }
@@ -197,6 +211,6 @@ impl ClientMachine {
             .map(|(_, refusal)| refusal)
             .chain(self.subscriptions.refused.values());
         all.map(|refusal| &refusal.error)
-            .find(|error| !error.is_rate_limited())
+            .find(|error| !error.is_deferral())
     }
 }

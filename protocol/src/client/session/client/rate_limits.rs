@@ -1,8 +1,9 @@
-//! Client-side pacing after `rate_limited`.
+//! Client-side pacing after `rate_limited` and `under_review`.
 //!
 //! The server knows when a limit admits the next request, so the client waits for that time and adds no backoff. A
 //! refused request keeps its place in its queue, which paces the requests behind it. A limit is not a connection problem:
-//! [`ClientMachine::rate_limits`] reports it, and [`ClientMachine::refusal`] does not.
+//! [`ClientMachine::rate_limits`] reports it, and [`ClientMachine::refusal`] does not. A pending review is paced in the
+//! same way, and neither reports it.
 
 use super::ClientMachine;
 use super::jitter::Jitter;
@@ -48,6 +49,12 @@ impl message::Error {
         self.code == Code::RateLimited.number()
     }
 
+    /// Whether a healthy cluster has deferred the attempt, for a rate limit or a pending review. The attempt had no effect.
+    #[doc(hidden)]
+    pub fn is_deferral(&self) -> bool {
+        self.is_rate_limited() || self.code == Code::UnderReview.number()
+    }
+
     /// The minimum wait before the next attempt.
     pub fn wait_ms(&self) -> u64 {
         u64::from(match self.is_rate_limited() {
@@ -70,7 +77,7 @@ impl message::Error {
 impl Jitter {
     /// The wait after a retryable error. `attempts` counts the errors that increase the backoff.
     pub(super) fn wait_after(&mut self, error: &message::Error, attempts: &mut u32) -> u64 {
-        if error.is_rate_limited() && error.retry_after_ms > 0 {
+        if error.is_deferral() && error.retry_after_ms > 0 {
             *attempts = 0;
             return error.wait_ms();
         }

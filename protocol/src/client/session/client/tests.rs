@@ -9,6 +9,7 @@ mod hot;
 mod mentions;
 mod migration;
 mod model;
+mod moderation;
 mod notifications;
 mod opens;
 mod ordering;
@@ -94,6 +95,15 @@ fn authenticating(machine: &mut ClientMachine, now_ms: u64) {
 fn open(machine: &mut ClientMachine, now_ms: u64) {
     authenticating(machine, now_ms);
     feed(machine, now_ms, welcome(1_000_000 + now_ms, 64));
+}
+
+/// Opens a session at an edge of this build.
+fn open_current(machine: &mut ClientMachine, now_ms: u64) {
+    authenticating(machine, now_ms);
+    feed(machine, now_ms, Capabilities::all());
+    let mut without_pings = welcome(1_000_000, 64);
+    without_pings.ping_interval_ms = u32::MAX;
+    feed(machine, now_ms, without_pings);
 }
 
 fn send(machine: &mut ClientMachine, now_ms: u64, name: &str, id: u64) -> OpId {

@@ -5,15 +5,6 @@ use crate::frames::message::{RegisterDevice, RemoveDevice, SetQuietHours, UNSENT
 use crate::model::device::{Device, IDLE_AFTER_MS};
 use crate::model::notify::QuietHours;
 
-/// Opens a session at an edge of this build.
-fn open_current(machine: &mut ClientMachine, now_ms: u64) {
-    authenticating(machine, now_ms);
-    feed(machine, now_ms, Capabilities::all());
-    let mut without_pings = welcome(1_000_000, 64);
-    without_pings.ping_interval_ms = u32::MAX;
-    feed(machine, now_ms, without_pings);
-}
-
 /// The activity reports sent since the last call.
 fn reports(machine: &mut ClientMachine) -> Vec<(RequestId, bool)> {
     let report = |message| match message {
