@@ -91,7 +91,7 @@ pub struct Page {
     pub oldest: Seq,
 }
 
-/// The result of a kick or a mute, which takes effect in each channel as a fence.
+/// The result of a kick, a ban or a mute, which takes effect in each channel as a fence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fenced {
     /// The group version that the change created.
@@ -641,7 +641,7 @@ impl Client {
 }
 
 /// Downcasts a response. The state machine has already checked that its type matches the request.
-fn answer_of<T: TryFrom<Message>>(answer: Answer) -> Result<T, RequestError> {
+pub(crate) fn answer_of<T: TryFrom<Message>>(answer: Answer) -> Result<T, RequestError> {
     let answer = answer.into_message().and_then(|answer| T::try_from(answer).ok());
     answer.ok_or_else(RequestError::closed)
 }

@@ -16,7 +16,7 @@ impl Client {
         Ok((direct.group, direct.channel))
     }
 
-    /// Blocks a user from opening the direct chat with this one, and from writing in it. Idempotent.
+    /// Stops a user from addressing this one: in their direct chat, and with targeted messages and signals. Idempotent.
     pub async fn block(&self, user: &UserId) -> Result<(), RequestError> {
         self.ask(set_block(user, true)).await.map(drop)
     }

@@ -26,7 +26,7 @@ use rand::rngs::StdRng;
 use throng_protocol::cluster::ReadUpTo;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId, Position, Ts};
-use throng_protocol::message::{Asked, Mute, Place, SetNotifications, Welcome};
+use throng_protocol::message::{Asked, Ban, Mute, Place, SetNotifications, Welcome};
 use throng_protocol::session::client::{
     Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, OpId,
     RequestError as MachineError,
@@ -95,7 +95,7 @@ pub(crate) enum Command {
         asked: Asked,
         reply: Answered<Answer>,
     },
-    /// A request for a mute or a notification level that expires after `span`, by the cluster's clock.
+    /// A request for a mute, a ban or a notification level that expires after `span`, by the cluster's clock.
     Expiring {
         request: Expiring,
         span: Duration,
@@ -120,6 +120,7 @@ pub(crate) enum Command {
 #[derive(Debug)]
 pub(crate) enum Expiring {
     Mute(Mute),
+    Ban(Ban),
     Level(SetNotifications),
 }
 

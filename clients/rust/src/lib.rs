@@ -36,6 +36,7 @@ mod listing;
 mod live_list;
 mod members;
 mod mentions;
+mod moderation;
 mod notifications;
 mod offline_cache;
 mod outgoing;
@@ -68,6 +69,7 @@ pub use inbox::Inbox;
 pub use live_list::{ListItem, LiveList};
 pub use members::{Member, MemberPage, MemberQuery};
 pub use mentions::Mentioned;
+pub use moderation::{BanOptions, BannedUser, ReportedMessage};
 pub use notifications::{Notifications, NotifyScope};
 pub use outgoing::OutgoingMessage;
 pub use profiles::{Heading, HeadingUpdate, Profile, ProfileChange, ProfileChanges, ProfileUpdate};
@@ -97,7 +99,7 @@ pub use throng_protocol::message::{
     Anchor, Direction, Entry, EntryKind, GroupTotal, Hole, ListedChannel, Mentions, Place, Qualities, Quote,
     Signalled, SkipReason, Start, UnreadChannel,
 };
-pub use throng_protocol::model::{Change, How, Mention, OnlineState};
+pub use throng_protocol::model::{Change, How, Mention, OnlineState, ReportReason};
 pub use throng_protocol::notify::{
     EffectiveLevel, LocalTime, NotifyDecision, NotifyLevel, NotifyRule, NotifySetting, Preferences,
     QuietHours, Relevance,

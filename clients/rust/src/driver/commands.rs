@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use throng_planted::planted;
 use throng_protocol::ids::{ClientMessageId, MessageId, Position};
-use throng_protocol::message::{self, Asked, Mute};
+use throng_protocol::message::{self, Asked, Ban, Mute};
 use throng_protocol::notify::NotifySetting;
 use throng_protocol::session::client::{
     Answer, CommandError, OpId, RequestError as MachineError, SubscribeFrom, SubscribedAt,
@@ -120,6 +120,7 @@ impl Driver {
         let until_ms = server_ms.saturating_add(u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
         let asked = match request {
             Expiring::Mute(mute) => Mute { until_ms, ..mute }.into(),
+            Expiring::Ban(ban) => Ban { until_ms, ..ban }.into(),
             Expiring::Level(mut set) => {
                 set.setting = set
                     .setting
