@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use crate::devices::{ListedDevice, Registration};
 use crate::log::{BlockVersions, EntryPage, Mentions, Outgoing, Reaction};
 use crate::members::{Heading, Member, MemberPage, Profile};
+use crate::moderation::{BanTerms, BannedUser, ReportedMessage};
 use crate::notifications::{NotificationSettings, NotifyCommand, QuietHours};
 use crate::presence::OnlineState;
 use crate::push::ShownMessage;
@@ -131,6 +132,14 @@ pub enum GroupCommand {
         title: Option<String>,
         topic: Option<String>,
     },
+    /// Bans a user. Reply: `Fenced`.
+    Ban { user: String, terms: BanTerms },
+    /// Lifts a ban.
+    Unban { user: String },
+    /// Lists up to `limit` bans; with 0, all. Reply: `FoundBans`.
+    ReadBans { limit: u32 },
+    /// Lists up to `limit` open reports; with 0, all. Reply: `FoundReports`.
+    ReadReports { limit: u32 },
 }
 
 /// A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
@@ -212,6 +221,10 @@ pub enum MessageCommand {
     Unreact { reaction: String },
     /// Reads all key-value extensions. Reply: `FoundExpansion`.
     ReadExpansion,
+    /// Reports the message, with the name of a reason such as `spam`. Reply: `Done`.
+    Report { reason: String },
+    /// Closes the message's report. Reply: `Done`.
+    CloseReport,
 }
 
 /// A point in a channel's log.
@@ -305,5 +318,11 @@ pub enum Reply {
     Reviewed {
         obsolete: Vec<u64>,
         badge: u64,
+    },
+    FoundBans {
+        bans: Vec<BannedUser>,
+    },
+    FoundReports {
+        reports: Vec<ReportedMessage>,
     },
 }

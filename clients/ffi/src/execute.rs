@@ -13,7 +13,7 @@ use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
 use crate::types::named;
 use crate::types::{Ack, convert, parse, texts};
-use crate::{devices, direct, members, presence, push};
+use crate::{devices, direct, members, moderation, presence, push};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -101,6 +101,10 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
             fenced(client.mute(group, &named("user", &user)?, span).await?)
         }
         C::Unmute { user } => fenced(client.unmute(group, &named("user", &user)?).await?),
+        C::Ban { user, terms } => moderation::ban(client, group, &user, terms).await,
+        C::Unban { user } => done(client.unban(group, &named("user", &user)?).await),
+        C::ReadBans { limit } => moderation::bans(client, group, limit).await,
+        C::ReadReports { limit } => moderation::reports(client, group, limit).await,
         C::SendSignal {
             channel,
             content_type,
@@ -122,13 +126,7 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
             cursor,
             only_new,
             limit,
-        } => {
-            let page = match only_new {
-                true => client.new_mentions(group, &cursor, limit).await?,
-                false => client.mentions(group, &cursor, limit).await?,
-            };
-            Ok(Reply::FoundMentions { page: page.into() })
-        }
+        } => mentions(client, group, &cursor, only_new, limit).await,
         C::UnreadChannels => Ok(Reply::ChannelCounts {
             channels: convert(client.unread_channels(group).await?),
         }),
@@ -149,6 +147,14 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
                 .await,
         ),
     }
+}
+
+async fn mentions(client: &Client, group: &GroupId, cursor: &str, only_new: bool, limit: u32) -> Outcome {
+    let page = match only_new {
+        true => client.new_mentions(group, cursor, limit).await?,
+        false => client.mentions(group, cursor, limit).await?,
+    };
+    Ok(Reply::FoundMentions { page: page.into() })
 }
 
 async fn in_channel(
@@ -250,6 +256,11 @@ async fn on_message(
         },
         C::React { reaction } => return stored(client.react(group, channel, target, &reaction).await?),
         C::Unreact { reaction } => return stored(client.unreact(group, channel, target, &reaction).await?),
+        C::Report { reason } => {
+            let reason = moderation::reason(&reason)?;
+            return done(client.report(group, channel, target, reason).await);
+        }
+        C::CloseReport => return done(client.close_report(group, channel, target).await),
         C::ReadExpansion => {
             let keys = client.whole_expansion(group, channel, target).await?.expansion;
             return Ok(Reply::FoundExpansion {

@@ -19,6 +19,7 @@ mod fork;
 mod inside;
 mod log;
 mod members;
+mod moderation;
 mod notices;
 mod notifications;
 mod presence;
@@ -46,6 +47,7 @@ pub use log::{
     Reaction,
 };
 pub use members::{Heading, Member, MemberPage, Profile};
+pub use moderation::{BanTerms, BannedUser, ReportedMessage};
 pub use notices::Notices;
 pub use notifications::{EffectiveLevel, NotificationSettings, NotifyCommand, NotifySetting, QuietHours};
 pub use presence::{Audience, OnlineState};

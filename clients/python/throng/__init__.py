@@ -29,6 +29,7 @@ from ._messages import (
     Skip,
     SkipReason,
 )
+from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import (
     EffectiveLevel,
     ListedDevice,
@@ -49,6 +50,7 @@ __all__ = [
     "Client",
     "Ack",
     "Audience",
+    "BannedUser",
     "BlockVersions",
     "ChannelUnread",
     "Chat",
@@ -94,6 +96,8 @@ __all__ = [
     "Quote",
     "RateLimit",
     "Reaction",
+    "ReportedMessage",
+    "ReportReason",
     "Rights",
     "Row",
     "Signal",

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from . import _native
 from ._convert import ffi
 from ._messages import Mentions, NotLoaded, Place, Quote
+from ._moderation import ReportReason
 from ._notifications import NotifyLevel, PushedMessage, QuietHours
 from ._time import MILLISECOND, to_millis
 
@@ -199,6 +200,23 @@ def native_setting(level: NotifyLevel | None, until: datetime | timedelta | None
     if isinstance(until, timedelta):
         return ffi.NotifyCommand.SET_LEVEL_FOR(name, native_millis("until", until))
     raise wrong_type("until", "a datetime or a timedelta", until)
+
+
+def native_ban(until: datetime | timedelta | None, delete_messages: int | timedelta) -> _native.BanTerms:
+    if not isinstance(until, datetime | timedelta | None):
+        raise wrong_type("until", "a datetime or a timedelta", until)
+    return _native.BanTerms(
+        until_ms=to_millis(until) if isinstance(until, datetime) else None,
+        duration_ms=native_millis("until", until) if isinstance(until, timedelta) else None,
+        delete_messages_ms=native_millis("delete_messages", delete_messages),
+    )
+
+
+def native_reason(reason: ReportReason) -> str:
+    try:
+        return ReportReason(reason).value
+    except ValueError:
+        raise ValueError(f"`reason` must be a ReportReason: {', '.join(ReportReason)}") from None
 
 
 def native_quiet_hours(of: QuietHours) -> _native.QuietHours:

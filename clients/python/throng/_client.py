@@ -11,6 +11,7 @@ from typing import Self
 from . import _convert, _native, _session
 from ._arguments import (
     native_anchor,
+    native_ban,
     native_body,
     native_bytes,
     native_channel,
@@ -31,6 +32,7 @@ from ._arguments import (
     native_quiet_hours,
     native_quote,
     native_range,
+    native_reason,
     native_seqs,
     native_setting,
     native_shown,
@@ -45,6 +47,7 @@ from ._fork import is_owned, owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._inbox import InboxEvent, open_inbox
 from ._messages import Ack, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
+from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import (
     ListedDevice,
     NotificationReview,
@@ -251,7 +254,7 @@ class Client(Calls):
         return group, channel
 
     async def block(self, user: str) -> None:
-        """Blocks a user from opening the direct chat with this one, and from writing in it."""
+        """Stops a user from addressing this one: in their direct chat, and with targeted messages and signals."""
         await self._request(ffi.Command.SET_BLOCK(native_text("user", user), True))
 
     async def unblock(self, user: str) -> None:
@@ -290,6 +293,38 @@ class Client(Calls):
     async def unmute(self, group: str, user: str) -> Fence:
         """Ends a user's mute."""
         return await self.mute(group, user, 0)
+
+    async def ban(
+        self, group: str, user: str, *, until: datetime | timedelta | None = None, delete_messages: int | timedelta = 0
+    ) -> Fence:
+        """Removes a user from a group and refuses their joins, permanently or `until` a time or for a duration.
+
+        `delete_messages` deletes their messages of up to 24 past hours (a number means seconds), in the background.
+        """
+        command = ffi.GroupCommand.BAN(native_text("user", user), native_ban(until, delete_messages))
+        return _convert.fence((await self._in_group(group, command)).fence)
+
+    async def unban(self, group: str, user: str) -> None:
+        """Lifts a ban, without making the user a member again."""
+        await self._in_group(group, ffi.GroupCommand.UNBAN(native_text("user", user)))
+
+    async def bans(self, group: str, *, limit: int = 0) -> list[BannedUser]:
+        """Lists up to `limit` bans of a group; with 0, all. Like `ban` and `unban`, it needs the permission `kick`."""
+        reply = await self._in_group(group, ffi.GroupCommand.READ_BANS(native_limit(limit)))
+        return [_convert.banned_user(one) for one in reply.bans]
+
+    async def report(self, group: str, channel: str, target: Place, reason: ReportReason = ReportReason.OTHER) -> None:
+        """Reports a message to the moderators. Idempotent."""
+        await self._on_message(group, channel, target, ffi.MessageCommand.REPORT(native_reason(reason)))
+
+    async def reports(self, group: str, *, limit: int = 0) -> list[ReportedMessage]:
+        """Lists up to `limit` open reports, oldest first; with 0, all. Needs the permission `delete_messages`."""
+        reply = await self._in_group(group, ffi.GroupCommand.READ_REPORTS(native_limit(limit)))
+        return [_convert.reported_message(one) for one in reply.reports]
+
+    async def close_report(self, group: str, channel: str, target: Place) -> None:
+        """Closes the report of a message, and keeps the message. Needs the permission `delete_messages`."""
+        await self._on_message(group, channel, target, ffi.MessageCommand.CLOSE_REPORT())
 
     # Sending and changing messages
 

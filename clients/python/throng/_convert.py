@@ -23,6 +23,7 @@ from ._messages import (
     Skip,
     SkipReason,
 )
+from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import effective_level
 from ._presence import Audience
 from ._time import from_millis
@@ -193,6 +194,15 @@ def rights(of: _native.Rights) -> Rights:
 
 def fence(of: _native.Fence) -> Fence:
     return Fence(pending=of.pending, more=of.more)
+
+
+def banned_user(of: _native.BannedUser) -> BannedUser:
+    return BannedUser(user=of.user, until=None if of.until_ms is None else from_millis(of.until_ms))
+
+
+def reported_message(of: _native.ReportedMessage) -> ReportedMessage:
+    at, reasons = from_millis(of.reported_ms), [ReportReason(name) for name in of.reasons]
+    return ReportedMessage(channel=of.channel, place=place(of.place), reported_at=at, reasons=reasons)
 
 
 def member(of: _native.Member) -> Member:

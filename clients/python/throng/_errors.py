@@ -29,6 +29,11 @@ class Error(Exception):
         limit = _native.rate_limit_of(str(self)) if self.code == "rate_limited" else None
         return None if limit is None else rate_limit(limit)
 
+    @property
+    def rejection_reason(self) -> str | None:
+        """With the code `rejected`: the reason that a word list or the app's pre-send hook gave, as plain text."""
+        return str(self).removesuffix(" (rejected)") if self.code == "rejected" else None
+
 
 @contextmanager
 def translated() -> Iterator[None]:

@@ -18,6 +18,11 @@ public struct ThrongError: LocalizedError, Sendable {
         code == "rate_limited" ? rateLimitOf(detail: message).map(RateLimit.init) : nil
     }
 
+    /// With the code `rejected`: the reason that a word list or the app's pre-send hook gave, as plain text.
+    public var rejectionReason: String? {
+        code == "rejected" ? String(message.dropLast(" (rejected)".count)) : nil
+    }
+
     /// The same as ``message``.
     public var errorDescription: String? { message }
 }

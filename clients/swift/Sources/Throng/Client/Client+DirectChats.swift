@@ -21,7 +21,7 @@ extension Client {
         return (names[0], names[1])
     }
 
-    /// Blocks a user from opening the direct chat with this one, and from writing in it.
+    /// Stops a user from addressing this one: in their direct chat, and with targeted messages and signals.
     public func block(user: String) async throws {
         try await submit(.setBlock(user: user, blocked: true))
     }

@@ -1,7 +1,7 @@
 import Foundation
 internal import ThrongFFI
 
-// Groups, their channels and members, and moderation.
+// Groups, their channels and members, kicks and mutes.
 extension Client {
     /// Creates a group. Idempotent for its creator.
     public func createGroup(_ group: String) async throws {

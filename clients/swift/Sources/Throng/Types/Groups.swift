@@ -36,7 +36,7 @@ public struct Rights: Hashable, Sendable {
     }
 }
 
-/// The progress of a kick or mute. It takes effect in the pending channels without another call.
+/// The progress of a kick, ban or mute. It takes effect in the pending channels without another call.
 public struct Fence: Hashable, Sendable {
     /// The channels in which it is not yet in effect; usually none.
     public let pending: [String]

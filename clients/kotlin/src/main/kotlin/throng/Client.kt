@@ -8,6 +8,7 @@ import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withContext
 import throng.ffi.Anchor
+import throng.ffi.BanTerms
 import throng.ffi.ChannelCommand
 import throng.ffi.Command
 import throng.ffi.Config
@@ -144,7 +145,7 @@ class Client(
         return DirectChat(group, channel)
     }
 
-    /** Blocks a user from opening the direct chat with this one, and from writing in it. */
+    /** Stops a user from addressing this one: in their direct chat, and with targeted messages and signals. */
     suspend fun block(user: String): Unit = perform(Command.SetBlock(user, true))
 
     /** Lifts a block. */
@@ -182,6 +183,44 @@ class Client(
 
     /** Ends a user's mute. */
     suspend fun unmute(group: String, user: String): Unit = mute(group, user, Duration.ZERO)
+
+    /**
+     * Removes a user from a group and refuses their joins. The user need not be a member, and a new ban replaces the old one. Needs the
+     * permission `kick`.
+     *
+     * @param until the end of the ban, by the cluster's clock; by default it is permanent
+     * @param deleteMessages deletes the user's messages of up to 24 past hours, in the background; needs the permission `delete_messages`
+     * @param onPending called if the ban is not yet in effect in all channels
+     */
+    suspend fun ban(group: String, user: String, until: Instant? = null, deleteMessages: Duration = Duration.ZERO, onPending: (Fence) -> Unit = {}) {
+        val terms = BanTerms(until?.native(), null, deleteMessages.millis("deleteMessages"))
+        moderate(group, GroupCommand.Ban(user, terms), onPending)
+    }
+
+    /** Bans a user for a time, even if the device's clock is wrong. */
+    suspend fun ban(group: String, user: String, time: Duration, deleteMessages: Duration = Duration.ZERO, onPending: (Fence) -> Unit = {}) {
+        val terms = BanTerms(null, time.millis("time"), deleteMessages.millis("deleteMessages"))
+        moderate(group, GroupCommand.Ban(user, terms), onPending)
+    }
+
+    /** Lifts a ban, without making the user a member again. Needs the permission `kick`. */
+    suspend fun unban(group: String, user: String): Unit = perform(group, GroupCommand.Unban(user))
+
+    /** Lists up to [limit] bans of a group; with 0, all. Needs the permission `kick`. */
+    suspend fun bans(group: String, limit: Int = 0): List<BannedUser> =
+        (request(group, GroupCommand.ReadBans(limit.unsigned("limit"))) as Reply.FoundBans).bans.map { it.translated() }
+
+    /** Reports a message to the moderators. Idempotent. */
+    suspend fun report(group: String, channel: String, target: Place, reason: ReportReason = ReportReason.OTHER): Unit =
+        perform(Command.OnMessage(group, channel, target.native("target"), MessageCommand.Report(reason.name.lowercase())))
+
+    /** Lists up to [limit] open reports of a group, oldest first; with 0, all. Needs the permission `delete_messages`. */
+    suspend fun reports(group: String, limit: Int = 0): List<ReportedMessage> =
+        (request(group, GroupCommand.ReadReports(limit.unsigned("limit"))) as Reply.FoundReports).reports.map { it.translated() }
+
+    /** Closes the report of a message, and keeps the message. Needs the permission `delete_messages`. */
+    suspend fun closeReport(group: String, channel: String, target: Place): Unit =
+        perform(Command.OnMessage(group, channel, target.native("target"), MessageCommand.CloseReport))
 
     // Sending and changing messages
 

@@ -19,7 +19,7 @@ data class Rights(
     val mutedUntil: Instant?,
 )
 
-/** The channels in which a kick or a mute is not yet in effect, because their shard is unavailable. */
+/** The channels in which a kick, a ban or a mute is not yet in effect, because their shard is unavailable. */
 data class Fence(
     /** Up to 100 of them. */
     val pending: List<String>,

@@ -20,6 +20,9 @@ class ThrongException internal constructor(
 ) : Exception(message) {
     /** With the code `rate_limited`: the limit that refused the operation. */
     val rateLimit: RateLimit? get() = if (code == "rate_limited") rateLimitOf(message.orEmpty())?.translated() else null
+
+    /** With the code `rejected`: the reason that a word list or the app's pre-send hook gave, to show to the sender as plain text. */
+    val rejectionReason: String? get() = if (code == "rejected") message?.removeSuffix(" (rejected)") else null
 }
 
 /** Throws a failure of the native library as a [ThrongException]. */

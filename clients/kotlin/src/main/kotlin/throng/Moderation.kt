@@ -1,0 +1,35 @@
+package throng
+
+import java.time.Instant
+
+/** A ban that is in effect. */
+data class BannedUser(
+    val user: String,
+    /** Null if the ban is permanent. */
+    val until: Instant?,
+)
+
+/** Why a message is reported. A reason of a newer server is read as [OTHER]. */
+enum class ReportReason {
+    OTHER,
+    SPAM,
+    HARASSMENT,
+    SEXUAL,
+    VIOLENCE,
+    ILLEGAL,
+}
+
+/** The open report of a message. [Client.messages] reads its content. */
+data class ReportedMessage(
+    val channel: String,
+    val place: Place,
+    /** The time of the first report. */
+    val reportedAt: Instant,
+    /** The reason of each of the first 20 reporters. */
+    val reasons: List<ReportReason>,
+)
+
+internal fun throng.ffi.BannedUser.translated() = BannedUser(user, untilMs?.let(::instant))
+
+internal fun throng.ffi.ReportedMessage.translated() =
+    ReportedMessage(channel, place.translated(), instant(reportedMs), reasons.map { ReportReason.valueOf(it.uppercase()) })
