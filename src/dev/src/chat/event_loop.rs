@@ -526,6 +526,9 @@ impl EventLoop {
             Line::Block(user) => Request::Block(user),
             Line::Unblock(user) => Request::Unblock(user),
             Line::Kick(user) => Request::Kick(user),
+            Line::Ban(user) => Request::Ban(user),
+            Line::Unban(user) => Request::Unban(user),
+            Line::Report(seq, reason) => Request::Report(place(seq)?, reason),
             Line::Mute(user, span) => Request::Mute(user, span),
             // These are queued, so that unread counts reflect an earlier `/read`.
             Line::List => Request::List,

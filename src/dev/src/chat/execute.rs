@@ -6,14 +6,15 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use throng_admin::when;
 use throng_client::{
-    Anchor, Change, ChannelId, ChannelList, Class, Client, Code, Direction, Draft, Epoch, Fenced, GroupId,
-    GroupTotal, Mention, OutgoingMessage, Position, Quote, ReadUpTo, RequestError, Seq, Signal,
-    UnreadChannel, UserId,
+    Anchor, BanOptions, Change, ChannelId, ChannelList, Class, Client, Code, Direction, Draft, Epoch, Fenced,
+    GroupId, GroupTotal, Mention, OutgoingMessage, Position, Quote, ReadUpTo, ReportReason, RequestError,
+    Seq, Signal, UnreadChannel, UserId,
 };
 use throng_output::collect::CollectTree as _;
 
 use super::history::{History, Prefetched};
 use super::names::piece;
+use super::render::plain;
 use super::{Room, channel_list, history, notifications, presence};
 
 /// The maximum number of mentions that `/mentions` shows.
@@ -34,6 +35,9 @@ pub(super) enum Request {
     Block(UserId),
     Unblock(UserId),
     Kick(UserId),
+    Ban(UserId),
+    Unban(UserId),
+    Report(Position, ReportReason),
     Mute(UserId, Duration),
     Change(Position, Change),
     Signal(Signal),
@@ -77,7 +81,8 @@ pub(super) struct NotDone {
 impl From<RequestError> for NotDone {
     fn from(error: RequestError) -> Self {
         Self {
-            why: when::readable(&error.text),
+            // The reason of a rejection comes from the app's hook, and may quote the message.
+            why: plain(when::readable(&error.text).as_bytes()),
             is_unsure: error.outcome_unknown,
             is_outage: error.class == Class::Retryable && error.code != Some(Code::RateLimited),
         }
@@ -100,17 +105,8 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
     Ok(match asked {
         Request::Message(message) => Done::Stored(client.send_message(group, channel, message).await?.seq),
         Request::QuoteIn(of, seq, text) => {
-            // A position needs the other channel's epoch, which any page of its history carries.
-            let page = client
-                .history(group, &of, Anchor::Seq(Seq(0)), Direction::After, 1)
-                .await?;
-            let draft = Draft::from(text).quoting_in(
-                of,
-                Position {
-                    epoch: page.epoch,
-                    seq,
-                },
-            );
+            let epoch = epoch_of(client, group, &of).await?;
+            let draft = Draft::from(text).quoting_in(of, Position { epoch, seq });
             Done::Stored(client.send(group, channel, draft).await?.seq)
         }
         Request::Change(target, change) => {
@@ -147,6 +143,18 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
             let what = format!("{} is kicked", piece(user.as_str()));
             fenced(what, &client.kick(group, &user).await?)
         }
+        Request::Ban(user) => {
+            let what = format!("{} is banned", piece(user.as_str()));
+            fenced(what, &client.ban(group, &user, BanOptions::default()).await?)
+        }
+        Request::Unban(user) => {
+            client.unban(group, &user).await?;
+            Done::Text(format!("{} may join again", piece(user.as_str())))
+        }
+        Request::Report(target, reason) => {
+            client.report(group, channel, target, reason).await?;
+            Done::Text(format!("{} is reported", target.seq))
+        }
         Request::Mute(user, Duration::ZERO) => {
             let what = format!("{} may send again", piece(user.as_str()));
             fenced(what, &client.mute_until(group, &user, 0).await?)
@@ -158,7 +166,13 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
     })
 }
 
-/// The confirmation of a kick or mute, with the channels in which it is still pending.
+/// A channel's epoch, which any page of its history carries.
+async fn epoch_of(client: &Client, group: &GroupId, channel: &ChannelId) -> Result<Epoch, RequestError> {
+    let first = client.history(group, channel, Anchor::Seq(Seq(0)), Direction::After, 1);
+    Ok(first.await?.epoch)
+}
+
+/// The confirmation of a kick, ban or mute, with the channels in which it is still pending.
 fn fenced(what: String, fenced: &Fenced) -> Done {
     let names: Vec<String> = fenced
         .pending
@@ -379,4 +393,21 @@ async fn without_hidden(client: &Client, group: &GroupId, mut mentions: Vec<Ment
     let hidden: BTreeSet<_> = join_all(reads).await.into_iter().flatten().collect_tree();
     mentions.retain(|mention| !hidden.contains(&(mention.channel.clone(), mention.position)));
     mentions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reason_of_a_rejection_is_shown_without_control_characters() {
+        let not_done = NotDone::from(RequestError {
+            code: Some(Code::Rejected),
+            number: Code::Rejected.number(),
+            class: Class::Fatal,
+            text: "no\x1b[2J\nlinks (rejected)".to_owned(),
+            outcome_unknown: false,
+        });
+        assert_eq!(not_done.why, r"no\u{1b}[2J\nlinks (rejected)");
+    }
 }

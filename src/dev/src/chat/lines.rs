@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use throng_client::{Change, ChannelId, Mentions, NameError, RoleId, Seq, UserGroupId, UserId};
+use throng_client::{Change, ChannelId, Mentions, NameError, ReportReason, RoleId, Seq, UserGroupId, UserId};
 
 use super::TYPING;
 use super::commands::{unknown, usage};
@@ -53,6 +53,9 @@ pub(super) enum Line {
     Block(UserId),
     Unblock(UserId),
     Kick(UserId),
+    Ban(UserId),
+    Unban(UserId),
+    Report(Seq, ReportReason),
     Mute(UserId, Duration),
     /// An edit, recall, deletion or key-value change of the message with this number.
     Change(Seq, Change),
@@ -103,6 +106,8 @@ fn read_command(command: &str) -> Read {
         "block" => only_user(name, rest).map(Line::Block),
         "unblock" => only_user(name, rest).map(Line::Unblock),
         "kick" => only_user(name, rest).map(Line::Kick),
+        "ban" => only_user(name, rest).map(Line::Ban),
+        "unban" => only_user(name, rest).map(Line::Unban),
         "mute" => {
             let (user, seconds) = member(name, rest)?;
             match seconds.parse() {
@@ -143,7 +148,7 @@ fn read_command(command: &str) -> Read {
             mention(all, text(name, rest)?)
         }
         "to" | "mention" | "role" | "usergroup" => read_message(name, rest),
-        "hide" | "modify" | "recall" | "delete" | "set" | "unset" | "quote" | "react" => {
+        "hide" | "modify" | "recall" | "delete" | "set" | "unset" | "quote" | "react" | "report" => {
             read_change(name, rest)
         }
         _ => Err(unknown(name)),
@@ -288,6 +293,11 @@ fn read_change(command: &str, rest: &str) -> Read {
         ("recall", true) => Ok(Line::Change(seq, Change::Recall)),
         ("delete", true) => Ok(Line::Change(seq, Change::Delete)),
         ("hide", true) => Ok(Line::Hide(seq)),
+        ("report", true) => Ok(Line::Report(seq, ReportReason::Other)),
+        ("report", false) => match ReportReason::from_name(behind.trim()) {
+            Some(reason) => Ok(Line::Report(seq, reason)),
+            None => Err(format!("{}; /help report lists the reasons", usage(command))),
+        },
         ("quote", false) => Ok(Line::Quote(seq, behind.to_owned())),
         ("react", false) => match word(behind) {
             (reaction, "") => Ok(Line::React(seq, reaction.to_owned())),
@@ -414,6 +424,15 @@ mod tests {
     }
 
     #[test]
+    fn a_ban_takes_a_user_and_a_report_an_optional_reason() {
+        let user = |name: &str| UserId::new(name).unwrap();
+        assert_eq!(read("/ban bob"), Line::Ban(user("bob")));
+        assert_eq!(read("/unban bob"), Line::Unban(user("bob")));
+        assert_eq!(read("/report 7 spam"), Line::Report(Seq(7), ReportReason::Spam));
+        assert_eq!(read("/report 7"), Line::Report(Seq(7), ReportReason::Other));
+    }
+
+    #[test]
     fn names_that_are_printed_in_quotes_are_typed_in_quotes() {
         let user = |name: &str| UserId::new(name).unwrap();
         assert_eq!(read("/kick \"Ann Lee\""), Line::Kick(user("Ann Lee")));
@@ -493,7 +512,8 @@ mod tests {
             "/mute bob",
             "/mute bob soon",
             "/mute bob -1",
-            "/ban bob",
+            "/banish bob",
+            "/report 7 boring",
             "/to bob",
             "/to bob /signal",
             "/mention bob",
