@@ -106,6 +106,11 @@ def encode(value: Any) -> Any:
             return {"channel": value.channel} | flags
         case throng.Rights():
             return {"permissions": value.permissions, "roles": value.roles, "muted": value.muted_until is not None}
+        case throng.BannedUser():
+            return {"user": value.user, "until_ms": millis(value.until)}
+        case throng.ReportedMessage():
+            first = {"reported_ms": millis(value.reported_at)}
+            return {"channel": value.channel, "position": value.place, "reasons": value.reasons} | first
         case throng.Expansion():
             return value.values
         case throng.BlockVersions():
@@ -196,6 +201,11 @@ class Driver:
 
     async def rate_limits(self) -> list[throng.RateLimit]:
         return await anext(self.client.rate_limits())
+
+    async def ban(self, group: str, user: str, seconds: timedelta | None = None, **given: Any) -> None:
+        await self.client.ban(
+            group, user, until=given.get("until", seconds), delete_messages=given.get("delete_messages", 0)
+        )
 
     async def set_notifications(self, level: Any = None, seconds: timedelta | None = None, **given: Any) -> None:
         given.setdefault("until", seconds)
@@ -289,7 +299,8 @@ class Driver:
 
 
 def emit_error(error: Error) -> None:
-    emit(error={"code": error.code, "message": str(error), "rate_limit": error.rate_limit})
+    details = {"rate_limit": error.rate_limit, "reason": error.rejection_reason}
+    emit(error={"code": error.code, "message": str(error), **details})
 
 
 async def main(cluster: dict[str, Any], user: str, token: str) -> None:

@@ -8,6 +8,7 @@ mod groups;
 mod hot;
 mod lists;
 mod messages;
+mod moderation;
 mod notifications;
 mod peer;
 mod people;
@@ -202,6 +203,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         people::are_not_supported(&cast);
         notifications::are_not_supported(&cast);
         direct::are_not_supported(&cast);
+        moderation::are_not_supported(&cast);
     } else {
         people::list_members(&cast);
         people::set_profiles(&cast);
@@ -213,6 +215,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         notifications::lower(&cast);
         direct::chat(&cast);
         direct::uncap(&cast);
+        moderation::ban_and_report(&cast);
         devices::register(&cast);
         devices::report_activity(&cast);
         devices::are_signed_out(&cast);

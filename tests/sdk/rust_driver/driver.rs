@@ -4,6 +4,7 @@
 
 mod direct;
 mod json;
+mod moderation;
 mod notifications;
 mod requests;
 mod streams;
@@ -76,5 +77,6 @@ fn failure(error: &anyhow::Error) -> Value {
     };
     let limit = error.downcast_ref().and_then(RequestError::rate_limit);
     let limit = limit.as_ref().map(json::rate_limit);
-    json!({"error": {"code": code, "message": format!("{error:#}"), "rate_limit": limit}})
+    let reason = error.downcast_ref().and_then(RequestError::rejection_reason);
+    json!({"error": {"code": code, "message": format!("{error:#}"), "rate_limit": limit, "reason": reason}})
 }

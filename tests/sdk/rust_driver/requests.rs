@@ -13,13 +13,16 @@ use throng_client::{
 
 use crate::json::{self, Arguments};
 use crate::streams::Streams;
-use crate::{direct, notifications};
+use crate::{direct, moderation, notifications};
 
 pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'_>) -> Result<Value> {
     if let Some(result) = notifications::handle(client, request).await? {
         return Ok(result);
     }
     if let Some(result) = direct::handle(client, request).await? {
+        return Ok(result);
+    }
+    if let Some(result) = moderation::handle(client, request).await? {
         return Ok(result);
     }
     match request.text("op") {

@@ -13,6 +13,7 @@ import {
   type Position,
   type Profile,
   type RateLimit,
+  type ReportReason,
   type SendOptions,
   type Stream,
   type Subscription,
@@ -77,6 +78,8 @@ interface Request {
   allow_skip?: boolean;
   shown: string[];
   from_beginning?: boolean;
+  delete_messages?: number;
+  reason: ReportReason;
 }
 
 const [path = '', user = '', token = ''] = process.argv.slice(2);
@@ -167,6 +170,14 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   kick: async (r) => void (await client.kick(r.group, r.user)),
   mute: async (r) => void (await client.mute(r.group, r.user, r.seconds * 1_000)),
   unmute: async (r) => void (await client.unmute(r.group, r.user)),
+  async ban(r) {
+    await client.ban(r.group, r.user, { until: r.seconds ? r.seconds * 1_000 : dateOf(r.until_ms), deleteMessagesSeconds: r.delete_messages });
+  },
+  unban: (r) => client.unban(r.group, r.user),
+  bans: async (r) => (await client.bans(r.group, { limit: r.limit })).map(({ user, until }) => ({ user, until_ms: until?.getTime() ?? null })),
+  report: (r) => client.report(r.group, r.channel, r.target, r.reason),
+  reports: async (r) => (await client.reports(r.group, { limit: r.limit })).map(({ time, ...report }) => ({ ...report, reported_ms: time.getTime() })),
+  close_report: (r) => client.closeReport(r.group, r.channel, r.target),
   send: (r) => client.send(r.group, r.channel, r.text, optionsOf(r)),
   async send_cancelled(r) {
     const controller = new AbortController();
@@ -309,7 +320,8 @@ function limitOf({ until, ...limit }: RateLimit): object {
 
 function refused(error: unknown): void {
   if (!(error instanceof ThrongError)) throw error;
-  print({ error: { code: error.code, message: error.message, rate_limit: error.rateLimit && limitOf(error.rateLimit) } });
+  const reason = error.code === 'rejected' ? error.message : null;
+  print({ error: { code: error.code, message: error.message, rate_limit: error.rateLimit && limitOf(error.rateLimit), reason } });
 }
 
 async function serve(): Promise<void> {

@@ -1,4 +1,4 @@
-//! Groups, channels, permissions and moderation.
+//! Groups, channels, permissions, kicks and mutes.
 
 use serde_json::json;
 

@@ -137,6 +137,25 @@ final class Driver {
             return users.compactMap { states[$0]?.rawValue }
         case "group_profile": return json(try await client.groupProfile(group: group))
         case "set_group_profile": try await client.setGroupProfile(group: group, title: a["title"], topic: a["topic"])
+        default: return try await moderate(op, a, group)
+        }
+        return nil
+    }
+
+    private func moderate(_ op: String, _ a: Arguments, _ group: String) async throws -> Any? {
+        switch op {
+        case "ban":
+            let period: TimeInterval = a["delete_messages"] ?? 0
+            if let seconds: TimeInterval = a["seconds"] {
+                try await client.ban(user: a.user, group: group, for: seconds, deleteMessages: period)
+            } else {
+                try await client.ban(user: a.user, group: group, until: a.date("until_ms"), deleteMessages: period)
+            }
+        case "unban": try await client.unban(user: a.user, group: group)
+        case "bans": return try await client.bans(group: group, limit: a.limit).map(json)
+        case "report": try await client.report(a.place("target"), group: group, channel: a.channel, reason: a.reason)
+        case "reports": return try await client.reports(group: group, limit: a.limit).map(json)
+        case "close_report": try await client.closeReport(a.place("target"), group: group, channel: a.channel)
         default: return try await inChannel(op, a, group, a.channel)
         }
         return nil

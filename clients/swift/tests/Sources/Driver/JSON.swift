@@ -45,6 +45,8 @@ struct Arguments {
 
     var level: NotifyLevel? { self["level"].flatMap(NotifyLevel.init(rawValue:)) }
 
+    var reason: ReportReason { ReportReason(rawValue: required("reason")) ?? .other }
+
     var quietHours: QuietHours {
         let days = (required("days") as [UInt8]).compactMap(QuietHours.Day.init(rawValue:))
         return QuietHours(
@@ -70,7 +72,8 @@ func emit(_ line: Object) {
 func failure(_ error: any Error) -> Object {
     let known = error as? ThrongError
     let limit = known?.rateLimit.map { json($0) }
-    return ["error": ["code": known?.code, "message": error.localizedDescription, "rate_limit": limit] as Object]
+    let (message, reason) = (error.localizedDescription, known?.rejectionReason)
+    return ["error": ["code": known?.code, "message": message, "rate_limit": limit, "reason": reason] as Object]
 }
 
 func json(_ limit: RateLimit) -> Object {
@@ -87,6 +90,14 @@ func json(_ page: Page) -> [Object] { page.entries.map(json) }
 func json(_ heading: Heading) -> Object { ["title": heading.title, "topic": heading.topic] }
 
 func json(_ member: Member) -> Object { ["user": member.user, "roles": member.roles] }
+
+func json(_ ban: BannedUser) -> Object { ["user": ban.user, "until_ms": ban.until.map(milliseconds)] }
+
+func json(_ report: ReportedMessage) -> Object {
+    let reasons: [String] = report.reasons.map(\.rawValue)
+    let reported = milliseconds(report.reportedAt)
+    return ["channel": report.channel, "position": json(report.place), "reported_ms": reported, "reasons": reasons]
+}
 
 func json(_ profile: Profile) -> Object {
     ["display_name": profile.displayName, "avatar_url": profile.avatarURL, "data": profile.data]

@@ -11,6 +11,7 @@ import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import kotlinx.serialization.json.JsonObject
 import throng.Ack
+import throng.BannedUser
 import throng.ChannelUnread
 import throng.Chat
 import throng.Client
@@ -41,6 +42,8 @@ import throng.Push
 import throng.QuietHours
 import throng.Quote
 import throng.RateLimit
+import throng.ReportReason
+import throng.ReportedMessage
 import throng.Rights
 import throng.Row
 import throng.State
@@ -57,6 +60,7 @@ import java.time.Instant
 import java.time.LocalTime
 import kotlin.io.path.readText
 import kotlin.system.exitProcess
+import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
 
 fun main(args: Array<String>) {
@@ -144,7 +148,24 @@ private class Driver(
             "unblock" -> client.unblock(text("user"))
             "blocked" -> client.blocked()
             "inbox" -> followInbox("inbox" to text("name"))
+            else -> moderation()
+        }
+
+    private suspend fun Arguments.moderation(): Any? =
+        when (op) {
+            "ban" -> ban(text("user"), (number("delete_messages") ?: 0L).seconds)
+            "unban" -> client.unban(group, text("user"))
+            "bans" -> client.bans(group, limit)
+            "report" -> client.report(group, channel, place("target"), ReportReason.valueOf(text("reason").uppercase()))
+            "reports" -> client.reports(group, limit)
+            "close_report" -> client.closeReport(group, channel, place("target"))
             else -> notifications()
+        }
+
+    private suspend fun Arguments.ban(user: String, deleteMessages: Duration) =
+        when (optional("seconds")) {
+            null -> client.ban(group, user, time("until_ms"), deleteMessages)
+            else -> client.ban(group, user, long("seconds").seconds, deleteMessages)
         }
 
     private suspend fun Arguments.followInbox(name: Pair<String, String>) {
@@ -322,7 +343,7 @@ private fun report(vararg fields: Pair<String, Any?>) = emit(*fields) { it.plain
 
 private fun Any.plain(): Any =
     when (this) {
-        is ThrongException -> mapOf("code" to code, "message" to message, "rate_limit" to rateLimit)
+        is ThrongException -> mapOf("code" to code, "message" to message, "rate_limit" to rateLimit, "reason" to rejectionReason)
         is RateLimit -> mapOf("scope" to scope, "kind" to kind, "until_ms" to until.toEpochMilli(), "group" to group, "channel" to channel)
         is Place -> mapOf("epoch" to epoch, "seq" to seq)
         is Ack -> mapOf("position" to place, "repeat" to isRepeat)
@@ -332,6 +353,8 @@ private fun Any.plain(): Any =
         is Mentions -> mapOf("all" to all, "roles" to roles, "user_groups" to userGroups, "users" to users)
         is GroupChannel -> mapOf("channel" to channel, "private" to isPrivate, "archived" to isArchived, "default" to isDefault)
         is Rights -> mapOf("permissions" to permissions, "roles" to roles, "muted" to (mutedUntil != null))
+        is BannedUser -> mapOf("user" to user, "until_ms" to until?.toEpochMilli())
+        is ReportedMessage -> mapOf("channel" to channel, "position" to place, "reported_ms" to reportedAt.toEpochMilli(), "reasons" to reasons)
         is MentionPage -> mapOf("mentions" to mentions, "next" to next, "more" to more)
         is Mention -> fields()
         is ChannelUnread -> mapOf("channel" to channel, "unread" to unread, "mentions" to mentions)
