@@ -22,9 +22,10 @@ pub fn replay(args: &[&str]) -> (Option<i32>, Value) {
 }
 
 fn holds(report: &Value, sent: u64) {
+    let due = sent - report["moderation_rejected"].as_u64().unwrap_or(0);
     assert_eq!(
         (&report["sent"], &report["acked"]),
-        (&sent.into(), &sent.into()),
+        (&sent.into(), &due.into()),
         "{report}"
     );
     assert_eq!(report["expected"], report["delivered"], "{report}");
@@ -234,6 +235,18 @@ fn the_event_stream_and_a_webhook_equal_the_export_across_an_outage_of_the_recei
 }
 
 #[test]
+fn no_text_that_a_hook_rejects_or_replaces_is_stored_across_a_leader_kill() {
+    let flags = "--moderation --observers=2 --changes=0.2 --chaos=leader-kill=1";
+    let (code, report) = embedded(500, 1, flags);
+    assert_eq!(code, Some(0), "{report}");
+    for count in ["moderation_rejected", "moderation_rewritten"] {
+        assert!(report[count].as_u64() > Some(20), "{report}");
+    }
+    assert!(report["moderation_checked"].as_u64() > Some(900), "{report}");
+    assert_eq!(report["moderation_wrong"], 0, "{report}");
+}
+
+#[test]
 fn topics_as_capped_groups_reach_inboxes_and_lists_through_changes_and_kicks() {
     let (code, report) = embedded(300, 1, "--group-kind=capped --changes=0.2 --kicks=3");
     assert_eq!(report["capped_groups"], 6, "{report}");
@@ -255,6 +268,8 @@ fn conflicting_flags_are_usage_errors() {
     for flags in [
         "--events --embedded --unread-cases",
         "--events --cluster data",
+        "--moderation --cluster data",
+        "--moderation --embedded --record data",
         "--embedded --group-kind=capped --unread-cases",
         "--embedded --group-kind=capped --skipping=0.5",
         "--embedded --group-kind=capped --observers=499",

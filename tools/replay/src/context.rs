@@ -18,6 +18,7 @@ use super::changes::Changes;
 use super::external::ExternalObservers;
 use super::gate::Gate;
 use super::members::Member;
+use super::moderation::Moderation;
 use super::offline::OfflineUsers;
 use super::push::Workload;
 use super::readers::ledger::Ledger;
@@ -47,6 +48,7 @@ pub struct Setup {
     pub offline: OfflineUsers,
     pub push: Option<Workload>,
     pub has_webhook: bool,
+    pub moderation: Option<Moderation>,
 }
 
 /// The shared state of one replay.
@@ -86,6 +88,8 @@ pub struct Context {
     pub push: Option<Workload>,
     /// Whether `--events` has registered a webhook.
     pub has_webhook: bool,
+    /// The workload of `--moderation`.
+    pub moderation: Option<Moderation>,
     /// The group and the user of each kick that has ended with a rejoin.
     pub rejoins: Mutex<Vec<(GroupId, String)>>,
     /// All writes of notification settings.
@@ -98,7 +102,7 @@ pub struct Context {
     pub rotations: Mutex<Option<RotationReport>>,
     /// The origin of the replay's clock, from which all `_us` times here count.
     pub began: Instant,
-    /// Per message: its ack, or `None` once its send is abandoned.
+    /// Per message: its ack, or `None` once its send is rejected or abandoned.
     acks: Vec<SetOnce<Option<Acked>>>,
     /// Per message: microseconds from `began` to its ack; 0 until it is acked.
     acked_us: Vec<AtomicU64>,
@@ -129,6 +133,7 @@ impl Context {
             offline,
             push,
             has_webhook,
+            moderation,
         } = setup;
         let count = trace.lines.len();
         Self {
@@ -149,6 +154,7 @@ impl Context {
             offline,
             push,
             has_webhook,
+            moderation,
             rejoins: Mutex::default(),
             settings: Mutex::default(),
             ledger: Ledger::default(),

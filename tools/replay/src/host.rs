@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use serde_json::Value;
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
 use throng_protocol::cluster::{
@@ -26,6 +27,9 @@ pub trait Host: fmt::Debug + Send + Sync {
 
     /// The directory of the nodes' logs, for error messages.
     fn log_dir(&self) -> PathBuf;
+
+    /// The data directory of a node that `throng up` has started.
+    fn data_dir(&self, node: &Node) -> PathBuf;
 
     /// The processes of the cluster as of now: a restarted node has a new pid.
     fn nodes(&self) -> Result<Vec<Node>, Error>;
@@ -104,6 +108,9 @@ pub trait Host: fmt::Debug + Send + Sync {
 
     /// The shard whose leader delivers the app's webhooks.
     async fn webhook_shard(&self) -> Result<ShardId, Error>;
+
+    /// Registers a pre-send hook through the Server API, and makes it the app's default. Returns the response, which has its secret.
+    async fn set_hook(&self, settings: Value) -> Result<Bytes, Error>;
 
     /// Kicks a member as the operator.
     async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error>;

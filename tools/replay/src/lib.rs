@@ -29,6 +29,7 @@
 //! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
 //! | offline push (`--push`, `--offline`) | `push`, `offline`, [`relay`] | `push::audit` |
 //! | the event stream and webhooks (`--events`) | `events` | `events::audit` |
+//! | the pre-send hook (`--moderation`) | `moderation`, `hook` | `moderation` |
 //!
 //! `context` is the state that these tasks share, and `record` writes the history for an independent checker. `docs/develop/replay.md`
 //! describes the command and the trace format.
@@ -43,10 +44,13 @@ mod events;
 mod external;
 mod fences;
 mod gate;
+#[doc(hidden)]
+pub mod hook;
 mod host;
 mod kicks;
 mod loopback;
 mod members;
+mod moderation;
 mod observers;
 mod offline;
 mod push;
@@ -158,6 +162,9 @@ pub struct Options {
     /// Audit the event stream, and a webhook whose receiver on loopback refuses during the middle third; needs --embedded
     #[arg(long, conflicts_with_all = ["unread_cases", "notify_cases"])]
     events: bool,
+    /// Let a pre-send hook on loopback reject a tenth of the messages and rewrite a tenth, and audit the result; needs --embedded
+    #[arg(long, conflicts_with = "record")]
+    moderation: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -286,6 +293,7 @@ impl Replay {
         let gate = gate::Gate::new(plan.indices().first().copied(), trace.lines.len());
         let kick_gate = gate::Gate::new(kick_indices.first().copied(), trace.lines.len());
         let setup = Setup {
+            moderation: moderation::start(&*host, &trace, &options).await?,
             host,
             trace,
             group,
@@ -315,6 +323,7 @@ impl Replay {
         if let Some(consumers) = consumers {
             report.events = Some(consumers.check(&context, &watchers).await?);
         }
+        report.moderation = moderation::check(&context).await?;
         report.placement = shards::check(&*context.host, &options).await?;
         report.resumes += close(&context).await;
         Ok(report)
@@ -708,6 +717,7 @@ fn summary(
         unread: None,
         push: None,
         events: None,
+        moderation: None,
         skipping: None,
         topics: None,
         placement: None,

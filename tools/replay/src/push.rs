@@ -22,7 +22,7 @@ use self::audit::{Audit, Findings, Message, User};
 use crate::context::Context;
 use crate::offline::OfflineUsers;
 use crate::readers::recount::Mentioned;
-use crate::relay::Relay;
+use crate::relay::{Pushed, Relay};
 use crate::{Error, Host, Options, Participants, SENDER_DEVICE, SETUP_CONCURRENCY, Trace, kicks, members};
 
 /// The provider that `throng up --push-relay` configures.
@@ -150,6 +150,11 @@ impl Workload {
             users: Vec::from_iter(user.and_then(|user| UserId::new(user).ok())),
             ..Mentions::default()
         })
+    }
+
+    /// The pushes that the relay has received.
+    pub fn pushes(&self) -> Vec<Pushed> {
+        self.relay.pushes()
     }
 
     /// Waits until no push is missing and the workers are idle, or until `--patience` runs out. Then returns the audit of the pushes.

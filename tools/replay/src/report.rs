@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::audit::Verdict;
 use super::changes::ChangeReport;
 use super::events::EventReport;
+use super::moderation::ModerationReport;
 use super::push::PushReport;
 use super::readers::verdict::UnreadReport;
 use super::rotation::RotationReport;
@@ -66,6 +67,9 @@ pub struct Report {
     /// The result of `--events`; absent without it.
     #[serde(flatten)]
     pub events: Option<EventReport>,
+    /// The result of `--moderation`; absent without it.
+    #[serde(flatten)]
+    pub moderation: Option<ModerationReport>,
     /// The result of `--skipping`; absent without it.
     #[serde(flatten)]
     pub skipping: Option<SkipReport>,
@@ -165,7 +169,8 @@ impl Report {
             holes,
             ..
         } = self;
-        unless(sent == acked, format!("{acked} of {sent} messages were acked"));
+        let due = sent - self.moderation.as_ref().map_or(0, |one| one.moderation_rejected);
+        unless(due == *acked, format!("{acked} of {due} messages were acked"));
         unless(
             self.delivered == *expected && lost + duplicated + reordered + holes == 0,
             format!(
@@ -218,6 +223,7 @@ impl Report {
         let mut failures = Vec::from_iter(badges.and_then(|badges| badges.failure(self.sent)));
         failures.extend(self.push.as_ref().and_then(|push| push.failure(self.sent)));
         failures.extend(self.events.iter().flat_map(EventReport::failures));
+        failures.extend(self.moderation.as_ref().and_then(|one| one.failure(self.sent)));
         failures.extend(self.topics.as_ref().and_then(TopicReport::failure));
         failures.extend(self.skipping.as_ref().and_then(SkipReport::failure));
         failures.extend(
@@ -226,6 +232,19 @@ impl Report {
                 .flat_map(|placement| placement.wrong.clone()),
         );
         failures
+    }
+
+    /// The lines of the optional audits in the text report.
+    fn optional_lines(&self) -> Vec<String> {
+        let lines = [
+            self.push.as_ref().map(PushReport::line),
+            self.events.as_ref().map(EventReport::line),
+            self.moderation.as_ref().map(ModerationReport::line),
+            self.skipping.as_ref().map(SkipReport::line),
+            self.topics.as_ref().map(TopicReport::line),
+            self.placement.as_ref().map(PlacementReport::line),
+        ];
+        lines.into_iter().flatten().collect()
     }
 
     /// Whether every check passed.
@@ -304,14 +323,7 @@ impl fmt::Display for Report {
                 writeln!(out, "{}", badges.line())?;
             }
         }
-        let lines = [
-            self.push.as_ref().map(PushReport::line),
-            self.events.as_ref().map(EventReport::line),
-            self.skipping.as_ref().map(SkipReport::line),
-            self.topics.as_ref().map(TopicReport::line),
-            self.placement.as_ref().map(PlacementReport::line),
-        ];
-        for line in lines.into_iter().flatten() {
+        for line in self.optional_lines() {
             writeln!(out, "{line}")?;
         }
         write!(out, "resumes {}, {:.1} s", self.resumes, self.wall_s)
@@ -344,6 +356,7 @@ mod tests {
             unread: None,
             push: None,
             events: None,
+            moderation: None,
             skipping: None,
             topics: None,
             placement: None,
@@ -354,7 +367,8 @@ mod tests {
     #[test]
     fn a_report_passes_only_if_every_check_does() {
         assert!(report().passed());
-        let broken: [fn(&mut Report); 13] = [
+        let broken: [fn(&mut Report); 14] = [
+            |r| r.moderation.get_or_insert_default().moderation_wrong = 1,
             |r| r.events.get_or_insert_default().findings.events_missed = 1,
             |r| r.topics.get_or_insert_default().inbox_wrong = 1,
             |r| r.topics.get_or_insert_default().lists.lists_wrong = 1,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use indicatif::ProgressBar;
-use throng_client::{Ack, Client, ClientMessageId, Code, SendError};
+use throng_client::{Ack, Client, ClientMessageId, Code, OutgoingMessage, SendError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -90,7 +90,7 @@ fn take(
     Ok(())
 }
 
-/// Sends one message after its dependencies. Returns its latency in microseconds, or `None` if it was abandoned.
+/// Sends one message after its dependencies. Returns its latency in microseconds, or `None` if it was rejected or abandoned.
 async fn send(context: &Context, index: usize, record: Option<&Record>) -> Result<Option<u64>, Error> {
     for earlier in [context.trace.previous[index], context.trace.quoted[index]]
         .into_iter()
@@ -125,7 +125,10 @@ async fn send_and_record(
     let ack = match send_as(context, client, member, index).await {
         Ok(ack) => ack,
         Err(error) => {
-            tracing::error!(n = line.n, user = %line.u, channel = %line.ch, %error, "a send failed and was abandoned");
+            let moderation = context.moderation.as_ref();
+            if !moderation.is_some_and(|moderation| moderation.record_rejection(index, &error)) {
+                tracing::error!(n = line.n, user = %line.u, channel = %line.ch, %error, "a send failed and was abandoned");
+            }
             context.answer(index, None);
             return Ok(None);
         }
@@ -171,12 +174,16 @@ async fn send_as(
         if let Some(mentions) = context.push.as_ref().and_then(|push| push.mentions(index)) {
             draft = draft.mentioning(mentions);
         }
+        let message = match &context.moderation {
+            Some(moderation) => moderation.message(index, draft),
+            None => OutgoingMessage::from(draft),
+        };
         let trying = match member {
             Some(member) => Some(member.try_send().await),
             None => None,
         };
         let sent = client
-            .send_with_id(context.group_of(&line.ch), &line.ch, id, draft)
+            .send_message(context.group_of(&line.ch), &line.ch, message.id(id))
             .await;
         drop(trying);
         match (sent, member) {

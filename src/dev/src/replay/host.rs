@@ -81,10 +81,15 @@ impl ClusterHost {
 
     /// Makes a Server API call that needs cluster version 3.
     async fn call(&self, method: Method, path: &str, body: Value) -> Result<(), Failure> {
+        self.request(method, path, body).await.map(drop)
+    }
+
+    /// Like [`Self::call`], and returns the body of the response.
+    async fn request(&self, method: Method, path: &str, body: Value) -> Result<Bytes, Failure> {
         let file = ClusterFile::read(&self.dir)?;
         let (status, body) = api_client::ask(&file, method, path, body.to_string()).await?;
         if status.is_success() {
-            return Ok(());
+            return Ok(body);
         }
         let what = format!(
             "the Server API refused a request ({status}): {}",
@@ -114,6 +119,10 @@ impl Host for ClusterHost {
 
     fn log_dir(&self) -> PathBuf {
         self.dir.join("logs")
+    }
+
+    fn data_dir(&self, node: &Node) -> PathBuf {
+        self.dir.join(&node.id)
     }
 
     fn nodes(&self) -> Result<Vec<Node>, Error> {
@@ -317,6 +326,15 @@ impl Host for ClusterHost {
         shard
             .ok_or_else(|| Failure::new(what, "--events", "report this as a bug"))
             .map_err(hosted)
+    }
+
+    async fn set_hook(&self, settings: Value) -> Result<Bytes, Error> {
+        let registered = self.request(Method::PUT, "/v1/moderation/hooks/replay", settings);
+        let response = registered.await.map_err(hosted)?;
+        let policy = json!({ "word_lists": [], "hook": "replay" });
+        let selected = self.call(Method::PUT, "/v1/moderation/policy", policy);
+        selected.await.map_err(hosted)?;
+        Ok(response)
     }
 
     async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error> {
