@@ -6,7 +6,7 @@
 mod dedupe_keys;
 mod etcd;
 mod jetstream;
-mod load;
+pub mod load;
 mod priority;
 mod versus;
 

@@ -3,13 +3,13 @@
 //! All parts share one cluster of real processes, and each has apps of its own.
 
 mod accuracy;
-mod bystander;
+pub mod bystander;
 mod change;
-mod cluster;
-mod flood;
+pub mod cluster;
+pub mod flood;
 mod overload;
 mod pacing;
-mod session;
+pub mod session;
 
 use std::fmt::{self, Display};
 use std::time::{Duration, Instant};
@@ -163,7 +163,7 @@ impl LimitsArgs {
 
 impl Findings {
     /// Requires that the generator has reached its load.
-    fn require_load(&mut self, name: &str, reached: f64, requested: f64) -> bool {
+    pub fn require_load(&mut self, name: &str, reached: f64, requested: f64) -> bool {
         self.require(
             reached >= LOAD_SHARE_MIN * requested,
             format_args!("{name}: the load was {reached:.0} instead of {requested:.0}"),

@@ -20,6 +20,7 @@ mod limits;
 mod list;
 mod lists;
 mod members;
+mod moderation;
 mod operator;
 mod push;
 mod push_model;
@@ -81,6 +82,8 @@ enum Command {
     Lists(lists::ListsArgs),
     /// The import of a very large group compared with a release, and the cost of serving it
     Members(members::MembersArgs),
+    /// The costs and the isolation of pre-send hooks, word lists, reports and bans
+    Moderation(moderation::ModerationArgs),
     /// The cost of push rounds in a very large group: records read, CPU time per device, delay of mentions
     Push(push::PushArgs),
     /// Compares the push scheduler and decision with an independent model, over a trace in its own time
@@ -131,6 +134,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::List(args) => on_tokio(list::run(args)),
         Command::Lists(args) => lists::run(&args),
         Command::Members(args) => members::run(&args),
+        Command::Moderation(args) => moderation::run(&args),
         Command::Push(args) => on_tokio(push::run(args)),
         Command::PushModel(args) => push_model::run(&args),
         Command::Readers(args) => on_tokio(readers::run(args)),

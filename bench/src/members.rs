@@ -3,7 +3,7 @@
 //! docs/internals/large-group-benchmark.md describes the method.
 
 mod delivery;
-mod import;
+pub mod import;
 pub mod names;
 pub mod nodes;
 mod records;

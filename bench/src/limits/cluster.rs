@@ -84,7 +84,17 @@ impl Cluster {
         }
         let created = self.ctl(&format!("app create {id} --json")).await?;
         let created: Created = serde_json::from_str(&created).context("reading the secret of an app")?;
-        let (mut shards, group) = (self.shards.clone(), GroupId::new("bench")?);
+        self.place(id, created.secret, "bench")
+    }
+
+    /// A group of the app in `cluster.json`, which has a key for the Server API.
+    pub fn default_app(&self, group: &str) -> Result<App> {
+        let file = ClusterFile::read(&self.ctl.cluster)?;
+        self.place(&file.app_id, file.app_secret, group)
+    }
+
+    fn place(&self, id: &str, secret: String, group: &str) -> Result<App> {
+        let (mut shards, group) = (self.shards.clone(), GroupId::new(group)?);
         shards.app = AppId::new(id)?;
         let channel_on = |shard| shards.channel_on(shard, &group, &|number| format!("c{number}"));
         let channels = shards
@@ -95,7 +105,7 @@ impl Cluster {
             id: id.to_owned(),
             group,
             channels,
-            secret: created.secret,
+            secret,
             cluster: self.ctl.cluster.clone(),
         })
     }
