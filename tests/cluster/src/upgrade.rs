@@ -6,6 +6,7 @@ mod clients;
 mod finish;
 mod killed;
 mod limits;
+mod moderation;
 mod programs;
 mod records;
 pub mod released;

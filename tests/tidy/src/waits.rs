@@ -189,6 +189,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "the length of an outage is the fault itself",
     ),
     (
+        "tests/cluster/src/upgrade/moderation.rs",
+        "the delay of a pre-send hook is the fault itself",
+    ),
+    (
         "tests/cluster/src/crash/inject.rs",
         "how long a fault lasts, and when a starting process is hit, is the fault itself and chosen by seed",
     ),

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
 use super::report::{Clients, Report};
-use super::{Orders, PATIENCE};
+use super::{Orders, PATIENCE, moderation};
 use crate::process::{Binary, Running, succeed};
 
 /// The group and the channel of all chats.
@@ -37,6 +37,9 @@ pub async fn run(orders: &Orders, root: &Path, report: &mut Report) -> Result<()
         succeed(&mut command).context("the released Python client")?;
         clients.python = true;
     }
+    let moderated = moderation::chat_under_hook(old, new, &cluster).await;
+    moderated.context("the released chat under a pre-send hook")?;
+    clients.moderation = true;
     up.stop_cleanly(PATIENCE).context("stopping `throng up`")
 }
 

@@ -82,6 +82,8 @@ pub struct Clients {
     pub tools: bool,
     /// Whether the released Python client passed. It is skipped without an interpreter.
     pub python: bool,
+    /// Whether the released chat shows the reason of a rejection, and completes a send under a slow hook.
+    pub moderation: bool,
 }
 
 /// The result of [`Phase::Limits`].
@@ -173,7 +175,7 @@ impl Report {
             Phase::Clients => self
                 .clients
                 .as_ref()
-                .is_some_and(|clients| clients.chat && clients.tools),
+                .is_some_and(|clients| clients.chat && clients.tools && clients.moderation),
             Phase::Limits => self.limits.as_ref().is_some_and(|limits| {
                 limits.refused_per_s > 0.0
                     && (limits.stored, limits.clients_in_order) == (limits.sent, limits.clients)
@@ -244,6 +246,7 @@ mod tests {
                 chat: true,
                 tools: true,
                 python: false,
+                moderation: true,
             }),
             limits: Some(Limits {
                 clients: 2,
