@@ -17,7 +17,7 @@ use crate::summary::Counts;
 
 /// One seed in this many runs twice, and both traces must be equal.
 const TWICE_EVERY: u64 = 10;
-/// The number of consecutive seeds that form a block. In each block, one seed each also runs the scenarios `notifications`,
+/// The number of consecutive seeds that form a block. In each block, one seed each also runs the scenarios `bans`, `notifications`,
 /// `push` and `mixed_ages`.
 const SCENARIO_EVERY: u64 = 20;
 /// The scenario `lists` runs in one block out of this many.
@@ -60,7 +60,7 @@ struct Args {
     /// Prints the whole history, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
-    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, events, hot, inbox, lists, mixed_ages, notifications, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
+    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, bans, events, hot, inbox, lists, mixed_ages, notifications, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
     #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
     scenario: Option<Scenario>,
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
@@ -224,6 +224,7 @@ fn checked(seed: u64) -> Report {
         (17, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::scale_out::SCENARIO),
         (19, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::shard_loss::SCENARIO),
         (18, block) if (block + 1).is_multiple_of(EVENTS_EVERY) => Some(scenario::events::SCENARIO),
+        (14, _) => Some(scenario::bans::SCENARIO),
         (19, _) => Some(scenario::mixed_ages::SCENARIO),
         (1 | 2, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::SCENARIO),
         (3, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::GRANT_EXPIRY),

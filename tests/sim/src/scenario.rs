@@ -1,13 +1,14 @@
 //! Scenarios: each puts its own load on a simulated cluster, and takes measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push`, `scale_out` and `shard_loss` check safety
+//! latencies and jitter. `bans`, `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push`, `scale_out` and `shard_loss` check safety
 //! under the seed's random faults, and `mixed_ages` after its random recoveries. The drills check the standard invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
 use crate::runner::Violation;
 
+pub(crate) mod bans;
 mod drills;
 mod error_bound;
 pub(crate) mod events;
@@ -30,6 +31,7 @@ mod testbed;
 pub const LOG_KIB_PER_S: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
 
 const ALL: &[Scenario] = &[
+    bans::SCENARIO,
     error_bound::SCENARIO,
     events::SCENARIO,
     hot::SCENARIO,

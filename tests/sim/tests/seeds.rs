@@ -58,6 +58,11 @@ fn a_retry_gets_its_ack_under_a_slow_mode_of_six_hours() {
 }
 
 #[test]
+fn bans_hold_and_delete_exactly_their_users_messages_under_faults() {
+    passes("bans");
+}
+
+#[test]
 fn notification_settings_and_devices_survive_faults() {
     passes("notifications");
 }
