@@ -12,7 +12,7 @@ const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:
  */
 const LISTED = `acknowledged addOrDrop admit advance alive applyRows base begin big calls carrier complete confirmed connected convert deliver delivered
   doubt evict evicted fetch firstHeardAt follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isLong isOriginal isOver isReceiving
-  isRestart keep keepFrom keepOnly latest limited load loads lost mark outgoingChanged over pipe processed prune queue received release removes report
+  isRestart keep keepFrom keepOnly latest limited load loads lost mark outgoingChanged over pipe processed prune queue received release removes
   restored resume retain rowQuestion run setAudience settings slot stop transferMs typedAt typingState unanswered`.split(/\s+/);
 const OTHER_ENTRY = /^(inbox|notifications|push|react)\b/;
 const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'));

@@ -20,6 +20,7 @@ import type { Level } from './levels.ts';
 import { ChannelList, type Listed, type Read } from './list.ts';
 import { Listing } from './listing.ts';
 import { type Body, bodyOf, type Entry, keyOf, type Place, type Position } from './model.ts';
+import * as moderation from './moderation.ts';
 import { Activity } from './notifications/activity.ts';
 import type { Device, DeviceOptions, WebPushSubscription } from './notifications/devices.ts';
 import { Notifier } from './notifications/notifier.ts';
@@ -241,6 +242,36 @@ export class Client {
     return this.mute(group, user, new Date(0), options);
   }
 
+  /** Removes a user from a group and refuses their joins. The user need not be a member; a new ban replaces the old one. Requires the permission `kick`. */
+  ban(group: string, user: string, options: moderation.BanOptions = {}): Promise<groups.Fenced> {
+    return moderation.ban(this, group, user, options);
+  }
+
+  /** Lifts a ban, if there is one. It does not make the user a member again. */
+  unban(group: string, user: string, options?: CallOptions): Promise<void> {
+    return moderation.unban(this, group, user, options);
+  }
+
+  /** Lists the bans of a group. Requires the permission `kick`. */
+  bans(group: string, options: moderation.ListOptions = {}): Promise<moderation.Ban[]> {
+    return moderation.bans(this, group, options);
+  }
+
+  /** Reports a message to the moderators. Reporting it again changes nothing. */
+  report(group: string, channel: string, target: Position, reason: moderation.ReportReason, options?: CallOptions): Promise<void> {
+    return moderation.report(this, { group, channel }, target, reason, options);
+  }
+
+  /** Lists a group's open reports of messages that the user can read, oldest first. Requires the permission `delete_messages`. */
+  reports(group: string, options: moderation.ListOptions = {}): Promise<moderation.Report[]> {
+    return moderation.reports(this, group, options);
+  }
+
+  /** Closes the report of a message, if there is one, and keeps the message. Requires the permission `delete_messages`. */
+  closeReport(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
+    return moderation.closeReport(this, { group, channel }, target, options);
+  }
+
   // ---- direct chats and the inbox
 
   /**
@@ -252,7 +283,7 @@ export class Client {
     return { group, channel };
   }
 
-  /** Stops a user from opening the direct chat with this one, and from writing in it. Calls for one user apply in call order. */
+  /** Stops a user from addressing this one: in their direct chat, and with targeted messages and signals. Calls for one user apply in call order. */
   block(user: string, options?: CallOptions): Promise<void> {
     return setBlock(this, user, true, options);
   }

@@ -38,6 +38,8 @@ const CODES = [
     'send_unknown',
     'group_limit',
     'rate_limited',
+    'rejected',
+    'under_review',
   ],
   ['unavailable', 'store_failed', 'draining', 'overloaded', 'internal'],
 ] as const;

@@ -42,7 +42,7 @@ export interface Rights {
   mutedUntil: Date | undefined;
 }
 
-/** The result of a kick or a mute. It is in effect in all channels except the pending ones, which follow when their shards respond. */
+/** The result of a kick, a ban or a mute. It is in effect in all channels except the pending ones, which follow when their shards respond. */
 export interface Fenced {
   /** At most 100 names. */
   pending: string[];

@@ -33,6 +33,7 @@ export type { InboxOptions } from './inbox/stream.ts';
 export type { EffectiveLevel, Level, Rule } from './levels.ts';
 export { ChannelList, type Listed } from './list.ts';
 export type { Body, Entry, Hole, Kind, Mentions, Position, Quote, StoredEntry } from './model.ts';
+export type { Ban, BanOptions, ListOptions, Report, ReportReason } from './moderation.ts';
 export { type Decision, decide, effectiveLevel, type Preferences, type Relevance, type Setting } from './notifications/decide.ts';
 export type { Device, DeviceOptions, WebPushSubscription } from './notifications/devices.ts';
 export { type Day, type LocalTime, localTime, type QuietHours, type QuietHoursInput } from './notifications/quiet.ts';

@@ -27,6 +27,7 @@ import type { GroupChannel } from './groups.ts';
 import { SEQS_MAX } from './history.ts';
 import type { Listed } from './list.ts';
 import type { Mentions } from './model.ts';
+import { REPORT_REASONS } from './moderation.ts';
 import type { Outgoing } from './store.ts';
 import { isBytes } from './wire/encoding.ts';
 import { fieldsOf } from './wire/flat.ts';
@@ -42,6 +43,7 @@ const RECIPIENTS_MAX = 300;
 const KEYS_MAX = 20;
 const KEY_BYTES_MAX = 32;
 const VALUE_BYTES_MAX = 4_096;
+const DELETE_MESSAGES_S_MAX = 86_400;
 const READS = /^(Read|Find|Query|History|Sync|Changes)/;
 const EVENTS = ['state', 'rateLimits', 'list', 'signal', 'outgoing', 'dropped', 'profiles', 'warning'];
 
@@ -79,6 +81,8 @@ const orDate =
   (check: Check): Check =>
   (value, field) =>
     (value instanceof Date ? date : check)(value, field);
+
+const until = orDate(must('a Date or milliseconds', (value) => typeof value === 'number' && Math.abs(value) < 2 ** 63));
 
 const mentionKeys = record({ all: flag, roles: array(name), userGroups: array(name), users: array(name) });
 const mentions: Check = (value, field) => {
@@ -141,6 +145,7 @@ const historyOptions = withRule(
   (value) => value?.before === undefined || value.after === undefined,
 );
 const mentionOptions = optionsWith({ cursor: text(16_384), limit: integer(0, 50) });
+const listOptions = optionsWith({ limit: integer(0) });
 const loadOptions = optionsWith({ gap: must('one of gaps', ({ from, to }) => isInteger(from, 1) && isInteger(to, 1)) });
 const start: Check = (value, field) => (typeof value === 'string' ? oneOf(['head', 'first', 'stored']) : orDate(position))(value, field);
 /** An empty name stands for none, as on the wire. */
@@ -252,8 +257,14 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   channelsOf: { ...GROUP, options: readOptions },
   rights: { ...GROUP, options: readOptions },
   kick: { ...GROUP, ...USER },
-  mute: { ...GROUP, user: name, until: orDate(must('a Date or milliseconds', (value) => typeof value === 'number' && Math.abs(value) < 2 ** 63)), options },
+  mute: { ...GROUP, user: name, until, options },
   unmute: { ...GROUP, ...USER },
+  ban: { ...GROUP, user: name, options: optionsWith({ until, deleteMessagesSeconds: integer(0, DELETE_MESSAGES_S_MAX) }) },
+  unban: { ...GROUP, ...USER },
+  bans: { ...GROUP, options: listOptions },
+  report: { ...MESSAGE, reason: oneOf(REPORT_REASONS), options },
+  reports: { ...GROUP, options: listOptions },
+  closeReport: { ...MESSAGE, options },
   openDirect: USER,
   block: USER,
   unblock: USER,

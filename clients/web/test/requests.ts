@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { CURSOR_BYTES_MAX } from '../src/inbox/checks.ts';
 import { devicesWrong, hoursWrong, notificationsWrong } from '../src/notifications/checks.ts';
-import { areNames, check, common, type Fields, hasControl, isName, type Rules, seqsWrong, type Wrong } from '../src/wire/checks.ts';
+import { areNames, check, common, type Fields, hasControl, isName, REPORTS_CURSOR_BYTES_MAX, type Rules, seqsWrong, type Wrong } from '../src/wire/checks.ts';
 import { decodeFrame, type Message } from '../src/wire/frames.ts';
 import type { Devices, Notifications } from '../src/wire/schema.ts';
 
@@ -71,6 +71,8 @@ const RULES: Rules = {
   },
   SetQuietHours: ({ hours }) => hoursWrong(hours),
   RegisterDevice: isBadDevice,
+  Ban: ({ delete_messages_s }) => delete_messages_s > 86_400,
+  ReadReports: ({ cursor }) => Buffer.byteLength(cursor) > REPORTS_CURSOR_BYTES_MAX,
 };
 
 /** The responses that are checked by their caller, not by the decoder. */

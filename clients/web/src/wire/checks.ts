@@ -18,6 +18,7 @@ const TEXT_BYTES_MAX = 1_024;
 const KEY_BYTES_MAX = 32;
 const CURSOR_BYTES_MAX = 16_384;
 const MEMBERS_CURSOR_BYTES_MAX = 512;
+export const REPORTS_CURSOR_BYTES_MAX = 128;
 const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 
@@ -121,6 +122,8 @@ const EDGE_RULES: Rules = {
   Skipped: ({ prev, seq, changed }) => seq <= prev || changed.length > 64 || !ascends([0n, ...changed, prev + 1n]),
   Audience: ({ typists }) => typists.length > 3,
   Online: ({ states }) => states.length > 100,
+  Bans: ({ bans }) => bans.length > 200,
+  Reports: ({ reports, next }) => reports.length > 100 || size(next) > REPORTS_CURSOR_BYTES_MAX || reports.some((one: Fields) => one['reasons'].length > 20),
   Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 

@@ -905,6 +905,74 @@ export interface Blocks {
   next: bigint;
 }
 
+export interface Ban {
+  request: bigint;
+  group: string;
+  user: string;
+  until_ms: bigint;
+  delete_messages_s: number;
+}
+
+export interface Unban {
+  request: bigint;
+  group: string;
+  user: string;
+}
+
+export interface ReadBans {
+  request: bigint;
+  group: string;
+  after: bigint;
+}
+
+export interface BannedUser {
+  user: string;
+  until_ms: bigint;
+}
+
+export interface Bans {
+  request: bigint;
+  bans: BannedUser[];
+  next: bigint;
+}
+
+export interface Report {
+  request: bigint;
+  group: string;
+  channel: string;
+  epoch: number;
+  seq: bigint;
+  reason: number;
+}
+
+export interface ReadReports {
+  request: bigint;
+  group: string;
+  cursor: string;
+}
+
+export interface ReportedMessage {
+  channel: string;
+  epoch: number;
+  seq: bigint;
+  reported_ms: bigint;
+  reasons: Uint8Array;
+}
+
+export interface Reports {
+  request: bigint;
+  reports: ReportedMessage[];
+  next: string;
+}
+
+export interface CloseReport {
+  request: bigint;
+  group: string;
+  channel: string;
+  epoch: number;
+  seq: bigint;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -1004,6 +1072,14 @@ export interface Messages {
   SetBlock: SetBlock;
   ReadBlocks: ReadBlocks;
   Blocks: Blocks;
+  Ban: Ban;
+  Unban: Unban;
+  ReadBans: ReadBans;
+  Bans: Bans;
+  Report: Report;
+  ReadReports: ReadReports;
+  Reports: Reports;
+  CloseReport: CloseReport;
 }
 
 /** The requests that have one response, with its type. */
@@ -1057,6 +1133,12 @@ export interface Responses {
   OpenDirect: Direct;
   SetBlock: Done;
   ReadBlocks: Blocks;
+  Ban: Fenced;
+  Unban: Done;
+  ReadBans: Bans;
+  Report: Done;
+  ReadReports: Reports;
+  CloseReport: Done;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -1064,7 +1146,7 @@ export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> |
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
 /** The frames that a client sends with a request id. */
-export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks'.split(' ');
+export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport'.split(' ');
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
@@ -1173,7 +1255,15 @@ OpenDirect,,user:s;\
 Direct,,group:s,channel:s;\
 SetBlock,,user:s,blocked:b;\
 ReadBlocks,,after;\
-Blocks,,users:[s,next`,
+Blocks,,users:[s,next;\
+Ban,,group:s,user:s,until_ms,delete_messages_s:i;\
+Unban,,group:s,user:s;\
+ReadBans,,group:s,after;\
+Bans,,bans:[@BannedUser,next;\
+Report,,group:s,channel:s,epoch:i,seq,reason:y;\
+ReadReports,,group:s,cursor:s;\
+Reports,,reports:[@ReportedMessage,next:s;\
+CloseReport,,group:s,channel:s,epoch:i,seq`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
@@ -1192,5 +1282,7 @@ ChannelProfile,channel:s,title:s,topic:s;\
 QuietHours,days:y,start:h,end:h,zone:s,level:y;\
 ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms;\
 Typist,user:s,user_number,sent_ms;\
-InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y`,
+InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y;\
+BannedUser,user:s,until_ms;\
+ReportedMessage,channel:s,epoch:i,seq,reported_ms,reasons:[y`,
 ];
