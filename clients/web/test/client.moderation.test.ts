@@ -5,7 +5,7 @@ import { text } from '../src/index.ts';
 import { ANN, connect, edge, message, until } from './edge.ts';
 
 const LIMIT = { timeout: 10_000 };
-const CAPABILITIES = [100, 101, 102, 104, 105, 107];
+const CAPABILITIES = [101, 102, 104, 105, 107, 108];
 
 test('a ban is permanent only without an end, and a retried ban does not overtake its lifting', LIMIT, async (t) => {
   const seen: unknown[] = [];
