@@ -1,6 +1,7 @@
 //! The back end of the chat page of `throng up`.
 
 mod demo;
+mod moderation;
 
 use std::path::Path;
 use std::process::Command;
@@ -97,6 +98,7 @@ fn the_routes_of_the_page_work_and_refuse_in_sentences() {
     creating_private_channels(&site, &back_end);
     changing_access(&site, &back_end);
     directory(&site, &back_end);
+    moderation::run(&site, &back_end);
 }
 
 fn guards(site: &Site) {
@@ -114,6 +116,10 @@ fn guards(site: &Site) {
         "/member-list",
         "/private-channel",
         "/access",
+        "/delete-channel",
+        "/slow-mode",
+        "/join-policy",
+        "/moderator",
     ] {
         stranger.refuses(path, json!({"user": "ann"}), 401, "wrong key");
         site.refuses(path, json!({}), 400, "missing field");
@@ -222,8 +228,8 @@ fn changing_access(site: &Site, back_end: &BackEnd) {
     site.refuses(PATH, public, 400, "public");
     assert_eq!(listed(), ["bob", "eve"]);
     // A member without `manage` undoes an addition.
-    site.ok(PATH, change("bob", &["ann"], &[]));
-    site.ok(PATH, change("bob", &[], &["ann"]));
+    site.ok(PATH, change("bob", &["zoë/1"], &[]));
+    site.ok(PATH, change("bob", &[], &["zoë/1"]));
     assert_eq!(listed(), ["bob", "eve"]);
     site.ok(PATH, change("bob", &["zoë/1"], &["bob"]));
     assert_eq!(listed(), ["eve", "zoë/1"]);

@@ -111,10 +111,17 @@ impl Api {
         self.call(Method::POST, &path, Some(message), Some(key)).await
     }
 
-    /// Adds a user to a group. Returns whether the membership is new.
+    /// Adds a user to a group, unless it is closed or the user is banned. Returns whether the membership is new.
     pub async fn join(&self, group: &str, user: &str) -> Result<bool, ApiError> {
-        let path = format!("{}/members", group_path(group));
-        Ok(self.post(&path, json!({ "users": [user] })).await?["joined"] == 1)
+        let path = group_path(group);
+        // The Server API adds members to a closed group too.
+        if self.get(&path).await?["policy"]["join"] == "closed" {
+            return Ok(false);
+        }
+        let added = self
+            .post(&format!("{path}/members"), json!({ "users": [user] }))
+            .await;
+        Ok(unless(Code::Forbidden, added)?.is_some_and(|added| added["joined"] == 1))
     }
 
     /// Looks up a member; `None` if the user is not one.

@@ -3,6 +3,7 @@
 //! The page fetches tokens here and connects to the edges directly. Any local process or open web page can reach the port, so API
 //! requests need the key from the link, and a foreign `Host` or `Origin` is rejected (DNS rebinding, CSRF).
 
+mod moderation;
 mod private;
 mod refusal;
 mod routes;
@@ -208,6 +209,10 @@ impl Site {
             (Method::POST, "/member-list") => back_end?.member_list(body(request).await?).await?,
             (Method::POST, "/private-channel") => back_end?.private_channel(body(request).await?).await?,
             (Method::POST, "/access") => back_end?.access(body(request).await?).await?,
+            (Method::POST, "/delete-channel") => back_end?.delete_channel(body(request).await?).await?,
+            (Method::POST, "/slow-mode") => back_end?.slow_mode(body(request).await?).await?,
+            (Method::POST, "/join-policy") => back_end?.join_policy(body(request).await?).await?,
+            (Method::POST, "/moderator") => back_end?.moderator(body(request).await?).await?,
             _ => return Err(Refusal::new(StatusCode::NOT_FOUND, "There is no such page.")),
         };
         Ok(response(StatusCode::OK, "application/json", json.to_string()))

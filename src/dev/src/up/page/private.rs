@@ -6,14 +6,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Code, GroupId, UserId};
 
-use super::refusal::{CHANNEL_EXISTS, CHANNEL_UNKNOWN, Refusal, check_name};
+use super::refusal::{CHANNEL_EXISTS, CHANNEL_UNKNOWN, MUTED, Refusal, check_name};
 use super::routes::{BackEnd, LOOKUPS_AT_ONCE};
 use crate::up::api::{ApiError, EVERYONE, group_path, segment, unless};
 
 /// Names in one list of a request.
 const NAMES_MAX: usize = 100;
 
-/// Pages of 500 members that are searched for a user, in an access list or a user group.
+/// Pages of 500 names that are searched for a user: in an access list, a user group or another user's blocks. Those are at most 1,000
+/// on each of the four management shards.
 const MEMBER_PAGES_MAX: usize = 20;
 
 #[derive(Debug, Deserialize)]
@@ -54,13 +55,15 @@ impl BackEnd {
             ));
         }
         self.check_members(&group, &members).await?;
-        members.push(user);
+        self.check_blocks(&user, &members).await?;
+        members.push(user.clone());
         members.sort_unstable();
         members.dedup();
 
         let _creating = self.channel_creation.lock().await;
         let is_unused = unless(Code::ChannelUnknown, self.api.get(&path).await)?.is_none();
-        let private = format!("{path}?private=true");
+        // With `by`, the Server API checks the user's mute and the word lists.
+        let private = format!("{path}?private=true&by={}", segment(&user));
         if !is_unused || unless(Code::AlreadyExists, self.api.put(&private, json!({})).await)?.is_none() {
             return Err(Refusal::new(StatusCode::CONFLICT, CHANNEL_EXISTS));
         }
@@ -73,8 +76,8 @@ impl BackEnd {
         Ok(json!({}))
     }
 
-    /// `POST /access`: lets anybody with access to a private channel add and remove members.
-    /// All checks precede the first change.
+    /// `POST /access`: lets anybody with access to a private channel add members, and remove any but the group's creator.
+    /// A muted user can only leave. All checks precede the first change.
     pub async fn access(&self, request: AccessChange) -> Result<Value, Refusal> {
         let AccessChange {
             user,
@@ -83,22 +86,31 @@ impl BackEnd {
             add,
             remove,
         } = request;
-        let path = format!("{}/access", channel_path(&group, &channel)?);
+        let path = channel_path(&group, &channel)?;
         check_users(&add)?;
         check_users(&remove)?;
         let roles = self.roles_of(&group, &user).await?;
-        let access = self.api.get(&path).await?;
-        if access["private"] != true {
+        if self.check_access(&group, &user, &roles, &path).await?["private"] != true {
             return Err(Refusal::invalid(
                 "This channel is public, so every member has access.",
             ));
         }
-        let list = format!("{path}/members");
-        if !self.has_access(&group, &user, &roles, &access, &list).await? {
-            return Err(Refusal::new(StatusCode::NOT_FOUND, CHANNEL_UNKNOWN));
+        if !add.is_empty() || remove.iter().any(|name| *name != user) {
+            self.check_unmuted(&group, &user).await?;
         }
         self.check_members(&group, &add).await?;
+        self.check_blocks(&user, &add).await?;
+        let info = self.api.get(&group_path(&group)).await?;
+        if remove
+            .iter()
+            .any(|name| *name != user && info["creator"] == **name)
+        {
+            return Err(Refusal::forbidden(
+                "The creator of the group cannot be removed from a channel.",
+            ));
+        }
 
+        let list = format!("{path}/access/members");
         if !add.is_empty() {
             self.api.post(&list, json!({ "users": add })).await?;
         }
@@ -112,8 +124,43 @@ impl BackEnd {
         Ok(json!({}))
     }
 
+    /// Refuses a user without access to the channel at `path`. Returns its access list.
+    pub(super) async fn check_access(
+        &self,
+        group: &str,
+        user: &str,
+        roles: &[String],
+        path: &str,
+    ) -> Result<Value, Refusal> {
+        let access = self.api.get(&format!("{path}/access")).await?;
+        let list = format!("{path}/access/members");
+        if access["private"] == true && !self.has_access(group, user, roles, &access, &list).await? {
+            return Err(Refusal::new(StatusCode::NOT_FOUND, CHANNEL_UNKNOWN));
+        }
+        Ok(access)
+    }
+
+    /// Refuses if one of `others` has blocked the acting user. `by` on an access list would check that too, but needs `manage`.
+    pub(super) async fn check_blocks(&self, user: &str, others: &[String]) -> Result<(), Refusal> {
+        for other in others {
+            let blocks = format!("users/{}/blocks", segment(other));
+            // There are no blocks below cluster version 3.
+            if unless(Code::NotSupported, self.is_listed(&blocks, user).await)? == Some(true) {
+                return Err(Refusal::forbidden(format!("{other} has blocked you.")));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn check_unmuted(&self, group: &str, user: &str) -> Result<(), Refusal> {
+        match self.api.member(group, user).await? {
+            Some(member) if member["muted_until_ms"].is_u64() => Err(Refusal::forbidden(MUTED)),
+            _ => Ok(()),
+        }
+    }
+
     /// The roles of the acting user, including `everyone`. Refuses a user who is not a member.
-    async fn roles_of(&self, group: &str, user: &str) -> Result<Vec<String>, Refusal> {
+    pub(super) async fn roles_of(&self, group: &str, user: &str) -> Result<Vec<String>, Refusal> {
         check_name("user", UserId::new(user))?;
         let member = self.api.member(group, user).await?;
         let member = member.ok_or_else(|| Refusal::forbidden("You are not a member of this group."))?;
@@ -122,7 +169,7 @@ impl BackEnd {
         Ok(roles)
     }
 
-    async fn may(
+    pub(super) async fn may(
         &self,
         group: &str,
         user: &str,
@@ -162,12 +209,15 @@ impl BackEnd {
         Ok(false)
     }
 
+    /// Whether a user is in the paged list of members or of blocks at `list`.
     async fn is_listed(&self, list: &str, user: &str) -> Result<bool, ApiError> {
         let mut path = list.to_owned();
         for _ in 0..MEMBER_PAGES_MAX {
             let page = self.api.get(&path).await?;
             let mut members = page["members"].as_array().into_iter().flatten();
-            if members.any(|member| member["user"] == user) {
+            if members.any(|member| member["user"] == user)
+                || names(&page["users"]).iter().any(|name| name == user)
+            {
                 return Ok(true);
             }
             let Some(next) = page["next"].as_str() else { break };
@@ -186,14 +236,14 @@ impl BackEnd {
         let outsiders: Vec<String> = outsiders.into_iter().flatten().collect();
         let sentence = match &outsiders[..] {
             [] => return Ok(()),
-            [one] => format!("{one} is not a member of this group."),
+            [one] => return Err(Refusal::not_member(one)),
             [first @ .., last] => format!("{} and {last} are not members of this group.", first.join(", ")),
         };
         Err(Refusal::new(StatusCode::NOT_FOUND, sentence))
     }
 }
 
-fn channel_path(group: &str, channel: &str) -> Result<String, Refusal> {
+pub(super) fn channel_path(group: &str, channel: &str) -> Result<String, Refusal> {
     check_name("group", GroupId::new(group))?;
     check_name("channel", ChannelId::new(channel))?;
     Ok(format!("{}/channels/{}", group_path(group), segment(channel)))
@@ -210,6 +260,6 @@ fn check_users(users: &[String]) -> Result<(), Refusal> {
         .try_for_each(|user| check_name("user", UserId::new(user)))
 }
 
-fn names(list: &Value) -> Vec<String> {
+pub(super) fn names(list: &Value) -> Vec<String> {
     Vec::deserialize(list).unwrap_or_default()
 }

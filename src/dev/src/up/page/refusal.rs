@@ -27,6 +27,13 @@ impl Refusal {
     pub fn forbidden(sentence: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, sentence)
     }
+
+    pub fn not_member(user: &str) -> Self {
+        Self::new(
+            StatusCode::NOT_FOUND,
+            format!("{user} is not a member of this group."),
+        )
+    }
 }
 
 /// Takes the result of parsing the name of a user, group or channel (`kind`).
@@ -38,6 +45,7 @@ pub fn check_name<T>(kind: &str, parsed: Result<T, NameError>) -> Result<(), Ref
 
 pub const CHANNEL_EXISTS: &str = "A channel with this name exists already.";
 pub const CHANNEL_UNKNOWN: &str = "This channel does not exist, or you have no access to it.";
+pub const MUTED: &str = "You are muted in this group.";
 
 impl From<ApiError> for Refusal {
     fn from(error: ApiError) -> Self {
@@ -47,6 +55,8 @@ impl From<ApiError> for Refusal {
             Code::NotMember => "Only members of the group can take part in this.",
             Code::AlreadyExists => "This name is taken already.",
             Code::Forbidden => "You do not have permission to do this.",
+            Code::Muted => MUTED,
+            Code::Rejected => return Self::invalid("This name contains a blocked word."),
             Code::GroupLimit => "This group has reached one of its limits.",
             Code::RateLimited => "There are too many requests at the moment; try again later.",
             Code::NotSupported => "This needs a newer cluster version: run `throng ctl upgrade finish`.",

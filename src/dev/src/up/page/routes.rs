@@ -196,6 +196,7 @@ impl BackEnd {
             let sentence = format!("Nobody named {with} has signed in yet.");
             return Err(Refusal::new(StatusCode::NOT_FOUND, sentence));
         }
+        self.check_blocks(&user, std::slice::from_ref(&with)).await?;
         // The other user may have started it.
         let created = api.put(&path, json!({ "creator": user })).await;
         let info = unless(Code::AlreadyExists, created)?;
