@@ -1,5 +1,6 @@
 // Shortens the names of members that no user of the package can name: private ones, and those of classes that it does not export.
 import { readdirSync, readFileSync } from 'node:fs';
+import { relative } from 'node:path';
 import { transform } from 'esbuild';
 
 const TRANSFORM = { loader: 'ts', target: 'es2022', tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } } };
@@ -85,11 +86,13 @@ export function listedMembers() {
   return { mangleProps: pattern, mangleCache: Object.fromEntries(LISTED.map((name) => [name, `${name}$`])) };
 }
 
-/** An esbuild plugin for private members. Every module gets the same few letters, which compress well. */
+/** An esbuild plugin for the client's private members. Every module gets the same few letters, which compress well. */
 export const manglePrivate = {
   name: 'mangle-private',
   setup(build) {
     build.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+      // The web app also bundles its own sources and the hooks.
+      if (!/^src.(?!react)/.test(relative('.', path))) return undefined;
       // An unset private flag is as good as `false`, and a count needs no comparison with 0.
       const source = readFileSync(path, 'utf8')
         .replace(/^( {2}private \w+) = false;$/gm, '$1?: boolean;')

@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { minify } from 'terser';
+import { manglePrivate } from './mangle.mjs';
 
 /** Newer emoji are missing from the fonts of many devices. */
 const EMOJI_VERSION_MAX = 14;
@@ -15,6 +16,7 @@ const options = {
   write: false,
   metafile: true,
   logLevel: 'warning',
+  plugins: [manglePrivate],
   // The sources are written for React, and run on Preact, which is a sixth of its size.
   alias: { react: 'preact/compat', 'react-dom': 'preact/compat', entities: './page/src/no-entities.ts' },
 };
@@ -58,8 +60,8 @@ export async function pageFiles() {
     'index.html': readFileSync('page/src/index.html'),
     'icon.svg': readFileSync('page/src/icon.svg'),
     'manifest.json': readFileSync('page/src/manifest.json'),
-    // Terser's variable names compress 2% better than esbuild's.
-    'app.js': (await minify(app.outputFiles[0].text, { module: true, compress: false, format: { ascii_only: true } })).code,
+    // Gzipped, Terser's output is 3% smaller than esbuild's.
+    'app.js': (await minify(app.outputFiles[0].text, { module: true, ecma: 2022, compress: { sequences: false }, format: { ascii_only: true } })).code,
     'worker.js': worker.outputFiles[0].contents,
     'service-worker.js': serviceWorker.outputFiles[0].contents,
     'app.css': styles.outputFiles[0].contents,
