@@ -46,14 +46,17 @@ async function furnish(name: string, longest: string): Promise<Group> {
   const first = await group.say('general', 'Bob Miller', 'See **this**, `code` and https://example.com/docs\n```\nlet x = 1;\n```');
   await Promise.all([
     api('PUT', `../users/${name}/devices/${longest}`, { provider: 'apns', token: name }),
-    api('PUT', `../users/${name}/blocks/${longest}`),
     group.api('PATCH', `channels/${longest}/profile`, { topic: longest }),
     group.api('POST', `channels/general/messages/${first}/expansion`, { by: name, set: { [`👍/${name}`]: '', '🎉/Bob Miller': '' } }),
+    group.api('POST', `channels/general/messages/${first}/report`, { by: longest, reason: 'spam' }),
+    group.api('PUT', `bans/${longest.replace('W', 'M')}`, { seconds: 3_600 }),
     group.say('general', longest, `@${name} مرحبا`, { mentions, quote: { place: first } }),
     group.say('other', longest, `Ready, @${name}?`, { mentions }),
     group.say('other', 'Bob Miller', 'Lunch is here'),
     group.say(longest, longest, longest),
   ]);
+  // Last, because a blocked user's mentions do not count.
+  await api('PUT', `../users/${name}/blocks/${longest}`);
   return group;
 }
 
@@ -94,6 +97,11 @@ async function tourChannel(user: User, check: Check): Promise<void> {
   await has(user, 'select[name=duration]');
   await user.page.select('select[name=duration]', 'time');
   await check('level', 'input[name=until]');
+  await choose(user, 'Channel actions', 'Bans');
+  await check('bans', '.groups li');
+  await choose(user, 'Channel actions', 'Reports');
+  await check('reports', '.report');
+  await user.press('Close', '.panel');
   await user.press('Search');
   await fill(user, '.panel input', 'e');
   await check('search', '.excerpt');

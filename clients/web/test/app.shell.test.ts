@@ -299,7 +299,7 @@ scene('the member panel', async ({ context, width, ann, bob, group }) => {
 
   await context.test('lets a moderator mute, unmute and kick', async () => {
     await openMember(ann, bob);
-    assert.deepEqual(await textsOf(ann, '[role=menuitem]'), ['Message', 'Mute', 'Kick', 'Block']);
+    assert.deepEqual(await textsOf(ann, '[role=menuitem]'), ['Message', 'Change role', 'Mute', 'Kick', 'Ban', 'Block']);
     await choose(ann, 'Mute', 'Apply');
     await ann.sees('.toast', 'is muted');
     await assert.rejects(group.say('general', bob, 'hello'), /muted/);

@@ -1,6 +1,6 @@
 // Turns failures into sentences for people. The messages of the SDK and the cluster are written for developers.
 import { type ErrorCode, type RateLimit, ThrongError } from '@throng/client';
-import { plural } from './format.ts';
+import { deadlineOf, plural } from './format.ts';
 import { AppError } from './site.ts';
 
 const BUSY = 'The server is busy. Try again in a moment.';
@@ -64,10 +64,13 @@ function waitOf({ until }: RateLimit): string {
   return seconds < 90 * 60 ? plural(Math.ceil(seconds / 60), 'minute') : plural(Math.ceil(seconds / 3_600), 'hour');
 }
 
+/** The reason of a word list or of the app's pre-send hook is written for the sender. A hook may give none, and the outbox then has the code. */
+export const rejectionOf = (reason: string): string => (reason && reason !== 'rejected' ? `This was rejected: ${reason}` : 'This was rejected.');
+
 export function describe(error: unknown): string {
   if (error instanceof AppError) return error.message;
   if (error instanceof ThrongError && error.rateLimit) return `${limitSentenceOf(error.rateLimit)} Try again in ${waitOf(error.rateLimit)}.`;
-  if (error instanceof ThrongError) return sentenceFor(error.code);
+  if (error instanceof ThrongError) return error.code === 'rejected' ? rejectionOf(error.message) : sentenceFor(error.code);
   console.error(error);
   return sentenceFor(undefined);
 }
@@ -78,3 +81,10 @@ export const explain =
   (error: unknown): never => {
     throw error instanceof ThrongError && error.code === code ? new AppError(sentence) : error;
   };
+
+/** A `catch` handler for a join. A ban and a closed group have the same code, and differ only in their messages. */
+export function explainJoin(error: ThrongError): never {
+  const end = / until (\d{1,15}) \(Unix milliseconds\)$/.exec(error.message)?.[1];
+  const ban = `You are banned from this group${end ? ` until ${deadlineOf(new Date(Number(end)))}` : ''}.`;
+  return explain('forbidden', error.message.includes(' is banned') ? ban : 'This group is closed to new members.')(error);
+}

@@ -74,3 +74,17 @@ export const createPrivateChannel = (user: string, place: Place, members: string
 
 /** Changes the access list of a private channel. */
 export const changeAccess = (user: string, place: Place, add: string[], remove: string[]): Promise<unknown> => call('/access', { user, ...place, add, remove });
+
+export const deleteChannel = (user: string, place: Place): Promise<unknown> => call('/delete-channel', { user, ...place });
+
+/** Reads a channel's slow mode, or with `seconds` sets it. 0 is off. */
+export const slowMode = (user: string, place: Place, seconds?: number): Promise<{ seconds: number }> => call('/slow-mode', { user, ...place, seconds });
+
+/** Reads whether a group is `open` or `closed` to joins, or with `join` sets it. */
+export const joinPolicy = (user: string, group: string, join?: string): Promise<{ join: string }> => call('/join-policy', { user, group, join });
+
+/** The role that `setModerator` assigns. */
+export const MODERATOR = 'moderator';
+
+export const setModerator = (user: string, group: string, member: string, moderator: boolean): Promise<unknown> =>
+  call('/moderator', { user, group, member, moderator });

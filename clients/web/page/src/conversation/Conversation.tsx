@@ -5,8 +5,9 @@ import { AppWindow, UserPlus } from 'lucide-react';
 import { type DragEvent, type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
 import { attach } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
-import { describe, explain, LOST_ACCESS } from '../errors.ts';
+import { describe, explainJoin, LOST_ACCESS } from '../errors.ts';
 import { plural } from '../format.ts';
+import { ReportsPanel } from '../moderation/Reports.tsx';
 import { peerOf } from '../people/direct.ts';
 import { AddMembers, MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
@@ -83,6 +84,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
         <Audience place={place} showsViewers={peer === undefined} />
       </main>
       {panel === 'Members' && <MemberPanel scope={scope} isPrivate={row?.private ?? false} onClose={closePanel} />}
+      {panel === 'Reports' && <ReportsPanel scope={scope} onClose={closePanel} />}
       {panel === 'Search' && <SearchPanel place={place} onClose={closePanel} />}
     </>
   );
@@ -139,7 +141,7 @@ function Closed({ scope, error, wasListed }: { scope: MessageScope; error: Thron
     if (!wasListed) button.current?.focus();
   }, [wasListed]);
   const join = async (): Promise<void> => {
-    await client.join(group).catch(explain('forbidden', 'This group is closed: only its app can add members.'));
+    await client.join(group).catch(explainJoin);
     // A private channel does not return to the list, so only another attempt to open it renews the error.
     client.chat(group, channel).close();
     if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();

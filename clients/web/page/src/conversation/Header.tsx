@@ -4,6 +4,7 @@ import { useChannelProfile, useClient } from '@throng/client/react';
 import { ArrowLeft, BellOff, Ellipsis, Hash, Info, Lock, Pencil, Search, Users } from 'lucide-react';
 import type { MouseEvent, ReactElement, ReactNode } from 'react';
 import { TOPIC_CHARS_MAX } from '../format.ts';
+import { moderationActions } from '../moderation/Settings.tsx';
 import { describeLevel, isMuted, isMutedByChoice, levelOf, untilOf } from '../notifications/levels.ts';
 import { localMutes, unmute } from '../notifications/mutes.ts';
 import { blockedUsers, ERASED_USER, peerOf } from '../people/direct.ts';
@@ -12,6 +13,7 @@ import { Avatar, Name } from '../people/Name.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
 import { channelActions, openChannelLevel } from '../sidebar/channelActions.ts';
 import type { Place } from '../site.ts';
+import { useIsMuted } from '../state/muted.ts';
 import { goHome } from '../state/route.ts';
 import { useEntry } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
@@ -21,7 +23,7 @@ import { anchorOf, openMenu } from '../ui/Menu.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
 
-export type PanelName = 'Members' | 'Search';
+export type PanelName = 'Members' | 'Search' | 'Reports';
 
 interface Props {
   scope: Scope;
@@ -33,13 +35,15 @@ interface Props {
   setPanel: (panel: PanelName | undefined) => void;
 }
 
-export function Header({ scope: { place, permissions }, row, label, panel, setPanel }: Props): ReactElement {
+export function Header({ scope, row, label, panel, setPanel }: Props): ReactElement {
+  const { place, permissions } = scope;
   const client = useClient();
   const topic = useChannelProfile(place.group, place.channel).data?.topic ?? '';
   const peer = peerOf(place.group, row);
   const isChat = peer !== undefined;
   const isBlocked = useStore(blockedUsers).includes(peer ?? '');
   const count = useMemberCount(place.group, row?.private === false && !isChat && permissions.includes('list_members'));
+  const mayManage = !useIsMuted(place.group) && permissions.includes('manage');
   const Icon = row?.private ? Lock : Hash;
   const toggle = (name: PanelName): { 'aria-pressed': boolean; onClick: () => void } => ({
     'aria-pressed': panel === name,
@@ -62,7 +66,12 @@ export function Header({ scope: { place, permissions }, row, label, panel, setPa
         ),
     };
     if (row)
-      openMenu(anchorOf(event), 'Channel actions', [topic !== '' && showTopic, permissions.includes('manage') && editTopic, ...channelActions(client, row)]);
+      openMenu(anchorOf(event), 'Channel actions', [
+        topic !== '' && showTopic,
+        mayManage && editTopic,
+        ...channelActions(client, row),
+        ...moderationActions(client, scope, mayManage, () => setPanel('Reports')),
+      ]);
   };
   return (
     <header className="bar">

@@ -11,7 +11,7 @@ import { isMarkdown, isText, Quoted, Sender } from '../content/Excerpt.tsx';
 import { Picture } from '../content/Picture.tsx';
 import { isPicture } from '../content/pictures.ts';
 import { RichText } from '../content/RichText.tsx';
-import { REFUSED, sentenceFor } from '../errors.ts';
+import { REFUSED, rejectionOf, sentenceFor } from '../errors.ts';
 import { fullTimeOf, timeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { openPerson } from '../people/PersonCard.tsx';
@@ -131,6 +131,11 @@ interface PendingProps {
   scope: MessageScope;
 }
 
+function reasonOf({ group, code, refused = '' }: Outgoing): string {
+  if (code === 'rejected') return rejectionOf(refused);
+  return code === 'forbidden' && isDirect(group) ? 'You were blocked.' : (REFUSED[code ?? ''] ?? sentenceFor(code));
+}
+
 /** A message that the cluster has not stored yet, or has refused. */
 export function PendingMessage({ message, isContinued, isNext, scope }: PendingProps): ReactElement {
   const { outbox } = useClient();
@@ -168,7 +173,7 @@ export function PendingMessage({ message, isContinued, isNext, scope }: PendingP
       {!refused && <Delay place={scope.place} isNext={isNext} onCancel={() => cancel().catch(showError)} />}
       {refused && (
         <div className="refusal" role="alert">
-          Not sent. {code === 'forbidden' && isDirect(scope.place.group) ? 'You were blocked.' : (REFUSED[code ?? ''] ?? sentenceFor(code))}
+          Not sent. {reasonOf(message)}
           {code !== 'message_too_large' && (
             <button type="button" className="link" onClick={() => outbox.again(key).catch(showError)}>
               Retry

@@ -7,7 +7,7 @@ import { hasWords, wordsOf } from '../search.ts';
 import type { Place } from '../site.ts';
 import { navigate } from '../state/route.ts';
 import { isComposing } from '../ui/keys.ts';
-import { isPanelCovering, Panel } from '../ui/Panel.tsx';
+import { closeAfterLink, isPanelCovering, Panel } from '../ui/Panel.tsx';
 
 const RESULTS_MAX = 50;
 /** The pages that one click loads, from the newest gap backwards. */
@@ -53,8 +53,7 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
           {found.length > RESULTS_MAX && `The newest ${RESULTS_MAX} are shown.`}
         </p>
       </div>
-      {/* At phone width the panel covers the message that a result leads to. */}
-      <div className="results" onClickCapture={(event) => (event.target as Element).closest('a') && isPanelCovering() && setTimeout(onClose)}>
+      <div className="results" onClickCapture={closeAfterLink(onClose)}>
         {found
           .slice(-RESULTS_MAX)
           .reverse()

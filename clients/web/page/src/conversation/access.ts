@@ -6,6 +6,7 @@ import { sentenceFor } from '../errors.ts';
 import { deadlineOf } from '../format.ts';
 import type { Place } from '../site.ts';
 import { hasAttention, useAttention } from '../state/attention.ts';
+import { noteMute } from '../state/muted.ts';
 
 /** The cluster announces neither mutes nor roles, so they are read again this often while the user types, or is restricted in a focused window. */
 const FRESH_MS = 5_000;
@@ -38,7 +39,10 @@ export function useAccess({ group, channel }: Place): Access {
     reading.current = new AbortController();
     // On a failure the last values stay; the cluster enforces the real ones.
     client.rights(group, reading.current).then(
-      (now) => setRights((before) => (JSON.stringify(now) === JSON.stringify(before) ? before : now)),
+      (now) => {
+        noteMute(group, now.mutedUntil);
+        setRights((before) => (JSON.stringify(now) === JSON.stringify(before) ? before : now));
+      },
       () => {},
     );
   }, [client, group]);

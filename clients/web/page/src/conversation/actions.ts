@@ -1,8 +1,9 @@
 // The actions on a message, for its toolbar and its menu.
 import type { Client, Entry, Position } from '@throng/client';
-import { Copy, EyeOff, Link2, MailWarning, Pencil, Reply, Trash2, UserRound } from 'lucide-react';
+import { Copy, EyeOff, Flag, Link2, MailWarning, Pencil, Reply, Trash2, UserRound } from 'lucide-react';
 import { beginEdit, draftOf, endEdit, updateDraft } from '../composer/drafts.ts';
 import { isText } from '../content/Excerpt.tsx';
+import { openReport } from '../moderation/Reports.tsx';
 import { openPerson, type Scope } from '../people/PersonCard.tsx';
 import type { Place } from '../site.ts';
 import { urlOf } from '../state/route.ts';
@@ -21,11 +22,12 @@ const isOwn = (entry: Entry, client: Client): boolean => entry.senderNumber === 
 export const isEditable = (entry: Entry, client: Client): boolean => isOwn(entry, client) && entry.hole === 'none' && isText(entry.contentType);
 
 /** Members recall their own messages, and moderators delete those of others. Both are "Delete" to the user. */
-export function deleteMessage(client: Client, place: Place, target: Position, method: 'recall' | 'delete'): void {
+export function deleteMessage(client: Client, place: Place, target: Position, method: 'recall' | 'delete', onDeleted?: () => void): void {
   confirm('Delete this message?', 'It is deleted for everyone. This cannot be undone.', 'Delete', async () => {
     await client[method](place.group, place.channel, target);
     endEdit(place, target.seq);
     if (draftOf(place).replyTo?.seq === target.seq) updateDraft(place, { replyTo: undefined });
+    onDeleted?.();
   });
 }
 
@@ -64,6 +66,7 @@ export function allActions(client: Client, entry: Entry, scope: MessageScope, an
     { label: 'Copy link', icon: Link2, run: () => copy(urlOf({ group, channel, message: entry.position }), 'Link copied.') },
     entry.senderNumber !== 0n && { label: 'View sender', icon: UserRound, run: () => openPerson(anchor, entry.sender, scope) },
     { label: 'Hide for me', icon: EyeOff, run: hide },
+    entry.senderNumber !== 0n && !isOwn(entry, client) && { label: 'Report', icon: Flag, run: () => openReport(client, scope.place, entry.position) },
     remove,
   ];
 }

@@ -1,12 +1,14 @@
 // The popover of a user: who it is, a direct chat, and moderation.
 import type { Client, Permission } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { LockKeyhole, MessageCircle, MicOff, Pencil, UserMinus } from 'lucide-react';
+import { Ban, LockKeyhole, MessageCircle, MicOff, Pencil, Shield, UserMinus } from 'lucide-react';
 import type { ReactElement } from 'react';
 import { explain } from '../errors.ts';
+import { BanDialog } from '../moderation/Bans.tsx';
+import { editRole } from '../moderation/Settings.tsx';
 import { changeAccess, type Place } from '../site.ts';
 import { useStore } from '../state/store.ts';
-import { confirm, FormDialog } from '../ui/Form.tsx';
+import { Choices, confirm, FormDialog } from '../ui/Form.tsx';
 import { Menu, type MenuItems } from '../ui/Menu.tsx';
 import { Modal, openOverlay } from '../ui/Overlay.tsx';
 import { showNotice } from '../ui/Toasts.tsx';
@@ -16,14 +18,8 @@ import { Avatar, Name } from './Name.tsx';
 import { ProfileDialog } from './ProfileDialog.tsx';
 
 const MINUTE_MS = 60_000;
-const MUTES: [label: string, minutes: number][] = [
-  ['5 minutes', 5],
-  ['1 hour', 60],
-  ['1 day', 24 * 60],
-  ['1 week', 7 * 24 * 60],
-  // Clients cannot read who is muted, so this is always offered.
-  ['End the mute', 0],
-];
+/** By their minutes. Clients cannot read who is muted, so ending a mute is always offered. */
+const MUTES = { 5: '5 minutes', 60: '1 hour', 1440: '1 day', 10080: '1 week', end: 'End the mute' };
 
 /** The channel in which a user was clicked, and the viewer's permissions there. */
 export interface Scope {
@@ -64,8 +60,11 @@ function actionsOn(client: Client, user: string, { place, permissions }: Scope):
   const kick = (): Promise<void> => moderated(user, client.kick(group, user)).then(noteMemberChange);
   const remove = (): Promise<void> => changeAccess(client.user, place, [], [user]).then(noteMemberChange);
   const row = client.list.get(group, channel);
+  // Rights do not name the creator, who has all permissions. Moderators lack this one, and the back end checks.
+  const isCreator = permissions.includes('modify_others') && permissions.includes('manage');
   return [
     row?.peer !== user && user !== ERASED_USER && { label: 'Message', icon: MessageCircle, run: () => startChat(client, user) },
+    isCreator && user !== ERASED_USER && { label: 'Change role', icon: Shield, run: () => editRole(client, group, user) },
     permissions.includes('mute') && { label: 'Mute', icon: MicOff, run: () => openOverlay(<MuteDialog group={group} user={user} />) },
     row?.private === true && {
       label: 'Remove from channel',
@@ -79,6 +78,13 @@ function actionsOn(client: Client, user: string, { place, permissions }: Scope):
       isDangerous: true,
       run: () => confirm(`Kick ${user}?`, 'They are removed from the group, and can join again if it is open.', 'Kick', kick),
     },
+    permissions.includes('kick') &&
+      user !== ERASED_USER && {
+        label: 'Ban',
+        icon: Ban,
+        isDangerous: true,
+        run: () => openOverlay(<BanDialog group={group} user={user} permissions={permissions} />),
+      },
     blockAction(client, user),
   ];
 }
@@ -90,16 +96,8 @@ function MuteDialog({ group, user }: { group: string; user: string }): ReactElem
     showNotice(minutes > 0 ? `${user} is muted.` : `${user} can write again.`);
   };
   return (
-    <FormDialog title={`Mute ${user}`} action="Apply" submit={(fields) => mute(Number(fields('minutes')))}>
-      <fieldset className="choices">
-        <legend>A muted member can read, but not write in this group.</legend>
-        {MUTES.map(([label, minutes], index) => (
-          <label key={label}>
-            <input type="radio" name="minutes" value={minutes} defaultChecked={index === 0} />
-            {label}
-          </label>
-        ))}
-      </fieldset>
+    <FormDialog title={`Mute ${user}`} action="Apply" submit={(fields) => mute(Number(fields('minutes')) || 0)}>
+      <Choices legend="A muted member can read, but not write in this group." name="minutes" options={MUTES} />
     </FormDialog>
   );
 }

@@ -2,7 +2,7 @@
 import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useRef, useState } from 'react';
-import { describe, explain } from '../errors.ts';
+import { describe, explain, explainJoin } from '../errors.ts';
 import { checkName, isSameName, plural, TOPIC_CHARS_MAX } from '../format.ts';
 import { startChat } from '../people/direct.ts';
 import { Tile } from '../people/Name.tsx';
@@ -45,7 +45,7 @@ export function BrowseGroups(): ReactElement {
   const [open, joined = []] = data ?? [];
   const shown = open?.groups.filter(({ group, title }) => hasWords(`${group} ${title}`, wordsOf(filter)));
   const enter = async (group: string): Promise<void> => {
-    if (!joined.includes(group)) await client.join(group);
+    if (!joined.includes(group)) await client.join(group).catch(explainJoin);
     await openGroup(client, group);
   };
   return (

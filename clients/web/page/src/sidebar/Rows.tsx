@@ -12,6 +12,7 @@ import { badgeOf, levelOf } from '../notifications/levels.ts';
 import { localMutes } from '../notifications/mutes.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
+import { useIsMuted } from '../state/muted.ts';
 import { navigate, urlOf } from '../state/route.ts';
 import { useEntry } from '../state/session.ts';
 import { countsOf, readHere } from '../state/unread.ts';
@@ -36,12 +37,13 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
   const client = useClient();
   const { group, title, isCollapsed } = section;
   const Chevron = isCollapsed ? ChevronRight : ChevronDown;
+  const mayCreate = !useIsMuted(group ?? '');
   const create = (): void => void (group && openOverlay(<CreateChannel group={group} />));
   const more = (event: MouseEvent): void => {
     // Pinned channels are in another section.
     const first = [...section.rows, ...client.list.snapshot].find((row) => row.group === group && !row.private);
     openMenu(anchorOf(event), 'Group actions', [
-      { label: 'Create a channel', icon: Plus, run: create },
+      mayCreate && { label: 'Create a channel', icon: Plus, run: create },
       { label: 'Notifications', icon: Bell, run: () => group && openLevelDialog({ group, title }) },
       first !== undefined && { label: 'Copy invite link', icon: Link2, run: () => copy(urlOf(first), 'Link copied.') },
       { label: 'Leave group', icon: LogOut, isDangerous: true, run: () => group && leaveGroup(client, group, title) },
@@ -54,7 +56,7 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
         <bdi>{title}</bdi>
         {isCollapsed && section.rows.some((row) => row.unread > 0) && <span className="dot" role="img" aria-label="has unread messages" />}
       </button>
-      {group && <IconButton icon={Plus} label={`Create a channel in ${title}`} tabIndex={tabIndex} onClick={create} />}
+      {group && mayCreate && <IconButton icon={Plus} label={`Create a channel in ${title}`} tabIndex={tabIndex} onClick={create} />}
       {group && <IconButton icon={Ellipsis} label={`Actions for ${title}`} aria-haspopup="menu" tabIndex={tabIndex} onClick={more} />}
     </>
   );

@@ -102,6 +102,30 @@ export function Select({ label, hint, options, ...select }: SelectProps): ReactE
   );
 }
 
+interface ChoicesProps {
+  legend: string;
+  name: string;
+  /** The labels, by value. */
+  options: Record<string, string>;
+  /** By default the first option. */
+  initial?: string | undefined;
+}
+
+/** A group of radio buttons. */
+export function Choices({ legend, name, options, initial = Object.keys(options)[0] }: ChoicesProps): ReactElement {
+  return (
+    <fieldset className="choices">
+      <legend>{legend}</legend>
+      {Object.entries(options).map(([value, label]) => (
+        <label key={value}>
+          <input type="radio" name={name} value={value} defaultChecked={value === initial} />
+          {label}
+        </label>
+      ))}
+    </fieldset>
+  );
+}
+
 /** Stands in for content that is loading, or has failed to. */
 export function Loading({ error }: { error: string | undefined }): ReactElement {
   return (

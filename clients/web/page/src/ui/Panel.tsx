@@ -1,12 +1,16 @@
 // The panel beside a conversation. At phone width it covers the conversation.
 import { X } from 'lucide-react';
-import { type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
+import { type MouseEvent, type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
 import { closeOnBack } from '../state/route.ts';
 import { IconButton } from './IconButton.tsx';
 import { isComposing } from './keys.ts';
 
 /** Whether the window is so narrow that a panel covers the conversation, as in `layout.css`. */
 export const isPanelCovering = (): boolean => matchMedia('(max-width: 1000px)').matches;
+
+/** A click handler for a list of links to messages. At phone width the panel would cover the message. */
+export const closeAfterLink = (onClose: () => void) => (event: MouseEvent) =>
+  (event.target as Element).closest('a') && isPanelCovering() && setTimeout(onClose);
 
 export function Panel({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }): ReactElement {
   const ref = useRef<HTMLElement>(null);

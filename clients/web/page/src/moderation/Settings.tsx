@@ -1,0 +1,95 @@
+// The moderators' menu items, and the settings that only the back end can change: slow mode, the join policy and a member's role.
+import type { Client } from '@throng/client';
+import { Ban, DoorClosed, Flag, Timer, Trash2 } from 'lucide-react';
+import type { ReactElement } from 'react';
+import { plural } from '../format.ts';
+import type { Scope } from '../people/PersonCard.tsx';
+import { leaveView } from '../sidebar/channelActions.ts';
+import { deleteChannel, joinPolicy, MODERATOR, setModerator, slowMode } from '../site.ts';
+import { Choices, confirm, FormDialog, Loading } from '../ui/Form.tsx';
+import type { MenuItems } from '../ui/Menu.tsx';
+import { openOverlay } from '../ui/Overlay.tsx';
+import { showNotice } from '../ui/Toasts.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+import { BansDialog } from './Bans.tsx';
+
+const SLOW_MODE_SECONDS = [0, 5, 30, 60, 300, 3_600];
+
+interface Setting {
+  title: string;
+  legend: string;
+  /** Returns the current value, and the labels of all values. */
+  load: () => Promise<[value: string, options: Record<string, string>]>;
+  save: (value: string) => Promise<unknown>;
+}
+
+function SettingDialog({ title, legend, load, save }: Setting): ReactElement {
+  const { data, error } = useLoad(load);
+  const submit = async (value: string): Promise<void> => {
+    // Before the setting has loaded, there is nothing to save.
+    if (!value) return;
+    await save(value);
+    showNotice('Saved.');
+  };
+  return (
+    <FormDialog title={title} action="Save" submit={(fields) => submit(fields('value'))}>
+      {data ? <Choices legend={legend} name="value" initial={data[0]} options={data[1]} /> : <Loading error={error} />}
+    </FormDialog>
+  );
+}
+
+const openSetting = (setting: Setting): void => openOverlay(<SettingDialog {...setting} />);
+
+const intervalOf = (seconds: number): string => (seconds % 60 ? plural(seconds, 'second') : seconds ? plural(seconds / 60, 'minute') : 'Off');
+
+export function moderationActions(client: Client, { place, permissions }: Scope, mayManage: boolean, openReports: () => void): MenuItems {
+  const { user } = client;
+  const { group, channel } = place;
+  const editSlowMode = (): void =>
+    openSetting({
+      title: 'Slow mode',
+      legend: 'The time between the messages of a member in this channel. Moderators are exempt.',
+      async load() {
+        const { seconds } = await slowMode(user, place);
+        return [String(seconds), Object.fromEntries([...SLOW_MODE_SECONDS, seconds].map((one) => [one, intervalOf(one)]))];
+      },
+      save: (seconds) => slowMode(user, place, Number(seconds)),
+    });
+  const editJoinPolicy = (): void =>
+    openSetting({
+      title: 'Who can join',
+      legend: 'This applies to the whole group. Its members stay.',
+      load: async () => [(await joinPolicy(user, group)).join, { open: 'Anybody who is not banned', closed: 'Nobody' }],
+      save: (join) => joinPolicy(user, group, join),
+    });
+  const remove = (): void =>
+    confirm(
+      `Delete ${client.list.get(group, channel)?.title || channel}?`,
+      'Its messages are deleted for everyone. This cannot be undone.',
+      'Delete',
+      async () => {
+        await deleteChannel(user, place);
+        leaveView(group, channel);
+      },
+    );
+  // A group without channels has no row in the list, and so no menu.
+  const isLast = !client.list.snapshot.some((row) => row.group === group && row.channel !== channel);
+  return [
+    permissions.includes('delete_messages') && { label: 'Reports', icon: Flag, run: openReports },
+    permissions.includes('kick') && { label: 'Bans', icon: Ban, run: () => openOverlay(<BansDialog group={group} />) },
+    mayManage && { label: 'Slow mode', icon: Timer, run: editSlowMode },
+    mayManage && { label: 'Who can join', icon: DoorClosed, run: editJoinPolicy },
+    mayManage && !isLast && { label: 'Delete channel', icon: Trash2, isDangerous: true, run: remove },
+  ];
+}
+
+export const editRole = (client: Client, group: string, user: string): void =>
+  openSetting({
+    title: `Role of ${user}`,
+    legend: 'Moderators handle reports, mute, kick and ban members, and manage channels.',
+    async load() {
+      const [member] = await client.findMembers(group, [user]);
+      return [member?.roles.includes(MODERATOR) ? MODERATOR : 'member', { member: 'Member', [MODERATOR]: 'Moderator' }];
+    },
+    save: (role) => setModerator(client.user, group, user, role === MODERATOR),
+  });
