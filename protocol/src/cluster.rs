@@ -38,6 +38,8 @@ mod member_list;
 mod membership;
 mod mention;
 pub mod mentions;
+#[doc(hidden)]
+pub mod moderation;
 mod news;
 mod nodes;
 pub(crate) mod notify;

@@ -11,6 +11,7 @@ mod event_stream;
 mod events;
 mod exercise;
 mod inbox;
+mod moderation;
 mod notifications;
 mod profiles;
 mod push;
@@ -64,6 +65,7 @@ fn samples(version: u16) -> Samples {
     notifications::add(&mut samples);
     push::add(&mut samples);
     rate_limits::add(&mut samples);
+    moderation::add(&mut samples);
     shards::add(&mut samples);
     recovery::add(&mut samples);
     reports::add(&mut samples);

@@ -327,4 +327,7 @@ pub enum Reply {
     /// Reply to `CheckBlocks`: the blocks that exist.
     #[doc(hidden)]
     Blocked(Vec<super::blocks::BlockPair>),
+    /// Reply to `Moderation`.
+    #[doc(hidden)]
+    Moderation(Box<super::moderation::ModerationReply>),
 }

@@ -63,6 +63,9 @@ pub enum Request {
     /// About reports of messages.
     #[doc(hidden)]
     Reports(Box<super::reports::ReportsRequest>),
+    /// About word lists, pre-send hooks and moderation policies.
+    #[doc(hidden)]
+    Moderation(Box<super::moderation::ModerationRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

@@ -37,6 +37,7 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Inventory(InventoryReply::Deleted(None))],
         vec![Reply::Limits(LimitsReply::Changed)],
         vec![bans::BanReply::Lifted { existed: true }.into()],
+        vec![moderation::ModerationReply::Done.into()],
         vec![Reply::Directory {
             users: vec![(user(), NUMBER)],
             next: Some(user()),

@@ -68,6 +68,7 @@ impl State {
             Request::Limits(request) => self.limits.answer(request),
             Request::Notify(request) => self.notifications.answer(request),
             Request::Node(_)
+            | Request::Moderation(_)
             | Request::Profile(_)
             | Request::Devices(_)
             | Request::Push(_)

@@ -4,6 +4,7 @@
 //! `table.rs`, and in the `spec` of each command of `throng-state` that carries it.
 
 use crate::cluster::events::WebhookChange;
+use crate::cluster::moderation::ModerationChange;
 use crate::cluster::push::{MemberSelection, MessageSelection};
 use crate::cluster::{
     AccessQuestion, AppChange, MemberQuery, NodesChange, NotifyChange, Selection, ShardsChange,
@@ -31,6 +32,7 @@ declared_variants! {
     MemberQuery: Page, Find;
     MemberSelection: Listed, Walk;
     MessageSelection: Range, Listed;
+    ModerationChange: PutWordList, DeleteWordList, PutHook, DeleteHook, SetPolicy;
     NodesChange: Add, Replace, Remove;
     NotifyChange: Global, QuietHours, Level;
     Selection: All, Super, NoDirect, Named;

@@ -9,6 +9,7 @@ use super::{ADMIN, ALL, CORE, EDGE, Feature, NOT_EDGE, Payer, Peers, Route, Spec
 use crate::cluster::bans::BanRequest;
 use crate::cluster::events::EventsRequest;
 use crate::cluster::inbox::InboxRequest;
+use crate::cluster::moderation::ModerationRequest;
 use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
 use crate::cluster::push::{PushRequest, RecipientsRequest};
@@ -35,6 +36,8 @@ impl Feature {
     pub const DELIVERY: Self = Self::new(Level::stores_delivery_policies, "delivery policies need");
     pub const EVENTS: Self = Self::new(Level::records_events, "events need").on_entry();
     pub const LIST_INTERVALS: Self = Self::new(Level::stores_list_intervals, "list update intervals need");
+    pub const MODERATION: Self =
+        Self::new(Level::stores_moderation_policies, "word lists and hooks need").on_entry();
     pub const NOTIFY: Self = Self::new(Level::stores_notification_settings, "notification settings need");
     pub const PRESENCE: Self = Self::new(Level::stores_delivery_policies, "presence needs");
     pub const PROFILES: Self = Self::new(Level::stores_profiles, "profiles and app settings need").on_entry();
@@ -62,6 +65,7 @@ impl Request {
             Self::Erasure(request) => request.spec().to(META),
             Self::Profile(request) => request.spec(),
             Self::Limits(request) => request.spec().to(META),
+            Self::Moderation(request) => request.spec(),
             Self::Notify(request) => request.spec(),
             Self::Devices(request) => request.spec(),
             Self::Push(request) => request.spec(),
@@ -317,6 +321,17 @@ fn is_for_operators(change: &RuleChange) -> bool {
     match target {
         Target::Operator(_) => true,
         Target::Each(_) | Target::Group(..) | Target::Channel(..) | Target::User(..) => false,
+    }
+}
+
+impl ModerationRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |since, peers| Spec::control(since, peers).needs(Feature::MODERATION);
+        match self {
+            Self::Read { .. } | Self::Words { .. } | Self::Change { .. } => row(12, NOT_EDGE).to(META),
+            Self::Check { .. } | Self::HookStatus { .. } => row(12, NOT_EDGE).to(Route::Local),
+            Self::NodeHookStatus { .. } | Self::AwaitVersion { .. } => row(12, CORE).leaf(),
+        }
     }
 }
 

@@ -35,6 +35,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         Request::Erasure(_)
         | Request::Profile(_)
         | Request::Limits(_)
+        | Request::Moderation(_)
         | Request::Notify(_)
         | Request::Devices(_)
         | Request::Push(_)

@@ -1,0 +1,201 @@
+//! Word lists, pre-send hooks, and the policies that select them for an app or a group.
+//!
+//! The configuration types are also stored, so the order of their variants and fields is fixed.
+
+mod review;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::review::{
+    Content, FailureKind, HookClient, HookFailure, REASON_BYTES_MAX, Review, ReviewKind, Verdict,
+};
+use super::{Reply, Request};
+use crate::model::ids::{AppId, GroupId};
+
+/// The maximum number of words in all lists of an app. Every core node holds them in one automaton of a few megabytes.
+pub const WORDS_PER_APP_MAX: usize = 20_000;
+
+/// The longest word or phrase in bytes: 42 Chinese characters.
+pub const WORD_BYTES_MAX: usize = 128;
+
+/// The maximum number of word lists of an app, so that a selection fits into a `u64`.
+pub const LISTS_PER_APP_MAX: usize = 64;
+
+/// The maximum number of hooks of an app. They share one record.
+pub const HOOKS_PER_APP_MAX: usize = 64;
+
+/// The maximum number of groups of an app with a policy of their own. Every change makes each core node read them all.
+pub const OVERRIDES_PER_APP_MAX: usize = 10_000;
+
+/// The default timeout of a hook.
+pub const HOOK_TIMEOUT_MS: u32 = 1_000;
+
+/// The longest timeout of a hook. The sender and all later messages of the sender in the channel wait for it.
+pub const HOOK_TIMEOUT_MS_MAX: u32 = 5_000;
+
+/// The effect of a word list on a text with one of its words.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WordAction {
+    Reject,
+    /// Replaces each character of the word with `*`.
+    Mask,
+}
+
+/// A word list without its words.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WordListInfo {
+    pub name: String,
+    pub action: WordAction,
+    /// The number of words.
+    pub words: usize,
+    /// The log index of its last change.
+    pub version: u64,
+}
+
+/// A pre-send hook. `Debug` omits the URL and the secret.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hook {
+    pub name: String,
+    pub url: String,
+    /// The signing secret, as `whsec_BASE64`.
+    pub secret: String,
+    pub timeout_ms: u32,
+    /// Whether a failed call allows the message instead of rejecting it.
+    pub fails_open: bool,
+}
+
+impl fmt::Debug for Hook {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Hook")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The word lists and the hook that apply to a group. The name of a deleted one selects nothing until it is created again.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ModerationPolicy {
+    pub word_lists: Vec<String>,
+    pub hook: Option<String>,
+}
+
+/// An app's configuration, without the words and the groups' overrides.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppModeration {
+    /// Sorted by name.
+    pub word_lists: Vec<WordListInfo>,
+    /// Sorted by name.
+    pub hooks: Vec<Hook>,
+    /// The policy of the groups that have none of their own, and of profiles.
+    pub default: ModerationPolicy,
+}
+
+/// An idempotent change of an app's configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ModerationChange {
+    /// Creates or replaces a word list.
+    PutWordList {
+        name: String,
+        action: WordAction,
+        words: Vec<String>,
+    },
+    DeleteWordList {
+        name: String,
+    },
+    /// Creates or replaces a hook.
+    PutHook {
+        hook: Hook,
+        /// Whether an existing hook keeps its secret.
+        keeps_secret: bool,
+    },
+    DeleteHook {
+        name: String,
+    },
+    /// Replaces or removes a policy.
+    SetPolicy {
+        /// `None` for the app's default.
+        group: Option<GroupId>,
+        policy: Option<ModerationPolicy>,
+    },
+}
+
+/// A request about an app's moderation. Not from edges.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ModerationRequest {
+    /// The app's configuration, and a group's override. Linearizable.
+    Read { app: AppId, group: Option<GroupId> },
+    /// One word list. Linearizable.
+    Words { app: AppId, name: String },
+    /// Commits a change, and waits a bounded time until all live core nodes apply it.
+    Change { app: AppId, change: ModerationChange },
+    /// Applies the word lists of a group's policy, or of the default, at the receiving node.
+    Check {
+        app: AppId,
+        group: Option<GroupId>,
+        text: String,
+    },
+    /// The status of the app's hooks, which the receiving node sums over all live core nodes.
+    HookStatus { app: AppId },
+    /// The receiving node's part of `HookStatus`. Only from core nodes.
+    NodeHookStatus { app: AppId },
+    /// Waits a bounded time until the receiving node applies the changes up to a log index. Only from core nodes.
+    AwaitVersion { version: u64 },
+}
+
+/// The calls of a hook since it was last changed, as far as running nodes remember them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HookStatus {
+    /// Finished calls, including the failed ones.
+    pub calls: u64,
+    pub failures: u64,
+    /// The circuit breakers that are open: one per group and node.
+    pub open_breakers: u64,
+    pub last_error: Option<HookError>,
+}
+
+/// A failed call of a hook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HookError {
+    /// When the call began, Unix milliseconds.
+    pub at_ms: u64,
+    pub group: GroupId,
+    /// The cause.
+    pub text: String,
+}
+
+/// The reply to a [`ModerationRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ModerationReply {
+    /// Reply to `Change` and `AwaitVersion`.
+    Done,
+    /// Reply to `Read`.
+    Read {
+        app: AppModeration,
+        group: Option<ModerationPolicy>,
+    },
+    /// Reply to `Words`; `None` if there is no such list.
+    Words(Option<(WordAction, Vec<String>)>),
+    /// Reply to `Check`.
+    Checked {
+        /// `None` if the text has no blocked word.
+        action: Option<WordAction>,
+        /// The masked text, or else the original.
+        text: String,
+    },
+    /// Reply to `HookStatus` and `NodeHookStatus`, by the hook's name.
+    HookStatus(Vec<(String, HookStatus)>),
+}
+
+impl From<ModerationRequest> for Request {
+    fn from(request: ModerationRequest) -> Self {
+        Self::Moderation(Box::new(request))
+    }
+}
+
+impl From<ModerationReply> for Reply {
+    fn from(reply: ModerationReply) -> Self {
+        Self::Moderation(Box::new(reply))
+    }
+}

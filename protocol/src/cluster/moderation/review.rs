@@ -1,0 +1,99 @@
+//! The interface between a core node, which decides when to call a pre-send hook, and the HTTP client in its process.
+
+use std::fmt;
+use std::pin::Pin;
+
+use bytes::Bytes;
+
+use super::Hook;
+use crate::model::ids::{AppId, ChannelId, GroupId, Position, RoleId, UserId};
+
+/// The longest reason of a rejection, in bytes: a sentence for the sender.
+pub const REASON_BYTES_MAX: usize = 200;
+
+/// Calls pre-send hooks.
+pub trait HookClient: fmt::Debug + Send + Sync + 'static {
+    /// Makes one call. The node drops the future at the hook's timeout.
+    fn call<'a>(
+        &'a self,
+        hook: &'a Hook,
+        review: &'a Review,
+    ) -> Pin<Box<dyn Future<Output = Result<Verdict, HookFailure>> + Send + 'a>>;
+}
+
+/// The parts of a message or change that word lists and hooks check. Those that it lacks are empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Content {
+    pub body: Bytes,
+    pub push_text: String,
+    /// The extensions that it sets.
+    pub extensions: Vec<(String, String)>,
+}
+
+/// A message or change to review.
+#[derive(Debug)]
+pub struct Review {
+    /// A hash of the channel, the sender, the idempotency key and the original content, so it is equal in all attempts.
+    pub id: u128,
+    /// The leader's clock, Unix milliseconds.
+    pub at_ms: u64,
+    pub kind: ReviewKind,
+    pub app: AppId,
+    pub group: GroupId,
+    pub channel: ChannelId,
+    pub sender: UserId,
+    pub roles: Vec<RoleId>,
+    /// The content type of a new message.
+    pub content_type: String,
+    /// The only readers of a new message; empty for all.
+    pub targets: Vec<UserId>,
+    /// The content after the word lists have masked it.
+    pub content: Content,
+}
+
+/// The kind of a reviewed write. A change names its message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReviewKind {
+    Send,
+    Edit(Position),
+    Extension(Position),
+}
+
+/// A hook's decision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    Allow,
+    /// With the reason, of at most [`REASON_BYTES_MAX`].
+    Reject(String),
+    Rewrite {
+        body: Bytes,
+        push_text: String,
+    },
+}
+
+/// Why a call gave no verdict.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HookFailure {
+    pub kind: FailureKind,
+    /// The cause, for the app's back end and the log. It quotes neither the message nor the response.
+    pub text: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailureKind {
+    Timeout,
+    /// There was no connection, or it broke.
+    Unreachable,
+    /// The status was not 200.
+    BadStatus,
+    /// The response was malformed or too large, or its rewrite exceeded a limit.
+    BadResponse,
+}
+
+impl FailureKind {
+    /// A failure of this kind.
+    pub fn because(self, text: impl Into<String>) -> HookFailure {
+        let text = text.into();
+        HookFailure { kind: self, text }
+    }
+}
