@@ -171,6 +171,10 @@ records! {
     RateLimitsChangedRecord: THIRD 1;
     AppRateLimitsRecord: THIRD 1;
     RuleRecord: THIRD 1;
+    ModerationVersionRecord: FOURTH 1;
+    AppModerationRecord: FOURTH 1;
+    WordListRecord: FOURTH 1;
+    GroupModerationRecord: FOURTH 1;
     PushProgressRecord: THIRD 1;
     PushRoundsRecord: THIRD 1;
     GroupPushRecord: THIRD 1;

@@ -116,6 +116,10 @@
 //! | 0xb1 | management, message | stream u64          | `EventsTrimmedRecord`   | the low watermarks of event streams |
 //! | 0xb2 | message    | channel u64                  | `ClosedLogRecord`       | names of deleted channels whose events wait |
 //! | 0xb3 | management | app, name                    | `WebhookRecord`         | webhooks |
+//! | 0xc0 | meta       |                              | `ModerationVersionRecord` | the last change of any word list, hook or policy |
+//! | 0xc1 | meta       | app                          | `AppModerationRecord`   | an app's word lists, pre-send hooks and default policy |
+//! | 0xc2 | meta       | app, name                    | `WordListRecord`        | the words of lists |
+//! | 0xc3 | meta       | app, group                   | `GroupModerationRecord` | overrides of the moderation policy |
 //! | 0xc8 | management | app, group, user number u64  | `BanRecord`             | bans |
 //! | 0xc9 | management | app, group                   | `BanCountRecord`        | the quotas of members' bans |
 //! | 0xca | management | end u64, app, group, user number u64 | `BanExpiryRecord` | the index of timed bans by their end |
@@ -138,6 +142,7 @@ mod inbox;
 mod management;
 mod message;
 mod meta;
+mod moderation;
 mod notifications;
 mod profile;
 mod push;
@@ -166,6 +171,7 @@ pub use inbox::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;
+pub(crate) use moderation::*;
 pub use notifications::*;
 pub use profile::*;
 pub use push::*;

@@ -22,6 +22,7 @@ mod quote;
 pub(crate) mod recovery;
 pub(crate) mod report;
 pub(crate) mod retention;
+pub(crate) mod rewritten;
 pub(crate) mod rights;
 mod roster;
 pub(crate) mod search;
@@ -66,6 +67,7 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
         MessageCommand::Append(message) => append::append(at, message, effects),
         MessageCommand::Change(change) => change::change(at, change, effects),
         MessageCommand::Report(command) => report::apply(at.view, command, effects),
+        MessageCommand::Rewritten(write) => rewritten::apply(at, write, effects),
         MessageCommand::TrimJournal { through } => journal::trim(at.view, *through, effects),
         MessageCommand::Purge => purge::purge(at, effects),
         MessageCommand::ScanMessages {

@@ -1,5 +1,5 @@
-//! State machine of the meta shard: the cluster map, cluster keys, apps, rate limits and leases of user numbers. It is on
-//! no per-message or per-user path.
+//! State machine of the meta shard: the cluster map, cluster keys, apps, rate limits, moderation policies and leases of user numbers.
+//! It is on no per-message or per-user path.
 
 mod api_keys;
 mod app;
@@ -8,6 +8,7 @@ mod backup;
 mod bootstrap;
 pub(crate) mod erasure;
 mod lease;
+mod moderation;
 mod placement;
 mod push;
 mod rate_limits;
@@ -34,6 +35,9 @@ pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects:
         MetaCommand::SetAppSettings { app, update } => settings::set(view, app, *update, effects),
         MetaCommand::ChangeRateLimits { app, changes } => {
             rate_limits::change(view, index, app, changes, effects)
+        }
+        MetaCommand::ChangeModeration { app, change } => {
+            moderation::change(view, index, app, change, effects)
         }
         MetaCommand::ChangePush { app, change } => push::change(view, app, change, effects),
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),

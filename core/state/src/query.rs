@@ -20,6 +20,8 @@ mod mentions;
 mod message;
 mod meta;
 mod missed;
+#[doc(hidden)]
+pub mod moderation;
 mod notifications;
 mod outbox;
 mod past_nodes;
@@ -49,6 +51,7 @@ pub use crate::management::presence::visible_members;
 pub use crate::message::ban_scan::next_message_scan;
 pub use crate::message::changes::ChangesWanted;
 pub use crate::message::page::PageWanted;
+pub use crate::message::rewritten::idempotency_hash;
 pub use crate::message::rights::Right;
 pub use access::{
     Listed, MemberChannels, OpenChannels, access_list, accessible, channel_listed, listed, member_channels,

@@ -225,6 +225,7 @@ impl Remains {
         let sent = match Command::decode(command)? {
             Command::Message(MessageCommand::Append(message)) => message.proposed_ms,
             Command::Message(MessageCommand::Change(change)) => change.proposed_ms,
+            Command::Message(MessageCommand::Rewritten(rewritten)) => rewritten.proposed_ms(),
             Command::Events(EventsCommand::Record(record)) if matches!(record.cause, Cause::Message(_)) => {
                 record.proposed_ms
             }

@@ -94,6 +94,7 @@ impl Command {
                     MessageCommand::Append(message) => &message.claims,
                     MessageCommand::Change(change) => &change.claims,
                     MessageCommand::Report(report) => &report.claims,
+                    MessageCommand::Rewritten(rewritten) => rewritten.claims(),
                     _ => return None,
                 };
                 (vec![stream(&claims.app)?], Cause::Message(command.clone()))

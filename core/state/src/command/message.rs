@@ -59,19 +59,22 @@ pub enum MessageCommand {
     /// Reports a message, or closes its report. Reply: `Done`.
     #[doc(hidden)]
     Report(super::ReportCommand),
+    /// An `Append` or a `Change` whose content a word list or a pre-send hook has replaced. Reply: as for those.
+    #[doc(hidden)]
+    Rewritten(Box<Rewritten>),
 }
 
 impl MessageCommand {
     pub(super) fn spec(&self) -> Spec<'_> {
         match self {
             Self::Deliver { delivery, .. } => Spec::internal(delivery.since()),
-            Self::Append(AppendMessage {
-                claims, qualities, ..
-            }) => {
-                let is_low = qualities.as_ref().is_some_and(|kept| kept.said.low);
-                let priority = if is_low { Priority::Low } else { Priority::Normal };
-                Spec::group(Level::FIRST, &claims.app, &claims.group).priority(priority)
-            }
+            Self::Append(message) => message.spec(Level::FIRST),
+            Self::Rewritten(rewritten) => match &rewritten.write {
+                RewrittenWrite::Append(message) => message.spec(Level::FOURTH),
+                RewrittenWrite::Change(change) => {
+                    Spec::group(Level::FOURTH, &change.claims.app, &change.claims.group)
+                }
+            },
             Self::Change(change) => Spec::group(Level::FIRST, &change.claims.app, &change.claims.group),
             Self::OutboxAcked { .. } | Self::Sweep { .. } | Self::Purge => Spec::internal(Level::FIRST),
             Self::TrimJournal { .. } => Spec::internal(Level::THIRD),
@@ -103,6 +106,14 @@ pub struct AppendMessage {
     pub expansion: Vec<(String, String)>,
 }
 
+impl AppendMessage {
+    fn spec(&self, since: Level) -> Spec<'_> {
+        let is_low = self.qualities.as_ref().is_some_and(|kept| kept.said.low);
+        let priority = if is_low { Priority::Low } else { Priority::Normal };
+        Spec::group(since, &self.claims.app, &self.claims.group).priority(priority)
+    }
+}
+
 /// A change to a message, with the grant of the user who makes the change, and the leader's time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMessage {
@@ -121,4 +132,39 @@ pub struct ChangeMessage {
     /// The edit, recall, deletion or update of extensions.
     #[serde(with = "As::<encoding::Change>")]
     pub change: KeptChange,
+}
+
+/// A write with replaced content. The original content is in no command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct Rewritten {
+    /// The idempotency hash of the original, which a retry repeats.
+    pub original: [u8; 16],
+    pub write: RewrittenWrite,
+}
+
+/// The commands that can be rewritten.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub enum RewrittenWrite {
+    Append(AppendMessage),
+    Change(ChangeMessage),
+}
+
+impl Rewritten {
+    /// The claims of its author.
+    pub(crate) fn claims(&self) -> &GrantClaims {
+        match &self.write {
+            RewrittenWrite::Append(message) => &message.claims,
+            RewrittenWrite::Change(change) => &change.claims,
+        }
+    }
+
+    /// The leader's clock when it proposed this, Unix milliseconds.
+    pub(crate) fn proposed_ms(&self) -> u64 {
+        match &self.write {
+            RewrittenWrite::Append(message) => message.proposed_ms,
+            RewrittenWrite::Change(change) => change.proposed_ms,
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::moderation::ModerationChange;
 use throng_protocol::cluster::{AppSettingsUpdate, RuleChange};
 use throng_protocol::encoding::{self, As};
 use throng_protocol::ids::{AppId, ShardId};
@@ -118,6 +119,9 @@ pub enum MetaCommand {
     /// Records the recovery of shards, or its progress. Reply: `Done`.
     #[doc(hidden)]
     Recovery(Box<crate::recovery::MetaStep>),
+    /// Changes an app's word lists, pre-send hooks or moderation policies. Reply: `Done`.
+    #[doc(hidden)]
+    ChangeModeration { app: AppId, change: ModerationChange },
 }
 
 impl MetaCommand {
@@ -135,6 +139,7 @@ impl MetaCommand {
             | Self::PutPlacement { .. }
             | Self::NextGeneration { .. } => Spec::internal(Level::THIRD),
             Self::Recovery(_) => Spec::internal(Level::FOURTH),
+            Self::ChangeModeration { app, .. } => Spec::app(Level::FOURTH, app),
             Self::SetAppSettings { app, .. }
             | Self::ChangeRateLimits { app, .. }
             | Self::ChangePush { app, .. } => Spec::app(Level::THIRD, app),

@@ -18,13 +18,26 @@ use crate::{Reply, View, keys};
 
 /// Appends a message. A retry gets the original ack.
 pub(super) fn append(at: &At<'_>, message: &AppendMessage, effects: &mut Effects) -> Outcome {
+    append_as(at, message, None, effects)
+}
+
+/// [`append`] under the idempotency hash of an `original`, if the message is a rewrite.
+pub(super) fn append_as(
+    at: &At<'_>,
+    message: &AppendMessage,
+    original: Option<[u8; 16]>,
+    effects: &mut Effects,
+) -> Outcome {
     let bytes = message.body.len();
     if bytes > BODY_BYTES_MAX {
         let text = format!("the body has {bytes} bytes, {BODY_BYTES_MAX} are allowed");
         return Err(Stop::refused(Code::MessageTooLarge, text));
     }
     check(message)?;
-    let writing = writing(message, at.level);
+    let mut writing = writing(message, at.level);
+    if let Some(original) = original {
+        writing.fields = original.into();
+    }
     let place = match writing.admit(at.view, at.level)? {
         Admitted::New(place) => place,
         Admitted::Repeat { log, seq, ts } => return Ok(repeated(log.epoch, seq, ts)),

@@ -31,11 +31,22 @@ use crate::{ApplyError, Reply, View, keys};
 
 /// Appends a change entry, and applies it to its target. A retry gets the original ack.
 pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects) -> Outcome {
+    change_as(at, message, None, effects)
+}
+
+/// [`change`] under the idempotency hash of an `original`, if the change is a rewrite.
+pub(super) fn change_as(
+    at: &At<'_>,
+    message: &ChangeMessage,
+    original: Option<[u8; 16]>,
+    effects: &mut Effects,
+) -> Outcome {
     if let Err(error) = message.change.said.check() {
         return Err(Stop::refused(error.code(), error.to_string()));
     }
     let kind = message.change.said.kind();
-    let writing = writing(message);
+    let mut writing = writing(message);
+    writing.fields = original.map_or(writing.fields, Into::into);
     let mut place = match writing.admit(at.view, at.level)? {
         Admitted::New(place) => place,
         Admitted::Repeat { log, seq, ts } => return repeated(at.view, &log, seq, ts),

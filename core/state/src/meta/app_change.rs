@@ -6,7 +6,7 @@ use throng_protocol::ids::AppId;
 use throng_protocol::model::AppKey;
 
 use super::app::put_keys;
-use super::{api_keys, push, rate_limits};
+use super::{api_keys, moderation, push, rate_limits};
 use crate::effect::Effects;
 use crate::limits::REMOVED_KEYS_MAX;
 use crate::outcome::{Outcome, Stop};
@@ -29,6 +29,7 @@ pub(super) fn apply(
     if history.deleted && !before.deleted {
         rate_limits::remove_app(view, index, app, effects)?;
         push::remove_app(view, app, effects)?;
+        moderation::remove_app(view, index, app, effects)?;
     }
     if history != before {
         effects.put(keys::app_history(app), &history);

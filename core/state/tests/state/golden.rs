@@ -12,6 +12,7 @@ mod diffusion;
 mod erasure;
 mod events;
 mod inbox;
+mod moderation;
 mod notifications;
 mod profiles;
 mod push;

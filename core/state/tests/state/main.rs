@@ -42,6 +42,7 @@ mod message;
 mod message_model;
 mod meta;
 mod mixed_ages;
+mod moderation;
 mod named_mentions;
 mod notification_defaults;
 mod notification_settings;

@@ -71,6 +71,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::SetAppSettings { .. } => "set app settings",
         MetaCommand::ChangeRateLimits { .. } => "change rate limits",
+        MetaCommand::ChangeModeration { change, .. } => super::moderation::name(change),
         MetaCommand::ChangePush { change, .. } => super::push::app_name(change),
         MetaCommand::AddApiKey { .. } => "add api key",
         MetaCommand::RemoveApiKey { .. } => "remove api key",
@@ -141,6 +142,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
     match command {
         MessageCommand::Deliver { .. } => "deliver",
         MessageCommand::Append(_) => "append",
+        MessageCommand::Rewritten(rewritten) => super::moderation::rewritten_name(rewritten),
         MessageCommand::Change(change) => match change.change.said {
             Change::Modify { .. } => "modify",
             Change::Recall => "recall",
@@ -172,6 +174,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::capped::commands());
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());
+    let commands = commands.chain(super::moderation::commands());
     let commands = commands.chain(super::notifications::commands());
     let commands = commands.chain(super::inbox::commands());
     let commands = commands.chain(super::profiles::commands());

@@ -87,6 +87,7 @@ fn samples() -> Vec<Sample> {
     all.extend(super::push::records());
     all.extend(super::events::records());
     all.extend(super::rate_limits::records());
+    all.extend(super::moderation::records());
     all.extend(of_users());
     all
 }

@@ -1,0 +1,59 @@
+//! Queries of the word lists, pre-send hooks and moderation policies in the meta shard.
+
+use throng_protocol::cluster::moderation::ModerationPolicy;
+use throng_protocol::ids::{AppId, GroupId};
+
+use crate::record::{
+    AppModerationRecord, GroupModerationRecord, ModerationVersionRecord, Record as _, WordListRecord, read,
+};
+use crate::{ApplyError, View, keys};
+
+/// The log index of the last effective change of any app; 0 before the first.
+pub fn version(view: &dyn View) -> Result<u64, ApplyError> {
+    let record = read::<ModerationVersionRecord>(view, &keys::moderation_version())?;
+    Ok(record.map_or(0, |record| record.version))
+}
+
+/// An app's configuration, if it has any.
+pub fn of_app(view: &dyn View, app: &AppId) -> Result<Option<AppModerationRecord>, ApplyError> {
+    read(view, &keys::app_moderation(app))
+}
+
+/// The configuration of the first app after `after` that has one.
+pub fn next_app(view: &dyn View, after: Option<&AppId>) -> Result<Option<AppModerationRecord>, ApplyError> {
+    let (from, to) = keys::app_moderations_after(after);
+    let found = view.scan(&from, &to, 1)?.pop();
+    found
+        .map(|(key, value)| AppModerationRecord::decode(&key, &value))
+        .transpose()
+}
+
+/// The words of a list; empty if there is no such list.
+pub fn words(view: &dyn View, app: &AppId, name: &str) -> Result<Vec<String>, ApplyError> {
+    let record = read::<WordListRecord>(view, &keys::word_list(app, name))?;
+    Ok(record.map(|record| record.words).unwrap_or_default())
+}
+
+/// A group's own policy.
+pub fn of_group(
+    view: &dyn View,
+    app: &AppId,
+    group: &GroupId,
+) -> Result<Option<ModerationPolicy>, ApplyError> {
+    let record = read::<GroupModerationRecord>(view, &keys::group_moderation(app, group))?;
+    Ok(record.map(|record| record.policy))
+}
+
+/// A page of the groups with a policy of their own, sorted by name.
+pub fn overrides(
+    view: &dyn View,
+    app: &AppId,
+    after: Option<&GroupId>,
+    limit: usize,
+) -> Result<Vec<GroupModerationRecord>, ApplyError> {
+    let (from, to) = keys::group_moderations_after(app, after);
+    let page = view.scan(&from, &to, limit)?;
+    page.iter()
+        .map(|(key, value)| GroupModerationRecord::decode(key, value))
+        .collect()
+}
