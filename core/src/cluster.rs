@@ -1,5 +1,5 @@
-//! The cluster as one node sees it: the map, membership, peers, heartbeats, leader placement, cluster versions, clock skew and
-//! rate limits.
+//! The cluster as one node sees it: the map, membership, peers, heartbeats, leader placement, cluster versions, clock skew,
+//! rate limits and moderation policies.
 //!
 //! [`Cluster`] is the context of this layer. The layers above use it to find the replica or the leader of a shard.
 
@@ -13,6 +13,7 @@ pub(crate) mod leader_placement;
 pub(crate) mod levels;
 pub(crate) mod map;
 pub(crate) mod membership;
+pub(crate) mod moderation;
 pub(crate) mod peers;
 mod planner;
 pub(crate) mod rate_limits;
@@ -75,6 +76,7 @@ pub(crate) struct Cluster {
     pub leaders: Leaders,
     pub levels: Levels,
     pub rate_limits: RateLimits,
+    pub moderation: moderation::Moderation,
     pub local: membership::LocalNode,
     /// Cancelled when the node begins a graceful shutdown.
     pub draining: CancellationToken,

@@ -92,6 +92,7 @@ pub(crate) struct Counters {
     /// The same in milliseconds, for the deprecated metric name.
     pub clock_ahead_ms: Gauge,
     pub rate_limits: RateLimitCounters,
+    pub moderation: ModerationCounters,
 }
 
 /// The counters of rate limits.
@@ -107,6 +108,24 @@ pub(crate) struct RateLimitCounters {
     pub buckets: Gauge,
     /// Token buckets dropped for lack of room.
     pub evictions: Counter,
+}
+
+/// The counters of word lists and pre-send hooks.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ModerationCounters {
+    /// Writes that a word list rejected.
+    pub rejected: Counter,
+    /// Writes that a word list masked.
+    pub masked: Counter,
+    /// Calls of hooks, and writes for which no call was admitted, by result.
+    pub hook_reviews: Family<Labels, Counter>,
+}
+
+impl ModerationCounters {
+    pub fn count_hook(&self, result: &str) {
+        let labels = vec![("result".to_owned(), result.to_owned())];
+        self.hook_reviews.get_or_create(&labels).inc();
+    }
 }
 
 /// The result code of a request, as a label.

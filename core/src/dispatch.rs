@@ -39,6 +39,7 @@ mod mentions;
 mod message;
 mod meta;
 mod missed;
+mod moderation;
 mod node;
 mod notifications;
 mod online;
@@ -111,7 +112,7 @@ fn execute(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output 
         Request::Shard {
             shard,
             request: ShardRequest::Append(append),
-        } => Either::Left(message::append(ctx, shard, append)),
+        } => Either::Left(message::append(ctx, peer, shard, append)),
         // Boxed, so that the future of an append is not as large as the largest of these.
         request => Either::Right(execute_other(ctx, peer, request).boxed()),
     }
@@ -130,11 +131,12 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
             channel,
             request,
         } => channel::read(ctx, ShardChannel { shard, channel }, request).await,
-        Request::Shard { shard, request } => by_shard(ctx, shard, request).await,
+        Request::Shard { shard, request } => by_shard(ctx, peer, shard, request).await,
         Request::User(request) => user::execute(ctx, request).await,
         Request::Erasure(request) => erasure::execute(ctx, request).await,
         Request::Profile(request) => profiles::execute(ctx, peer, request).await,
         Request::Limits(request) => rate_limits::execute(ctx, request).await,
+        Request::Moderation(request) => moderation::execute(ctx, *request).await,
         Request::Notify(request) => notifications::execute(ctx, request).await,
         Request::Devices(request) => devices::execute(ctx, *request).await,
         Request::Push(request) => push::execute(ctx, *request).await,
@@ -144,10 +146,10 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
     }
 }
 
-async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answer {
+async fn by_shard(ctx: &Context, peer: PeerId, shard: ShardId, request: ShardRequest) -> Answer {
     match request {
-        ShardRequest::Append(append) => message::append(ctx, shard, append).await,
-        ShardRequest::Change(change) => changes::append(ctx, shard, change).await,
+        ShardRequest::Append(append) => message::append(ctx, peer, shard, append).await,
+        ShardRequest::Change(change) => changes::append(ctx, peer, shard, change).await,
         ShardRequest::Signal(signal) => signal::forward(ctx, shard, signal).await,
         ShardRequest::Typing(report) => typing::report(ctx, shard, report).await,
         ShardRequest::Groups { app, after, limit } => {

@@ -488,7 +488,8 @@ pub const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// The shortest pause between two reloads of the rate limits, which batches a series of changes.
 pub const POLICY_RELOAD_PAUSE_MIN: Duration = Duration::from_millis(20);
 
-/// The maximum pause between two reloads of the rate limits, used after a large policy. A change still applies within a second.
+/// The maximum pause between two reloads of the rate limits or word lists, used after a large change. A change still applies within a
+/// second.
 pub const POLICY_RELOAD_PAUSE_MAX: Duration = Duration::from_millis(400);
 
 /// The maximum number of token buckets that one node heartbeat debits. They take about 15 KB, and cover over 13,000 distinct users per

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use throng_protocol::cluster::moderation::HookClient;
 use throng_protocol::cluster::{Answer, NodeStatus, Refusal, Request};
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
@@ -205,6 +206,13 @@ impl CoreNode {
     /// dropped, so the engine may own [`BackEnds`].
     pub fn host_push(&self, engine: Arc<dyn HostedPush>) {
         self.ctx.push_engine.set(Some(engine));
+    }
+
+    /// Gives the node the client through which it calls pre-send hooks. Until then, a message that needs a hook gets `unavailable`. Only
+    /// the first client counts.
+    #[doc(hidden)]
+    pub fn host_hooks(&self, client: Arc<dyn HookClient>) {
+        self.cluster.moderation.hooks.client.get_or_init(|| client);
     }
 
     /// The Raft progress of each replica, ascending by shard.

@@ -7,6 +7,9 @@ use throng_protocol::code::Code;
 use throng_protocol::message::{self, RequestId};
 use throng_protocol::rate_limit::{Kind, Limited};
 
+/// The wait after `under_review`. It is short, because the leader holds each attempt until the verdict arrives, for up to 500 ms.
+const REVIEW_RETRY_MS: u32 = 100;
+
 /// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
@@ -70,7 +73,10 @@ impl Refused {
     /// The frame for the client.
     pub fn into_error(self, request: RequestId) -> message::Error {
         let mut error = message::Error::new(request, self.code, self.text);
-        error.retry_after_ms = self.retry_after_ms.into();
+        error.retry_after_ms = match self.code {
+            Code::UnderReview => REVIEW_RETRY_MS,
+            _ => self.retry_after_ms.into(),
+        };
         if let Some(limited) = self.limited {
             error.limit = Some(limited.exceeded());
             error.retry_after_ms = match self.cached {

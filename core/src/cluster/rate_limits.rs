@@ -67,7 +67,7 @@ impl Outcome {
                 ..
             } => Self::Void,
             Refusal::Code {
-                code: Code::Unavailable | Code::StoreFailed | Code::Internal,
+                code: Code::Unavailable | Code::StoreFailed | Code::Internal | Code::UnderReview,
                 ..
             } => Self::Unknown,
             Refusal::Code { .. } | Refusal::NoAccess | Refusal::RateLimited(_) => Self::Failed,

@@ -1,4 +1,4 @@
-//! Admission of messages and changes at the shard's leader: idempotency first, then rate limits, then the proposal.
+//! Admission of messages and changes at the shard's leader: idempotency first, then rate limits, then moderation, then the proposal.
 //!
 //! A retry is never charged twice. If its key is stored, it is answered from the applied state; if an earlier attempt is in flight,
 //! it waits for that one. A request to which no limit applies is only counted.
@@ -12,39 +12,47 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use throng_planted::planted;
-use throng_protocol::cluster::{Change, Permissions, Refusal};
+use throng_protocol::cluster::{Change, PeerId, Permissions, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::ClientMessageId;
 use throng_protocol::rate_limit::Kind;
 use throng_state::Reply as StateReply;
 use throng_state::command::{Command, MessageCommand};
 use throng_state::query::{self, Forecast};
+use tokio::time::Instant;
 
 pub(crate) use attempts::Attempts;
 
 use super::Context;
+use super::moderation::{self, writes};
 use crate::cluster::rate_limits::{Demand, Outcome};
 use crate::refusal::accepted;
 use crate::shard::replica::{Encoded, Replica};
 
 /// A message or change on its way to the log.
 pub(super) enum Submission<'a> {
-    /// No limit applies.
+    /// No limit applies, and it needs no review.
     Unlimited(Encoded),
     /// Checks, admits and commits it. Boxed to keep the future of an unlimited message small.
     Limited(BoxFuture<'a, Result<StateReply, Refusal>>),
 }
 
-/// Prepares a message or change for its shard.
+/// Prepares a message or change for its shard. Only clients are moderated: a back end is exempt even if it writes as a member.
+///
+/// `review_by` is the deadline of a review, if the request has already waited for something else.
 pub(super) fn submit<'a>(
     ctx: &'a Context,
+    peer: PeerId,
     replica: &Arc<Replica>,
     command: MessageCommand,
+    review_by: Option<Instant>,
 ) -> Result<Submission<'a>, Refusal> {
+    let needs_review = matches!(peer, PeerId::Edge(_)) && writes::needs_review(ctx, &command);
     let (limits, command) = (&ctx.cluster.rate_limits, Command::Message(command));
     if let Some((demand, _)) = describe(&command) {
-        if limits.applies(&demand) {
-            let limited = admit_and_commit(ctx, Arc::clone(replica), command);
+        if needs_review || limits.applies(&demand) {
+            let review_by = needs_review.then(|| review_by.unwrap_or_else(moderation::deadline));
+            let limited = admit_and_commit(ctx, Arc::clone(replica), command, review_by);
             return Ok(Submission::Limited(limited.boxed()));
         }
         limits.count(&demand);
@@ -78,10 +86,12 @@ fn describe(command: &Command) -> Option<(Demand<'_>, ClientMessageId)> {
     }
 }
 
+/// `review_by` is the deadline of the write's review, if it needs one.
 async fn admit_and_commit(
     ctx: &Context,
     replica: Arc<Replica>,
     command: Command,
+    review_by: Option<Instant>,
 ) -> Result<StateReply, Refusal> {
     let (Some((mut demand, id)), Command::Message(write)) = (describe(&command), &command) else {
         return replica.propose(command).await;
@@ -112,15 +122,14 @@ async fn admit_and_commit(
             Some(ticket)
         }
     };
-    // An unresolved attempt may still be in the log, and only a proposal is ordered after it.
-    let refusal = match demand.is_expected_to_fail && !was_paid {
+    // An unresolved attempt may still be in the log, and only a proposal is ordered after it. But no proposal may precede a
+    // review, and a refused write gets none.
+    let refusal = match demand.is_expected_to_fail && (!was_paid || review_by.is_some()) {
         true => confirm_refusal(&replica, write).await,
         false => Ok(()),
     };
-    let encoded = refusal.and_then(|()| replica.encode(&command));
-    drop(command);
-    let result = match encoded {
-        Ok(encoded) => replica.commit(encoded).await,
+    let result = match refusal {
+        Ok(()) => commit(ctx, &replica, command, review_by).await,
         Err(refusal) => Err(refusal),
     };
     let outcome = match &result {
@@ -148,6 +157,21 @@ async fn admit_and_commit(
         ticket.settle(outcome);
     }
     result
+}
+
+async fn commit(
+    ctx: &Context,
+    replica: &Replica,
+    command: Command,
+    review_by: Option<Instant>,
+) -> Result<StateReply, Refusal> {
+    let encoded = match (command, review_by) {
+        (Command::Message(write), Some(deadline)) => {
+            return writes::commit(ctx, replica, write, deadline).boxed().await;
+        }
+        (command, _) => replica.encode(&command)?,
+    };
+    replica.commit(encoded).await
 }
 
 /// Returns the refusal of a write if a linearizable read confirms it.

@@ -1,6 +1,6 @@
 //! Changes to existing messages, such as edits and deletions.
 
-use throng_protocol::cluster::{Answer, AppendChange, Change, Reply};
+use throng_protocol::cluster::{Answer, AppendChange, Change, PeerId, Reply};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
@@ -13,9 +13,9 @@ use super::blocks::submit;
 use super::message::{inboxes, redact_refusal};
 use crate::refusal::{refused, unexpected};
 
-/// Appends a change to the channel's log. The change's size limits, the grant's seal and age, and the rate limits are checked before the
-/// proposal; `apply` checks the rest.
-pub(super) async fn append(ctx: &Context, shard: ShardId, append: AppendChange) -> Answer {
+/// Appends a change to the channel's log. The change's size limits, the grant's seal and age, the rate limits and the moderation policy
+/// are checked before the proposal; `apply` checks the rest.
+pub(super) async fn append(ctx: &Context, peer: PeerId, shard: ShardId, append: AppendChange) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;
     append
@@ -43,7 +43,7 @@ pub(super) async fn append(ctx: &Context, shard: ShardId, append: AppendChange) 
         target: append.target,
         change,
     });
-    let changed = match submit(ctx, &replica, command)? {
+    let changed = match submit(ctx, peer, &replica, command)? {
         Submission::Unlimited(command) => replica.commit(command).await,
         Submission::Limited(committing) => committing.await,
     };

@@ -129,14 +129,20 @@ async fn step(ctx: &Context, shard: ShardId, command: &Bytes) -> Result<ErasureR
 /// a repeated request does not write the erased name to the log again.
 pub(super) async fn propose_unless_idle(replica: &Replica, command: Command) -> Result<StateReply, Refusal> {
     let encoded = replica.encode(&command)?;
+    match reply_if_idle(replica, &command)? {
+        Some(StateReply::Refused { code, text }) => Err(refused(code, text)),
+        Some(reply) => Ok(reply),
+        None => replica.commit(encoded).await,
+    }
+}
+
+/// A dry run on the applied state: the command's reply, if it would be refused or change nothing.
+pub(super) fn reply_if_idle(replica: &Replica, command: &Command) -> Result<Option<StateReply>, Refusal> {
     let (index, bytes) = (replica.applied() + 1, command.encode(replica.level()?));
     let effects = replica.read(|view| throng_state::apply(replica.plane(), view, index, &bytes))?;
-    match &effects[..] {
-        [Effect::Reply(reply)] => match StateReply::decode(reply) {
-            Ok(StateReply::Refused { code, text }) => Err(refused(code, text)),
-            Ok(reply) => Ok(reply),
-            Err(error) => Err(refused(Code::Internal, error.to_string())),
-        },
-        _ => replica.commit(encoded).await,
-    }
+    let [Effect::Reply(reply)] = &effects[..] else {
+        return Ok(None);
+    };
+    let reply = StateReply::decode(reply).map_err(|error| refused(Code::Internal, error.to_string()))?;
+    Ok(Some(reply))
 }

@@ -14,6 +14,7 @@ use throng_state::query::{self, Standing};
 use throng_state::{Reply as StateReply, outbox::Delivery};
 
 use super::joins::{self, Joining};
+use super::moderation::names;
 use super::{Context, capped, list_notifier, outage};
 use crate::dispatch::grant;
 use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
@@ -35,7 +36,7 @@ pub(super) async fn groups(
     Ok(Reply::Groups(found))
 }
 
-/// Creates a group. Only a client's request is charged to the `join` rate limits.
+/// Creates a group. Only a client's request is charged to the `join` rate limits, and checked against the word lists.
 pub(super) async fn create_group(
     ctx: &Context,
     peer: PeerId,
@@ -49,6 +50,7 @@ pub(super) async fn create_group(
         app: &app,
         group: &group,
     };
+    let is_blocked = matches!(peer, PeerId::Edge(_)) && names::is_blocked(ctx, of, group.as_str());
     let ticket = match peer {
         PeerId::Edge(_) => Some(joins::admit_group(ctx, &replica, of, (number, &user))?),
         _ => None,
@@ -59,7 +61,7 @@ pub(super) async fn create_group(
         user: user.clone(),
         number,
     };
-    let applied = replica.propose(Command::Management(command)).await;
+    let applied = names::propose(ctx, &replica, Command::Management(command), is_blocked).await;
     joins::settle(ticket, &applied);
     match applied? {
         StateReply::Group { .. } => {
@@ -264,6 +266,7 @@ pub(super) async fn create_channel(
         app: &app,
         group: &group,
     };
+    let is_blocked = by.is_some() && names::is_blocked(ctx, of, channel.as_str());
     let ticket = by.map(|number| joins::admit_channel(ctx, &replica, of, number));
     let ticket = ticket.transpose()?;
     let command = ManagementCommand::CreateChannel {
@@ -277,7 +280,7 @@ pub(super) async fn create_channel(
         configured: ctx.group_limits(),
     };
     let permit = super::incarnation::permit_creation(ctx, &replica).await?;
-    let applied = replica.propose(Command::Management(command)).await;
+    let applied = names::propose(ctx, &replica, Command::Management(command), is_blocked).await;
     drop(permit);
     joins::settle(ticket, &applied);
     match applied? {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
 use throng_planted::planted;
-use throng_protocol::cluster::{Answer, Append, Grant, Mentions, Refusal, Reply};
+use throng_protocol::cluster::{Answer, Append, Grant, Mentions, PeerId, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::fair::Flow;
 use throng_protocol::ids::{AppId, ChannelNumber, Seq, ShardId, UserNumber};
@@ -32,11 +32,16 @@ pub(super) struct ShardChannel {
     pub(super) channel: ChannelNumber,
 }
 
-/// Appends a message. The body size, the grant's seal and age, and the rate limits are checked before the proposal; `apply` checks the
-/// rest.
-pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Future<Output = Answer> {
+/// Appends a message. The body size, the grant's seal and age, the rate limits and the moderation policy are checked before the
+/// proposal; `apply` checks the rest.
+pub(super) fn append(
+    ctx: &Context,
+    peer: PeerId,
+    shard: ShardId,
+    append: Append,
+) -> impl Future<Output = Answer> {
     let received = tokio::time::Instant::now();
-    let appending = prepare(ctx, shard, append);
+    let appending = prepare(ctx, peer, shard, append);
     async move {
         let Appending {
             replica,
@@ -90,7 +95,7 @@ struct Appending<'a> {
     quoted: Option<Seq>,
 }
 
-fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending<'_>, Refusal> {
+fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Result<Appending<'_>, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;
     let bytes = append.body.len();
@@ -128,7 +133,7 @@ fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending<'_
         expansion: append.expansion,
     });
     Ok(Appending {
-        submission: submit(ctx, &replica, command)?,
+        submission: submit(ctx, peer, &replica, command)?,
         replica,
         bytes,
         channel,

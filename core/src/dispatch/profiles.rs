@@ -13,6 +13,7 @@ use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{Command, ManagementCommand, MetaCommand, SetHeading, SetProfile};
 use throng_state::{Reply as StateReply, query};
 
+use super::moderation::names;
 use super::{Context, forward, upgrade, user_numbers};
 use crate::refusal::{denied, refused, unexpected};
 use crate::shard::replica::Replica;
@@ -42,10 +43,13 @@ pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ProfileRequest
         ProfileRequest::Settings { app } => {
             ProfileReply::Settings(replica.read(|view| query::app_settings(view, &app))?)
         }
-        write => match replica.propose(command(ctx, peer, write).await?).await? {
-            StateReply::Profile(reply) => reply,
-            other => return Err(unexpected(&other)),
-        },
+        mut write => {
+            let is_blocked = names::filter_profile(ctx, &mut write);
+            match names::propose(ctx, &replica, command(ctx, peer, write).await?, is_blocked).await? {
+                StateReply::Profile(reply) => reply,
+                other => return Err(unexpected(&other)),
+            }
+        }
     };
     Ok(Reply::Profile(reply))
 }

@@ -192,6 +192,7 @@ impl Metrics {
         self.register_requests(&mut registry);
         self.register_rate_limits(&mut registry);
         self.register_reports(&mut registry);
+        self.register_moderation(&mut registry);
         self.register_diffusion(&mut registry);
         self.register_pages(&mut registry);
         self.register_feeds(&mut registry);
@@ -314,6 +315,25 @@ impl Metrics {
             "throng_core_report_closes",
             "Requests to close a report accepted as leader, including repeats",
             self.counters.report_closes.clone(),
+        );
+    }
+
+    fn register_moderation(&self, r: &mut Registry) {
+        let moderation = &self.counters.moderation;
+        r.register(
+            "throng_core_word_list_rejections",
+            "Messages, changes and names that a word list rejected",
+            moderation.rejected.clone(),
+        );
+        r.register(
+            "throng_core_word_list_masks",
+            "Messages, changes and names that a word list masked",
+            moderation.masked.clone(),
+        );
+        r.register(
+            "throng_core_hook_reviews",
+            "Reviews by pre-send hooks, by their verdict or the cause of their failure",
+            moderation.hook_reviews.clone(),
         );
     }
 

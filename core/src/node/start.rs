@@ -33,7 +33,7 @@ use crate::cluster::rate_limits::{self, RateLimits};
 use crate::cluster::recovery;
 use crate::cluster::rtt::RttMonitor;
 use crate::cluster::stale::{self, StoreChecks};
-use crate::cluster::{Cluster, bootstrap, leader_placement, membership};
+use crate::cluster::{Cluster, bootstrap, leader_placement, membership, moderation};
 use crate::counters::Counters;
 use crate::dispatch::Context;
 use crate::dispatch::admission::Attempts;
@@ -100,12 +100,14 @@ pub(super) async fn start(
         leaders: config.leaders.clone(),
         levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
         rate_limits: RateLimits::new(shards.context().counters.rate_limits.clone()),
+        moderation: Default::default(),
         local: membership::LocalNode::default(),
         draining: CancellationToken::new(),
         abdicated,
         shards,
     });
     cluster.rate_limits.policies.load(&cluster.shards).await;
+    cluster.moderation.policies.load(&cluster.shards).await;
     let node = CoreNode {
         ctx: Arc::new(dispatch_context(Arc::clone(&cluster), feeds)),
         cluster,
@@ -179,6 +181,7 @@ impl CoreNode {
             self.spawn(bootstrap::begin(cluster(), meta, initial));
         }
         self.spawn(rate_limits::run(cluster()));
+        self.spawn(moderation::run(cluster()));
         self.spawn(clock_skew::run(cluster()));
         let watched = cluster();
         self.spawn(async move { watched.shards.fail_with_store().await });

@@ -12,7 +12,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{Plane, ShardInfo};
 use throng_raft_store::{DigestOutcome, StateReader};
-use throng_state::command::MessageCommand;
+use throng_state::command::{MessageCommand, RewrittenWrite};
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 use tokio::time::{Instant, sleep_until};
@@ -240,6 +240,10 @@ impl Replica {
                 Command::Message(MessageCommand::Append(message)) => {
                     Some((message.channel, message.claims.number))
                 }
+                Command::Message(MessageCommand::Rewritten(rewritten)) => match &rewritten.write {
+                    RewrittenWrite::Append(message) => Some((message.channel, message.claims.number)),
+                    RewrittenWrite::Change(_) => None,
+                },
                 _ => None,
             },
         })

@@ -15,6 +15,7 @@ const PURE: &[(&str, &str)] = &[
 /// The pure modules of other packages, as path prefixes.
 const PURE_MODULES: &[&str] = &[
     "core/src/safety",
+    "core/src/cluster/moderation/matcher",
     "core/push/src/scheduler",
     "core/push/src/select",
     "core/push/src/decide",

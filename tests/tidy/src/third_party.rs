@@ -44,6 +44,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("rusqlite", &["throng-client-sqlite"]),
     ("uniffi", &["throng-ffi", "throng-bindgen", "throng-features"]),
     ("foyer", &["throng-gateway"]),
+    ("aho-corasick", &["throng-core"]),
     ("jiff", &["throng-core", "throng-server-api"]),
     ("object_store", &["throng-backup"]),
     ("s3s", &["throng-s3-store"]),

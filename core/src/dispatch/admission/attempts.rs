@@ -1,4 +1,4 @@
-//! The rate-limited messages and changes that are in flight, have an unknown outcome or were just refused, by idempotency key.
+//! The rate-limited or moderated messages and changes that are in flight, unresolved or just refused, by idempotency key.
 //!
 //! The applied state cannot recognize their retries yet. Without this table, slow mode would refuse the retry of the very message
 //! that started its interval.
@@ -23,7 +23,7 @@ type Key = (ClientMessageId, Option<ChannelNumber>, Option<UserNumber>, AppId);
 enum State {
     /// In flight. The first retry adds a token, which is cancelled at the end.
     Running(Option<CancellationToken>),
-    /// Charged, with an unknown outcome.
+    /// Charged, and under review or with an unknown outcome.
     Unresolved,
     Refused(Payment),
 }

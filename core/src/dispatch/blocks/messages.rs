@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use throng_protocol::cluster::{Change, Permissions, Refusal};
+use throng_protocol::cluster::{Change, PeerId, Permissions, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{UserId, UserNumber};
 use throng_state::Reply as StateReply;
@@ -14,8 +14,8 @@ use throng_state::command::MessageCommand;
 use throng_state::query::{self, Forecast};
 
 use super::{blockers_by_name, is_enforced, refuse_blocked};
-use crate::dispatch::Context;
 use crate::dispatch::admission::{self, Submission};
+use crate::dispatch::{Context, moderation};
 use crate::refusal::accepted;
 use crate::shard::replica::Replica;
 
@@ -30,15 +30,16 @@ enum Addressed {
 /// [`admission::submit`], after a check of the blocks of the users that the command names.
 pub(in crate::dispatch) fn submit<'a>(
     ctx: &'a Context,
+    peer: PeerId,
     replica: &Arc<Replica>,
     command: MessageCommand,
 ) -> Result<Submission<'a>, Refusal> {
     match addressed(replica, &command)? {
         Some(addressed) if is_enforced(ctx) => {
-            let checked = check_and_commit(ctx, Arc::clone(replica), command, addressed);
+            let checked = check_and_commit(ctx, peer, Arc::clone(replica), command, addressed);
             Ok(Submission::Limited(checked.boxed()))
         }
-        _ => admission::submit(ctx, replica, command),
+        _ => admission::submit(ctx, peer, replica, command, None),
     }
 }
 
@@ -71,10 +72,13 @@ fn addressed(replica: &Replica, command: &MessageCommand) -> Result<Option<Addre
 
 async fn check_and_commit(
     ctx: &Context,
+    peer: PeerId,
     replica: Arc<Replica>,
     mut command: MessageCommand,
     addressed: Addressed,
 ) -> Result<StateReply, Refusal> {
+    // The lookup counts toward the wait for a review, so that both fit into one attempt of the edge.
+    let review_by = moderation::deadline();
     let blocked = match check(ctx, &mut command, addressed).await {
         Ok(blocked) => blocked,
         // The retry of a stored message needs no check, and an inaccessible channel must look nonexistent.
@@ -86,7 +90,7 @@ async fn check_and_commit(
             };
         }
     };
-    let submission = admission::submit(ctx, &replica, command)?;
+    let submission = admission::submit(ctx, peer, &replica, command, Some(review_by))?;
     let result = match submission {
         Submission::Unlimited(command) => replica.commit(command).await,
         Submission::Limited(committing) => committing.await,

@@ -1,0 +1,29 @@
+//! Moderation on a core node: its copy of the apps' policies, the matcher of their word lists, and the calls of their pre-send hooks.
+//!
+//! `core/src/dispatch/moderation.rs` applies them to requests.
+
+mod breakers;
+mod hooks;
+mod matcher;
+mod policies;
+mod slots;
+mod verdicts;
+
+use std::sync::Arc;
+
+pub(crate) use hooks::Hooks;
+pub(crate) use matcher::{Filtered, is_matchable};
+pub(crate) use policies::{Policies, Rules};
+
+use crate::cluster::Cluster;
+
+#[derive(Debug, Default)]
+pub(crate) struct Moderation {
+    pub policies: Policies,
+    pub hooks: Arc<Hooks>,
+}
+
+/// Until dropped: follows the stored policies.
+pub(crate) async fn run(cluster: Arc<Cluster>) {
+    cluster.moderation.policies.follow(&cluster.shards).await;
+}

@@ -1,0 +1,205 @@
+//! Calls of pre-send hooks. A call outlives the attempt that started it, and a later attempt collects its verdict.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::moderation::{
+    FailureKind, Hook, HookClient, HookError, HookFailure, HookStatus, Review, ReviewKind, Verdict,
+};
+use throng_protocol::cluster::{GroupLimits, Refusal};
+use throng_protocol::code::Code;
+use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::breakers::Breakers;
+use super::slots::Slots;
+use super::verdicts::Verdicts;
+use crate::counters::ModerationCounters;
+use crate::refusal::refused;
+
+/// A hook with its health on this node, which a change of the hook resets.
+#[derive(Debug)]
+pub(crate) struct LoadedHook {
+    pub config: Hook,
+    health: Mutex<(Breakers, HookStatus)>,
+}
+
+impl LoadedHook {
+    pub(super) fn new(config: Hook) -> Self {
+        Self {
+            config,
+            health: Mutex::default(),
+        }
+    }
+
+    pub(super) fn status(&self) -> HookStatus {
+        let health = self.health.lock();
+        let (breakers, status) = &*health;
+        HookStatus {
+            open_breakers: breakers.open() as u64,
+            ..status.clone()
+        }
+    }
+
+    /// The verdict of `on_failure`.
+    fn fallback(&self) -> Verdict {
+        match self.config.fails_open {
+            true => Verdict::Allow,
+            false => Verdict::Reject("the review failed; send the message again later".to_owned()),
+        }
+    }
+
+    /// Records the result of a call, and returns its verdict.
+    fn settle(&self, review: &Review, result: Result<Verdict, HookFailure>) -> Verdict {
+        let mut health = self.health.lock();
+        let (breakers, status) = &mut *health;
+        let Review {
+            app, group, at_ms, ..
+        } = review;
+        status.calls += 1;
+        let text = match result {
+            Ok(verdict) => {
+                breakers.succeed(group);
+                return verdict;
+            }
+            Err(failure) => failure.text,
+        };
+        if breakers.fail(group, Instant::now()) {
+            let hook = self.config.name.as_str();
+            tracing::warn!(%app, %group, hook, cause = text.as_str(), "the circuit breaker of a pre-send hook has opened");
+        }
+        status.failures += 1;
+        status.last_error = Some(HookError {
+            at_ms: *at_ms,
+            group: group.clone(),
+            text,
+        });
+        self.fallback()
+    }
+}
+
+#[derive(Debug, Default)]
+struct Calls {
+    slots: Slots,
+    /// The calls in flight, by the id of their review. Each has slots, and cancels its token at its end.
+    pending: BTreeMap<u128, CancellationToken>,
+    verdicts: Verdicts,
+}
+
+/// The calls of all hooks on this node.
+#[derive(Debug, Default)]
+pub(crate) struct Hooks {
+    /// Set by the process that runs the node.
+    pub client: OnceLock<Arc<dyn HookClient>>,
+    calls: Mutex<Calls>,
+}
+
+impl Hooks {
+    /// The verdict on a write, or `under_review` if there is none by the deadline. The attempts of one write must not overlap.
+    pub async fn review(
+        self: &Arc<Self>,
+        hook: &Arc<LoadedHook>,
+        review: Review,
+        limits: GroupLimits,
+        counters: &ModerationCounters,
+        deadline: Instant,
+    ) -> Result<Verdict, Refusal> {
+        let (id, now) = (review.id, Instant::now());
+        let ended = {
+            let mut calls = self.calls.lock();
+            if let Some(verdict) = calls.verdicts.read(id, now) {
+                return Ok(verdict);
+            }
+            if let Some(ended) = calls.pending.get(&id) {
+                ended.clone()
+            } else {
+                // Neither refusal may count as a failure of the hook, or a flood would get past a hook that fails open.
+                let client = self.client.get().cloned();
+                let client =
+                    client.ok_or_else(|| refused(Code::Unavailable, "the node cannot call hooks yet"))?;
+                if !hook.health.lock().0.admit(&review.group, now) {
+                    counters.count_hook("breaker_open");
+                    return Ok(hook.fallback());
+                }
+                if !calls.slots.take(&review.app, &review.group, size(&review)) {
+                    counters.count_hook("overloaded");
+                    return Err(refused(
+                        Code::Overloaded,
+                        "too many messages of the group are under review",
+                    ));
+                }
+                let (hooks, hook, counters) = (Arc::clone(self), Arc::clone(hook), counters.clone());
+                // The task holds no part of the node, so a shutdown need not wait for it.
+                tokio::spawn(async move {
+                    let result = call(&*client, &hook.config, &review, limits).await;
+                    counters.count_hook(result_label(&result));
+                    hooks.finish(&review, hook.settle(&review, result));
+                });
+                calls.pending.entry(id).or_default().clone()
+            }
+        };
+        let _ = timeout_at(deadline, ended.cancelled()).await;
+        let verdict = self.calls.lock().verdicts.read(id, Instant::now());
+        verdict.ok_or_else(|| refused(Code::UnderReview, "the message is under review"))
+    }
+
+    fn finish(&self, review: &Review, verdict: Verdict) {
+        let mut calls = self.calls.lock();
+        calls.slots.release(&review.app, &review.group, size(review));
+        calls.verdicts.insert(review.id, verdict, Instant::now());
+        if let Some(ended) = calls.pending.remove(&review.id) {
+            ended.cancel();
+        }
+    }
+}
+
+fn size(review: &Review) -> usize {
+    let extensions = review.content.extensions.iter();
+    review.content.body.len() + extensions.map(|(_, value)| value.len()).sum::<usize>()
+}
+
+/// Calls a hook within its timeout, and validates a rewrite.
+async fn call(
+    client: &dyn HookClient,
+    hook: &Hook,
+    review: &Review,
+    limits: GroupLimits,
+) -> Result<Verdict, HookFailure> {
+    let called = timeout(
+        Duration::from_millis(hook.timeout_ms.into()),
+        client.call(hook, review),
+    );
+    let Ok(verdict) = called.await else {
+        return Err(FailureKind::Timeout.because(format!("no response within {} ms", hook.timeout_ms)));
+    };
+    let verdict = verdict?;
+    if let Verdict::Rewrite { body, push_text } = &verdict {
+        // Not a failure, which might allow the text that the hook objects to.
+        if matches!(review.kind, ReviewKind::Extension(_)) {
+            return Ok(Verdict::Reject("the extension was rejected".to_owned()));
+        }
+        if let Err(over) = limits.judge(body.len(), None, &[]) {
+            return Err(FailureKind::BadResponse.because(format!("the rewrite is too large: {over}")));
+        }
+        if push_text.len() > PUSH_TEXT_BYTES_MAX {
+            let text = format!("the rewrite is too large: `push_text` exceeds {PUSH_TEXT_BYTES_MAX} bytes");
+            return Err(FailureKind::BadResponse.because(text));
+        }
+    }
+    Ok(verdict)
+}
+
+fn result_label(result: &Result<Verdict, HookFailure>) -> &'static str {
+    match result.as_ref().map_err(|failure| failure.kind) {
+        Ok(Verdict::Allow) => "allow",
+        Ok(Verdict::Reject(_)) => "reject",
+        Ok(Verdict::Rewrite { .. }) => "rewrite",
+        Err(FailureKind::Timeout) => "timeout",
+        Err(FailureKind::Unreachable) => "unreachable",
+        Err(FailureKind::BadStatus) => "bad_status",
+        Err(FailureKind::BadResponse) => "bad_response",
+    }
+}

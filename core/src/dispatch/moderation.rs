@@ -1,0 +1,156 @@
+//! Word lists and pre-send hooks: the requests that read and change an app's configuration, and its application to members' requests.
+
+pub(super) mod names;
+pub(super) mod writes;
+
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use throng_protocol::cluster::moderation::{
+    HookStatus, ModerationChange, ModerationReply, ModerationRequest, WordAction,
+};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Answer, Refusal, Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::ids::AppId;
+use throng_protocol::placement::META_SHARD;
+use throng_state::command::{Command, MetaCommand};
+use throng_state::query::moderation as stored;
+use tokio::time::Instant;
+
+use super::{Context, upgrade};
+use crate::cluster::moderation::{Filtered, Rules, is_matchable};
+use crate::refusal::refused;
+
+/// How long a request waits for a verdict. An edge gives an attempt as little as 900 ms, including its commit.
+const WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// How long a change or a status waits for the other nodes. It leaves time for the commit within a back end's attempt.
+const PEERS_WAIT: Duration = Duration::from_millis(2_500);
+
+pub(super) async fn execute(ctx: &Context, request: ModerationRequest) -> Answer {
+    let policies = &ctx.cluster.moderation.policies;
+    let reply = match request {
+        ModerationRequest::Read { app, group } => {
+            let meta = ctx.cluster.replica(META_SHARD)?;
+            meta.linearize().await?;
+            meta.read(|view| {
+                let own = group.map(|group| stored::of_group(view, &app, &group));
+                Ok(ModerationReply::Read {
+                    app: stored::of_app(view, &app)?
+                        .map(|record| record.config)
+                        .unwrap_or_default(),
+                    group: own.transpose()?.flatten(),
+                })
+            })?
+        }
+        ModerationRequest::Words { app, name } => {
+            let meta = ctx.cluster.replica(META_SHARD)?;
+            meta.linearize().await?;
+            meta.read(|view| {
+                let lists = stored::of_app(view, &app)?.map(|record| record.config.word_lists);
+                let list = lists.into_iter().flatten().find(|list| list.name == name);
+                let words = stored::words(view, &app, &name)?;
+                Ok(ModerationReply::Words(list.map(|list| (list.action, words))))
+            })?
+        }
+        ModerationRequest::Change { app, change } => {
+            commit(ctx, app, change).await?;
+            ModerationReply::Done
+        }
+        ModerationRequest::Check { app, group, mut text } => {
+            Feature::MODERATION.check(ctx.cluster.state()?.level)?;
+            let rules = policies.rules(&app, group.as_ref());
+            let action = rules.and_then(|rules| filter_text(&rules, &mut text));
+            ModerationReply::Checked { action, text }
+        }
+        ModerationRequest::HookStatus { app } => ModerationReply::HookStatus(hook_status(ctx, app).await),
+        ModerationRequest::NodeHookStatus { app } => ModerationReply::HookStatus(policies.hook_status(&app)),
+        ModerationRequest::AwaitVersion { version } => {
+            policies.await_version(version, PEERS_WAIT).await;
+            ModerationReply::Done
+        }
+    };
+    Ok(reply.into())
+}
+
+/// Commits a change, and waits for the live nodes to load it. A retry waits too, because the first attempt may not have.
+async fn commit(ctx: &Context, app: AppId, change: ModerationChange) -> Result<(), Refusal> {
+    let meta = ctx.cluster.replica(META_SHARD)?;
+    meta.must_lead()?;
+    // Not in `apply`, because it depends on this build's Unicode tables.
+    if let ModerationChange::PutWordList { words, .. } = &change
+        && let Some(at) = words.iter().position(|word| !is_matchable(word))
+    {
+        let text =
+            format!("`words[{at}]`: the word is blank or invisible, or has U+FFFD from a wrong encoding");
+        return Err(refused(Code::InvalidField, text));
+    }
+    let command = Command::Meta(MetaCommand::ChangeModeration { app, change });
+    upgrade::commit(ctx, &meta, Feature::MODERATION, command).await?;
+    let version = meta.read(stored::version)?;
+    let local = ctx.cluster.moderation.policies.await_version(version, PEERS_WAIT);
+    join(local, ask_peers(ctx, ModerationRequest::AwaitVersion { version })).await;
+    Ok(())
+}
+
+async fn hook_status(ctx: &Context, app: AppId) -> Vec<(String, HookStatus)> {
+    let mut hooks = ctx.cluster.moderation.policies.hook_status(&app);
+    for reply in ask_peers(ctx, ModerationRequest::NodeHookStatus { app }).await {
+        let ModerationReply::HookStatus(of_node) = reply else {
+            continue;
+        };
+        for (name, part) in of_node {
+            let Some((_, sum)) = hooks.iter_mut().find(|(known, _)| *known == name) else {
+                continue;
+            };
+            sum.calls += part.calls;
+            sum.failures += part.failures;
+            sum.open_breakers += part.open_breakers;
+            let errors = sum.last_error.take().into_iter().chain(part.last_error);
+            sum.last_error = errors.max_by_key(|error| error.at_ms);
+        }
+    }
+    hooks
+}
+
+/// The replies of the other live nodes that respond in time.
+async fn ask_peers(ctx: &Context, request: ModerationRequest) -> Vec<ModerationReply> {
+    let (cluster, request) = (&ctx.cluster, Request::from(request));
+    let mut calls = Vec::new();
+    for node in cluster.others() {
+        if cluster.peers.is_alive(node, cluster.peer_timeout) {
+            calls.push(cluster.peers.request(node, &request, PEERS_WAIT));
+        }
+    }
+    let answers = join_all(calls).await.into_iter();
+    let replies = answers.filter_map(|answer| match answer {
+        Ok(Ok(Reply::Moderation(reply))) => Some(*reply),
+        _ => None,
+    });
+    replies.collect()
+}
+
+/// The end of the wait of a request that arrives now.
+pub(super) fn deadline() -> Instant {
+    Instant::now() + WAIT_MAX
+}
+
+/// Masks a text in place. Returns the action of the lists that it matches.
+fn filter_text(rules: &Rules, text: &mut String) -> Option<WordAction> {
+    match rules.filter(text.as_bytes()) {
+        Filtered::Clean => None,
+        Filtered::Masked(masked) => {
+            // A mask replaces whole characters, so nothing is lost.
+            *text = String::from_utf8_lossy(&masked).into_owned();
+            Some(WordAction::Mask)
+        }
+        Filtered::Rejected => Some(WordAction::Reject),
+    }
+}
+
+/// Counts a rejection by a word list, and returns its refusal.
+fn blocked_word(ctx: &Context) -> Refusal {
+    ctx.cluster.counters().moderation.rejected.inc();
+    refused(Code::Rejected, "the text contains a blocked word")
+}
