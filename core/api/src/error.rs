@@ -164,7 +164,9 @@ fn status(code: Code) -> StatusCode {
         | Code::TargetUnknown
         | Code::RoleUnknown
         | Code::UserGroupUnknown => StatusCode::NOT_FOUND,
-        Code::Forbidden | Code::Muted | Code::GroupLimit | Code::NotSupported => StatusCode::FORBIDDEN,
+        Code::Forbidden | Code::Muted | Code::GroupLimit | Code::NotSupported | Code::Rejected => {
+            StatusCode::FORBIDDEN
+        }
         Code::AlreadyExists | Code::IdempotencyConflict | Code::ExpansionFull | Code::ChannelArchived => {
             StatusCode::CONFLICT
         }

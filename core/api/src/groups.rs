@@ -16,6 +16,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{self, Input, Names, Parameters, clearable};
 use crate::list_updates::ListUpdates;
+use crate::moderation::remove_override;
 #[cfg(test)]
 use crate::openapi::responses::{Committed, NoGroup};
 use crate::presence::PresenceVisibility;
@@ -298,7 +299,7 @@ pub async fn get_group(
 ///
 /// Permanently deletes the group with its channels and members. Connected clients are notified that the group
 /// no longer exists. The name can be reused at once, or shortly afterwards if the group had thousands of
-/// members; no rights or rate limits carry over to the new group. Idempotent.
+/// members; no rights, rate limits or policies carry over to the new group. Idempotent.
 #[cfg_attr(test, utoipa::path(
     delete,
     path = "/v1/groups/{group}",
@@ -324,7 +325,8 @@ pub async fn delete_group(
         by: None,
     }
     .of(&caller.app, &group);
-    // Remove the rate limits before deleting the group, because afterwards the name may already belong to a new group.
+    // Remove its policy and rate limits before deleting the group, because afterwards the name may already belong to a new group.
+    remove_override(&api, &caller.app, &group).await?;
     remove_deleted(&api, &caller.app, RuleChange::RemoveGroup(group)).await?;
     Ok(fenced(&api, request).await?.of_deletion(since.is_some()))
 }

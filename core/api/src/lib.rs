@@ -43,6 +43,8 @@ mod members;
 mod memberships;
 mod mentions;
 mod messages;
+#[doc(hidden)]
+pub mod moderation;
 mod notifications;
 mod objects;
 mod openapi;

@@ -12,9 +12,9 @@ use futures_util::future::BoxFuture;
 use crate::openapi::Operation;
 use crate::{
     Api, access, badges, bans, changes, channels, deletion, delivery, devices, direct, directory, erasure,
-    events, groups, headings, list_updates, members, memberships, mentions, messages, notifications, openapi,
-    presence, profiles, push, rate_limits, reading, removals, retention, roles, settings, signals,
-    user_groups, users, webhooks,
+    events, groups, headings, list_updates, members, memberships, mentions, messages, moderation,
+    notifications, openapi, presence, profiles, push, rate_limits, reading, removals, retention, roles,
+    settings, signals, user_groups, users, webhooks,
 };
 
 /// Declares a tag of the document and its handlers.
@@ -204,6 +204,7 @@ pub const ALL: &[Routes] = &[
         devices::sign_out
     ],
     notifications::ROUTES,
+    moderation::ROUTES,
     delivery::ROUTES,
     presence::ROUTES,
     push::ROUTES,

@@ -11,7 +11,7 @@ use throng_protocol::cluster::events::{EventsReply, EventsRequest, Webhook, Webh
 
 #[cfg(test)]
 pub(crate) use endpoint::Payload;
-pub(crate) use routes::ROUTES;
+pub(crate) use routes::{ROUTES, check_name, given_or_random, parse_url};
 pub use transport::{HttpTransport, ReceiverResponse, Transport, UrlPolicy};
 pub use worker::deliver;
 

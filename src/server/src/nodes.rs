@@ -25,6 +25,7 @@ use throng_output::signals::{Hangups, Signals};
 use throng_output::tell;
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
+use throng_server_api::moderation::hook_client;
 use throng_transport::WORKERS_MAX;
 use tokio::time::Instant;
 
@@ -165,6 +166,7 @@ async fn run_core(
     let port = port.await.transpose().map_err(naming_path)?;
     let node = start_core(take_over, &file, &config, &ports, starting).await;
     let node = node.map_err(naming_path)?;
+    node.host_hooks(hook_client(&webhook_transport));
     let push = push::Running::start(&node, providers).await?;
     let webhooks = crate::webhooks::Worker::start(node.back_ends(), webhook_transport);
     let me = own(&file)?;

@@ -1,6 +1,7 @@
 //! The rules that make the generated document suit code generators, and that utoipa's attributes cannot state once for all types.
 
 use serde_json::{Value, json};
+use throng_protocol::cluster::moderation::{LISTS_PER_APP_MAX, WORD_BYTES_MAX, WORDS_PER_APP_MAX};
 use throng_protocol::limits::{
     AVATAR_URL_BYTES_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DISPLAY_NAME_BYTES_MAX,
     EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX,
@@ -97,7 +98,7 @@ fn refine_inputs(operation: &mut Value) {
         let limits = match parameter["name"].as_str().unwrap() {
             "Idempotency-Key" => json!({"minLength": 1, "maxLength": 128}),
             "scope" => json!({"pattern": "^(group|channel|user)$"}),
-            "name" => json!({"pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"}),
+            "name" => ascii_name(),
             "message" => limits("", "place"),
             "other" | "group" | "role" | "user_group" => name(),
             name @ ("user" | "channel" | "device" | "by") => limits("", name),
@@ -128,6 +129,15 @@ fn name() -> Value {
     json!({"minLength": 1, "maxLength": NAME_BYTES_MAX, "pattern": r"^[^\u0000-\u001f\u007f-\u009f]*$"})
 }
 
+fn word() -> Value {
+    json!({"minLength": 1, "maxLength": WORD_BYTES_MAX, "pattern": name()["pattern"]})
+}
+
+/// The name of a webhook, a word list or a pre-send hook.
+fn ascii_name() -> Value {
+    json!({"pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"})
+}
+
 /// The limits of a request's field, beyond those in its attributes.
 fn limits(schema: &str, field: &str) -> Value {
     let text = |max: usize| json!({"maxLength": max});
@@ -153,6 +163,10 @@ fn limits(schema: &str, field: &str) -> Value {
         (_, "types") => {
             not_empty(json!({"items": {"type": "string", "pattern": r"^(\*|[a-z]+\.(\*|[a-z_]+))$"}}))
         }
+        (_, "words") => list(WORDS_PER_APP_MAX, word()),
+        (_, "word_lists") => list(LISTS_PER_APP_MAX, ascii_name()),
+        (_, "hook") => ascii_name(),
+        ("TextCheck", "group") => name(),
         (_, "days") => not_empty(json!({})),
         (_, "permissions") => json!({"items": {"type": "string", "pattern": "^[a-z_]+$"}}),
         (_, "provider") => json!({"pattern": "^[a-z0-9_-]{0,32}$"}),

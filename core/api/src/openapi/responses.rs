@@ -22,6 +22,7 @@ macro_rules! responses {
 responses! {
     Committed = 200: with_body(Response::new("Committed; see `done` and `pending`"), &Fenced::name());
     NeedsVersion3 = 403: Response::new("The cluster version is below 3");
+    NeedsVersion4 = 403: Response::new("The cluster version is below 4");
     NoChannel = 404: Response::new("No such group or channel");
     NoGroup = 404: Response::new("No such group");
     NoMember = 404: Response::new("No such group or member");

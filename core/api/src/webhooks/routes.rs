@@ -49,14 +49,7 @@ impl FromRequestParts<Api> for Addressed {
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
         let Caller { app } = Caller::from_request_parts(parts, api).await?;
         let Names(name) = Names::<String>::from_request_parts(parts, api).await?;
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-        if name.len() > 64
-            || !name.starts_with(|first: char| first.is_ascii_alphanumeric())
-            || !name.bytes().all(is_allowed)
-        {
-            let text = "`name` has 1 to 64 ASCII letters, digits, `-`, `_` and `.`, and begins with a letter or digit";
-            return Err(ApiError::invalid(text));
-        }
+        check_name(&name)?;
         let reader = Reader::new(api.cluster.clone(), app);
         Ok(Self { reader, name })
     }
@@ -391,8 +384,22 @@ async fn rotate_webhook_secret(
     webhook.status_with_secret(stored).await
 }
 
+/// Validates the path parameter `name`.
+pub fn check_name(name: &str) -> Result<(), ApiError> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if name.len() > 64
+        || !name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        || !name.bytes().all(is_allowed)
+    {
+        let text =
+            "`name` has 1 to 64 ASCII letters, digits, `-`, `_` and `.`, and begins with a letter or digit";
+        return Err(ApiError::invalid(text));
+    }
+    Ok(())
+}
+
 /// Validates and normalizes a receiver's URL. An error never quotes its path, which may be a secret.
-fn parse_url(api: &Api, text: &str) -> Result<String, String> {
+pub fn parse_url(api: &Api, text: &str) -> Result<String, String> {
     let mut url = Url::parse(text).map_err(|error| format!("it is not a URL ({error})"))?;
     url.set_fragment(None);
     if url.as_str().len() > WEBHOOK_URL_BYTES_MAX {
@@ -403,7 +410,7 @@ fn parse_url(api: &Api, text: &str) -> Result<String, String> {
     Ok(url.into())
 }
 
-fn given_or_random(secret: Option<&str>) -> Result<String, ApiError> {
+pub fn given_or_random(secret: Option<&str>) -> Result<String, ApiError> {
     let Some(secret) = secret else {
         return Ok(Secret::format(&rand::random()));
     };

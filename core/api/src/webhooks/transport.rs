@@ -4,12 +4,12 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use axum::http::{Request, StatusCode};
+use axum::http::{Request, Response, StatusCode};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use throng_http::{
-    Allowlist, Client, Config, Error, OriginPattern, Proxy, Reach, Refusal, Versions, check_form,
+    Allowlist, Client, Config, Error, Limits, OriginPattern, Proxy, Reach, Refusal, Versions, check_form,
     check_public, is_loopback, retry_after,
 };
 use tokio::sync::OnceCell;
@@ -74,6 +74,7 @@ pub struct HttpTransport {
     policy: UrlPolicy,
     ca_file: Option<PathBuf>,
     proxy: Proxy,
+    versions: Versions,
     /// One for each combination of TLS, a public reach and loopback. They are built at their first use, so that a node without webhooks
     /// needs no CA certificates.
     clients: [[[OnceCell<Client>; 2]; 2]; 2],
@@ -87,8 +88,38 @@ impl HttpTransport {
             policy,
             ca_file,
             proxy,
+            versions: Versions::Negotiated,
             clients,
         }
+    }
+
+    /// A transport with the same settings and connections of its own, one per concurrent request.
+    pub(crate) fn with_http1_pool(&self) -> Self {
+        Self {
+            versions: Versions::Http1,
+            ..Self::new(self.policy.clone(), self.ca_file.clone(), self.proxy.clone())
+        }
+    }
+
+    /// Sends a request and reads the whole response. The app's back end gets to see the error.
+    pub(crate) async fn exchange(
+        &self,
+        request: Request<Bytes>,
+        limits: Limits,
+    ) -> Result<Response<Bytes>, Error> {
+        let url = Url::parse(&request.uri().to_string());
+        let url = url.map_err(|error| Error::Invalid(format!("the URL is invalid: {error}")))?;
+        let client = self.client(url).await.map_err(Error::Invalid)?;
+        client.send(request, limits).await.map_err(|error| match error {
+            Error::Refused(refusal) => {
+                Error::Invalid(format!("the URL is refused: {}", needs_operator(&refusal)))
+            }
+            // The origins before the cause include that of the operator's proxy.
+            Error::Connect(text) => {
+                Error::Connect(text.split_once(": ").map_or("", |(_, cause)| cause).to_owned())
+            }
+            other => other,
+        })
     }
 
     async fn client(&self, url: Url) -> Result<&Client, String> {
@@ -99,7 +130,7 @@ impl HttpTransport {
         let [tls, public, loopback] =
             [url.scheme() == "https", reach == Reach::Public, is_loopback(&url)].map(usize::from);
         let build = async || {
-            let ca_file = self.ca_file.clone();
+            let (ca_file, versions) = (self.ca_file.clone(), self.versions);
             let proxy = if is_loopback(&url) {
                 Proxy::Never
             } else {
@@ -108,7 +139,7 @@ impl HttpTransport {
             let built = tokio::task::spawn_blocking(move || {
                 let config =
                     Config::new(Some(&url), ca_file.as_deref(), proxy).map_err(|error| error.to_string())?;
-                Client::new(&config, Versions::Negotiated, reach).map_err(|error| error.to_string())
+                Client::new(&config, versions, reach).map_err(|error| error.to_string())
             });
             built
                 .await

@@ -22,7 +22,7 @@ use throng_transport::dev_ca::DevCa;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 use tower::ServiceExt as _;
 
-const CLUSTER: &str = "test";
+pub const CLUSTER: &str = "test";
 const ME: NodeId = NodeId(1);
 pub const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 

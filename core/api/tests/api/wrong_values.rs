@@ -54,7 +54,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
 fn valid_body(operation: &Operation) -> Value {
     match operation.id() {
         "put_group" => json!({"creator": "ann"}),
-        "send_message" | "modify_message" => json!({"text": "hello"}),
+        "send_message" | "modify_message" | "check_text" => json!({"text": "hello"}),
         "expand_message" => json!({"set": {"key": "value"}}),
         "add_members" | "remove_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
         "set_presence_visibility" => json!({"visible": true}),
@@ -66,6 +66,8 @@ fn valid_body(operation: &Operation) -> Value {
         "put_access" => json!({"private": false}),
         "set_list_updates" => json!({"interval_s": 5}),
         "put_webhook" => json!({"url": "http://127.0.0.1:1/"}),
+        "put_hook" => json!({"url": "http://127.0.0.1:1/", "on_failure": "allow"}),
+        "put_word_list" => json!({"action": "mask", "words": []}),
         "seek_webhook" => json!({"since": "now"}),
         "skip_webhook_event" => json!({"event": "evt_1_1_0"}),
         "set_policy" => json!({"join": "open"}),

@@ -45,8 +45,8 @@ settings! {
         /// Offline push. Without this section, the node sends no pushes. Give all core nodes the same section: the leader of a
         /// group's management shard sends its pushes.
         push: Option<PushSettings> = None => Restart;
-        /// The outgoing requests of webhooks. By default, receivers must be HTTPS servers with public addresses. Use the same values on
-        /// all nodes: the leader of a management shard sends the requests.
+        /// The outgoing requests of webhooks and pre-send hooks. By default, receivers must be HTTPS servers with public addresses. Use
+        /// the same values on all nodes: the leaders of shards send the requests.
         webhooks: WebhookSettings = WebhookSettings::default();
     }
 }

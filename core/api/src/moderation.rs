@@ -1,0 +1,97 @@
+//! The endpoints of word lists, pre-send hooks and moderation policies, and the HTTP client through which a node calls the hooks.
+
+mod client;
+mod hooks;
+mod policies;
+mod word_lists;
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use serde::Serialize;
+use throng_protocol::cluster::Reply;
+use throng_protocol::cluster::moderation::{
+    AppModeration, ModerationChange, ModerationPolicy, ModerationReply, ModerationRequest,
+};
+use throng_protocol::ids::{AppId, GroupId};
+
+pub use client::hook_client;
+pub(crate) use policies::remove_override;
+
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::input::Names;
+use crate::routes::{Routes, routes};
+use crate::{Api, unexpected, webhooks};
+
+pub(crate) const ROUTES: Routes = routes![
+    "word lists and hooks",
+    word_lists::list_word_lists,
+    word_lists::put_word_list,
+    word_lists::get_word_list,
+    word_lists::delete_word_list,
+    word_lists::check_text,
+    hooks::list_hooks,
+    hooks::put_hook,
+    hooks::get_hook,
+    hooks::delete_hook,
+    policies::get_moderation_policy,
+    policies::put_moderation_policy,
+    policies::delete_moderation_policy,
+    policies::get_group_moderation,
+    policies::put_group_moderation,
+    policies::delete_group_moderation,
+];
+
+/// The caller's word list or hook that the path names.
+struct Addressed {
+    app: AppId,
+    name: String,
+}
+
+impl FromRequestParts<Api> for Addressed {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, ApiError> {
+        let Caller { app } = Caller::from_request_parts(parts, api).await?;
+        let Names(name) = Names::<String>::from_request_parts(parts, api).await?;
+        webhooks::check_name(&name)?;
+        Ok(Self { app, name })
+    }
+}
+
+/// A deleted word list or hook.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct DeletedListOrHook {
+    /// Its name.
+    name: String,
+    /// Whether it existed when the request arrived. `false` means a mistyped name, or a retry.
+    existed: bool,
+}
+
+async fn ask(api: &Api, request: ModerationRequest) -> Result<ModerationReply, ApiError> {
+    match api.ask(request.into()).await? {
+        Reply::Moderation(reply) => Ok(*reply),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// An app's configuration, and a group's override.
+async fn read(
+    api: &Api,
+    app: &AppId,
+    group: Option<GroupId>,
+) -> Result<(AppModeration, Option<ModerationPolicy>), ApiError> {
+    let app = app.clone();
+    match ask(api, ModerationRequest::Read { app, group }).await? {
+        ModerationReply::Read { app, group } => Ok((app, group)),
+        other => Err(unexpected(&other.into())),
+    }
+}
+
+async fn change(api: &Api, app: &AppId, change: ModerationChange) -> Result<(), ApiError> {
+    let app = app.clone();
+    ask(api, ModerationRequest::Change { app, change })
+        .await
+        .map(drop)
+}
