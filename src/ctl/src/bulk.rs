@@ -1,4 +1,5 @@
-//! `throng ctl members`: bulk import, export and removal of a group's members, and its bans, through the Server API.
+//! `throng ctl members`: bulk import, export and removal of a group's members, and its bans, through the Server API. `throng ctl words`
+//! shares its file readers.
 
 mod artifact;
 mod bans;
@@ -12,6 +13,7 @@ mod reader;
 mod records;
 mod refused;
 mod remove;
+pub mod word_file;
 
 use std::path::PathBuf;
 use std::time::Duration;

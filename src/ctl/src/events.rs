@@ -88,7 +88,7 @@ fn headline(app: &str, is_on: bool) -> String {
     format!("app {app:?}: events are {}", if is_on { "on" } else { "off" })
 }
 
-async fn call<T: DeserializeOwned>(
+pub(super) async fn call<T: DeserializeOwned>(
     file: &ClusterFile,
     method: Method,
     path: &str,

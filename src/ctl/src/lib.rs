@@ -26,6 +26,7 @@ mod upgrade;
 mod user;
 mod verify;
 mod web_sockets;
+mod words;
 
 use clap::Subcommand;
 use futures_util::future::LocalBoxFuture;
@@ -87,6 +88,9 @@ pub enum CtlCommand {
     /// Show or change an app's rate limits, and show the busiest groups, channels and users
     #[command(subcommand)]
     Limits(limits::LimitsCommand),
+    /// Load, show, select or remove an app's word lists
+    #[command(subcommand)]
+    Words(words::WordsCommand),
     /// Show the state of offline push, pause or resume it, send a test notification, or explain a decision
     #[command(subcommand)]
     Push(push::PushCommand),
@@ -119,6 +123,7 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::ApiKey(command) => api_key::run(command).await,
         CtlCommand::App(command) => app::run(command).await,
         CtlCommand::Limits(command) => limits::run(command).await,
+        CtlCommand::Words(command) => words::run(command).await,
         CtlCommand::Push(command) => push::run(command).await,
         CtlCommand::Events(command) => events::run(command).await,
         CtlCommand::Api(args) => api::run(args).await,

@@ -202,7 +202,7 @@ fn is_literal(cell: &str) -> bool {
 }
 
 /// Whether it is UTF-8 that was read as Windows-1252, or has the marks of a lossy conversion.
-fn is_mojibake(cell: &str) -> bool {
+pub fn is_mojibake(cell: &str) -> bool {
     if cell.is_ascii() {
         return cell.len() > 1 && cell.bytes().all(|byte| byte == b'?');
     }

@@ -149,7 +149,7 @@ impl Row {
 }
 
 /// A heading without case, spaces, quotes, hyphens, underscores and byte order marks.
-fn fold(heading: &str) -> String {
+pub fn fold(heading: &str) -> String {
     heading
         .to_lowercase()
         .replace([' ', '_', '-', '"', '\u{feff}'], "")
@@ -198,7 +198,7 @@ pub fn detect(start: &[u8], args: &LayoutArgs, place: &str) -> Result<Layout, Fa
 }
 
 /// The delimiter of Excel's first line `sep=;`.
-fn declared_delimiter(start: &[u8]) -> Option<u8> {
+pub fn declared_delimiter(start: &[u8]) -> Option<u8> {
     let start = start.strip_prefix(b"\"").unwrap_or(start);
     let (key, rest) = start.split_at_checked(4)?;
     let delimiter = *rest.first()?;
@@ -207,7 +207,7 @@ fn declared_delimiter(start: &[u8]) -> Option<u8> {
 }
 
 /// The delimiter that splits the most rows.
-fn guess_delimiter(start: &[u8]) -> u8 {
+pub fn guess_delimiter(start: &[u8]) -> u8 {
     let mut best = (b',', 0);
     for delimiter in *b"\t;," {
         let rows = sample(start, delimiter);

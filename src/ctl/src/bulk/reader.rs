@@ -48,10 +48,7 @@ impl Reader {
         let failed = |error: io::Error| Failure::io("reading", Path::new(place), &error);
         let mut magic = Vec::new();
         input.by_ref().take(4).read_to_end(&mut magic).map_err(failed)?;
-        if let Some((_, kind)) = BINARY.iter().find(|(signature, _)| magic.starts_with(signature)) {
-            let what = format!("the file is not text: it is {kind}");
-            return Err(Failure::usage(what, place, "save or unpack it as CSV in UTF-8"));
-        }
+        check_signature(&magic, place)?;
         let mut text = text::utf8(BufReader::new(Cursor::new(magic).chain(input))).map_err(failed)?;
         let mut start = Vec::new();
         text.by_ref()
@@ -176,6 +173,15 @@ impl Reader {
             _ => Ok(escaped.unwrap_or(text)),
         }
     }
+}
+
+/// Refuses a file that begins like a workbook or an archive.
+pub fn check_signature(magic: &[u8], place: &str) -> Result<(), Failure> {
+    if let Some((_, kind)) = BINARY.iter().find(|(signature, _)| magic.starts_with(signature)) {
+        let what = format!("the file is not text: it is {kind}");
+        return Err(Failure::usage(what, place, "save or unpack it as CSV in UTF-8"));
+    }
+    Ok(())
 }
 
 fn is_blank(cell: &[u8]) -> bool {

@@ -1,0 +1,378 @@
+//! Reads the words of a list or a CSV file. An ambiguous file is an error that names the flag to use.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufReader, Cursor, Read};
+use std::path::Path;
+
+use throng_output::failure::Failure;
+use throng_output::text;
+use throng_protocol::cluster::moderation::WORD_BYTES_MAX;
+
+use super::records::Records;
+use super::{artifact, cell, layout, reader};
+
+/// The largest file: room for the most words, with further columns, in UTF-16.
+const FILE_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The leading rows that may be the header.
+const HEADER_ROWS: usize = 10;
+
+/// The headings of a column of words, in the form of [`layout::fold`] and separated by spaces.
+const HEADINGS: &str = "word words keyword keywords term terms phrase phrases badword badwords blockedword blockedwords \
+    词 词语 敏感词 关键词 屏蔽词 违禁词 敏感詞 關鍵詞 単語 ngワード 禁止ワード 단어 금칙어 слово слова стопслово стопслова wort mot palabra palavra";
+
+/// Characters that separate the words of a file with a single line, besides the CSV delimiter.
+const SEPARATORS: [char; 4] = ['，', '、', '；', '|'];
+
+/// Flags that override the detection.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct WordLayout {
+    /// Heading of the column with the words
+    #[arg(long, value_name = "HEADING")]
+    column: Option<String>,
+    /// The file has no header or title: every cell is a word
+    #[arg(long, conflicts_with = "column")]
+    no_header: bool,
+    /// The file is not CSV: every line is one word, including any commas and quotes
+    #[arg(long, conflicts_with_all = ["column", "no_header"])]
+    lines: bool,
+}
+
+/// The words of a file.
+#[derive(Debug, Default)]
+pub struct WordFile {
+    /// In the order of the file, without duplicates.
+    pub words: Vec<String>,
+    /// The assumptions made, for the operator to check.
+    pub notes: Vec<String>,
+}
+
+/// A non-empty row, with trimmed cells.
+#[derive(Debug)]
+struct Row {
+    line: u64,
+    cells: Vec<String>,
+}
+
+impl Row {
+    fn values(&self) -> impl Iterator<Item = &str> {
+        self.cells
+            .iter()
+            .map(String::as_str)
+            .filter(|cell| !cell.is_empty())
+    }
+
+    /// The start of its values, for a message.
+    fn excerpt(&self) -> String {
+        let values = self.values().collect::<Vec<_>>().join(", ");
+        values.chars().take(60).collect()
+    }
+
+    fn error(&self, place: &str, what: &str, next: &str) -> Failure {
+        Failure::usage(
+            format!("{what}: {:?}", self.excerpt()),
+            format!("{place}, line {}", self.line),
+            next,
+        )
+    }
+}
+
+impl WordFile {
+    /// `place` names the input in messages.
+    pub fn read(input: impl Read, args: &WordLayout, place: &str) -> Result<Self, Failure> {
+        let rows = read_rows(&decode(input, place)?, args.lines, place)?;
+        let mut file = Self::default();
+        let cells = match args.lines || args.no_header {
+            true => all_cells(&rows),
+            false => file.select(&rows, args.column.as_deref(), place)?,
+        };
+        let mut seen = BTreeSet::new();
+        for &(row, word) in &cells {
+            if let Some((what, next)) = problem(word, args.lines) {
+                return Err(row.error(place, what, next));
+            }
+            if seen.insert(word) {
+                file.words.push(word.to_owned());
+            }
+        }
+        if cells.is_empty() {
+            let next = "check the file; `throng ctl words remove` removes a list";
+            return Err(Failure::usage("the file has no words", place, next));
+        }
+        if seen.len() < cells.len() {
+            file.notes
+                .push(format!("duplicates skipped: {}", cells.len() - seen.len()));
+        }
+        Ok(file)
+    }
+
+    /// The cells below the header, or all cells of a plain list.
+    fn select<'a>(
+        &mut self,
+        rows: &'a [Row],
+        column: Option<&str>,
+        place: &str,
+    ) -> Result<Vec<(&'a Row, &'a str)>, Failure> {
+        let is_heading = |cell: &String| match column {
+            Some(column) => layout::fold(cell) == layout::fold(column),
+            None => HEADINGS.split(' ').any(|heading| heading == layout::fold(cell)),
+        };
+        // In a table, a row with one value is a title.
+        let is_table = rows.last().is_some_and(|row| row.values().count() > 1);
+        let mut leading = rows.iter().take(HEADER_ROWS).enumerate();
+        let found = leading.find_map(|(at, row)| {
+            let index = row.cells.iter().position(is_heading)?;
+            (!is_table || row.values().count() > 1).then_some((at, index))
+        });
+        let Some((at, index)) = found.filter(|_| rows.len() > 1) else {
+            return self.without_header(rows, column.is_some(), place);
+        };
+        let header = &rows[at];
+        if column.is_none() && !are_titles(rows, at, is_table) {
+            let what = "this row looks like a header, but the rows above it look like words";
+            let next = "if it is the header, pass --column HEADING; if every row is a word, pass --no-header";
+            return Err(header.error(place, what, next));
+        }
+        for row in &rows[..=at] {
+            let kind = if row.line == header.line {
+                "the header"
+            } else {
+                "a title"
+            };
+            let note = format!("line {} is skipped as {kind}: {:?}", row.line, row.excerpt());
+            self.notes.push(note);
+        }
+        let mut cells = Vec::new();
+        // Concatenated files repeat the header.
+        for row in rows[at + 1..].iter().filter(|row| row.cells != header.cells) {
+            let is_split = row
+                .cells
+                .iter()
+                .skip(header.cells.len())
+                .any(|cell| !cell.is_empty());
+            match row.cells.get(index) {
+                Some(word) if !word.is_empty() && !is_split => cells.push((row, word.as_str())),
+                _ => {
+                    let next = "correct the row; put a phrase that contains the separator in quotes";
+                    return Err(row.error(place, "the row has no word, or more cells than the header", next));
+                }
+            }
+        }
+        Ok(cells)
+    }
+
+    fn without_header<'a>(
+        &mut self,
+        rows: &'a [Row],
+        needs_header: bool,
+        place: &str,
+    ) -> Result<Vec<(&'a Row, &'a str)>, Failure> {
+        let wide = rows.iter().find(|row| row.values().count() > 1);
+        match (rows, wide) {
+            ([], _) => Ok(Vec::new()),
+            ([first, ..], _) if needs_header => {
+                Err(first.error(place, "no words are below that heading", "check --column"))
+            }
+            ([only], _)
+                if only
+                    .values()
+                    .any(|cell| HEADINGS.split(' ').any(|heading| heading == layout::fold(cell))) =>
+            {
+                Err(only.error(
+                    place,
+                    "the file has only a header",
+                    "if these are words, pass --no-header",
+                ))
+            }
+            ([only], _) => {
+                let words = only
+                    .values()
+                    .flat_map(|cell| cell.split(SEPARATORS))
+                    .map(str::trim);
+                Ok(words
+                    .filter(|word| !word.is_empty())
+                    .map(|word| (only, word))
+                    .collect())
+            }
+            (_, Some(wide)) => {
+                let next = "pass --column HEADING, or --no-header if every cell is a word, or --lines if every line is one";
+                Err(wide.error(
+                    place,
+                    "the file has several columns, and none has the heading `word`",
+                    next,
+                ))
+            }
+            ([first, second, third, ..], _)
+                if first.line + 1 < second.line && second.line + 1 == third.line =>
+            {
+                let next = "delete the title; if every row is a word, pass --no-header";
+                Err(first.error(place, "the first row looks like a title", next))
+            }
+            ([first, ..], _) => {
+                let word = first.values().next().unwrap_or_default();
+                self.notes
+                    .push(format!("no header was found; the first word is {word:?}"));
+                Ok(all_cells(rows))
+            }
+        }
+    }
+}
+
+/// Whether the rows above the header at `at` are no words. Above a single column, that is one title with a gap that the words do not have.
+fn are_titles(rows: &[Row], at: usize, is_table: bool) -> bool {
+    match (&rows[..at], &rows[at..]) {
+        ([], _) => true,
+        (above, _) if is_table => above.iter().all(|row| row.values().count() == 1),
+        ([title], [header, first, ..]) => title.line + 1 < header.line && header.line + 1 == first.line,
+        _ => false,
+    }
+}
+
+fn all_cells(rows: &[Row]) -> Vec<(&Row, &str)> {
+    rows.iter()
+        .flat_map(|row| row.values().map(move |word| (row, word)))
+        .collect()
+}
+
+/// The cause and the remedy, if a cell cannot be a word. `is_literal` accepts one that looks like the debris of another format.
+fn problem(word: &str, is_literal: bool) -> Option<(&'static str, &'static str)> {
+    Some(if word.contains(char::is_control) {
+        (
+            "the word has a control character, such as a tab or a line break",
+            "remove it or a stray quote; if the file is UTF-16 without a byte order mark, save it as UTF-8",
+        )
+    } else if word.len() > WORD_BYTES_MAX {
+        (
+            "the word is longer than 128 bytes",
+            "put one word or phrase on each line",
+        )
+    } else if is_literal {
+        return None;
+    } else if artifact::is_mojibake(word) {
+        (
+            "the word looks like text in a wrong encoding",
+            "export the file again as UTF-8; if it is correct, pass --lines",
+        )
+    } else if artifact::is_json(word) || cell::is_artifact(word) || word.starts_with("# ") {
+        (
+            "this looks like JSON, a comment, a code fence or a spreadsheet's error value",
+            "leave only the words, one per line; if it is a word, pass --lines",
+        )
+    } else {
+        return None;
+    })
+}
+
+/// The whole input as UTF-8.
+fn decode(input: impl Read, place: &str) -> Result<Vec<u8>, Failure> {
+    let failed = |error: io::Error| Failure::io("reading", Path::new(place), &error);
+    let (mut raw, mut decoded) = (Vec::new(), Vec::new());
+    input
+        .take(FILE_BYTES_MAX as u64 + 1)
+        .read_to_end(&mut raw)
+        .map_err(failed)?;
+    reader::check_signature(&raw, place)?;
+    if raw.len() > FILE_BYTES_MAX {
+        return Err(Failure::usage(
+            "the file is larger than 16 MiB",
+            place,
+            "an app has at most 20,000 words",
+        ));
+    }
+    let mut text = text::utf8(BufReader::new(Cursor::new(raw))).map_err(failed)?;
+    text.read_to_end(&mut decoded).map_err(failed)?;
+    Ok(decoded)
+}
+
+fn read_rows(bytes: &[u8], is_lines: bool, place: &str) -> Result<Vec<Row>, Failure> {
+    let declared = layout::declared_delimiter(bytes).filter(|_| !is_lines);
+    let delimiter = declared.unwrap_or_else(|| layout::guess_delimiter(bytes));
+    let mut records = Records::new(bytes, (!is_lines).then_some(delimiter));
+    let mut rows = Vec::new();
+    loop {
+        let has_record = records.advance().map_err(|error| {
+            let next = "correct the file; if quotes are part of the words, pass --lines";
+            Failure::usage(
+                format!("the file cannot be read: {error}"),
+                format!("{place}, line {}", records.line),
+                next,
+            )
+        })?;
+        if !has_record {
+            return Ok(rows);
+        }
+        let mut row = Row {
+            line: records.line,
+            cells: Vec::new(),
+        };
+        for cell in &records.record {
+            let line = usize::try_from(row.line).unwrap_or(usize::MAX);
+            let cell = str::from_utf8(cell).map_err(|_| text::not_text(Path::new(place), line))?;
+            // Concatenated files have further byte order marks.
+            row.cells
+                .push(cell.trim_start_matches('\u{feff}').trim().to_owned());
+        }
+        if row.values().next().is_some() && (declared.is_none() || row.line > 1) {
+            rows.push(row);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WORDS: [&str; 4] = ["spam", "傻瓜", "дурак", "buy now"];
+
+    fn read(bytes: &[u8]) -> Result<Vec<String>, String> {
+        let file = WordFile::read(bytes, &WordLayout::default(), "words.csv");
+        file.map(|file| file.words).map_err(|failure| failure.to_string())
+    }
+
+    #[test]
+    fn the_same_words_are_read_however_the_file_was_saved() {
+        for text in [
+            "spam\n傻瓜\nдурак\nbuy now",
+            "spam \r\n傻瓜\r\n\r\n  \r\nдурак\rspam\n\"buy now\"\n",
+            "spam, 傻瓜，дурак、buy now\n",
+            "Words\nspam\n傻瓜\n\u{feff}Words\nдурак\nbuy now\n",
+            "Our list\n\n敏感词\nspam\n傻瓜\nдурак\nbuy now\n",
+            "Words;;\nid;Word ;\n1;spam;\n2;傻瓜;\n3;дурак;\n4;\"buy now\";\n;;\n",
+            "sep=|\nword|kind\nspam|a\n傻瓜|b\nдурак|b\nbuy now|a\n",
+            "word\tkind\nspam\ta, b\n傻瓜\tb\nдурак\tb\nbuy now\ta\n",
+        ] {
+            let marked = format!("\u{feff}{text}");
+            let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            for bytes in [text.as_bytes(), marked.as_bytes(), &utf16[..]] {
+                assert_eq!(read(bytes).unwrap(), WORDS, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_ambiguous_or_damaged_file_is_refused_with_its_cause() {
+        let files: [(&[u8], &str); 16] = [
+            // GBK and Windows-1251.
+            (b"spam\n\xc9\xb5\xb9\xcf\n", "line 2\n next: save it as UTF-8"),
+            (b"\xe4\xf3\xf0\xe0\xea\n", "neither UTF-8 nor UTF-16"),
+            (b"spam\n??\n", "wrong encoding"),
+            (b"PK\x03\x04", "workbook"),
+            (b"\r\n", "no words"),
+            (b"word,kind\n", "only a header"),
+            (b"spam,ads\nscam,fraud\n", "--column"),
+            (b"word\nbuy, now\nspam\n", "more cells than the header"),
+            (b"spam\nterm\nscam\n", "--no-header"),
+            (b"spam\nscam\n\nphrase\nfraud\n", "--no-header"),
+            (b"spam\n\nterm\n\nscam\n", "--no-header"),
+            (b"spam,ads\nterm,ads\nscam,fraud\n", "--no-header"),
+            (b"spam\nword, up\nscam\n", "--no-header"),
+            (b"Our list\n\nspam\nscam\n", "title"),
+            (b"[\"spam\", \"scam\"]", "JSON"),
+            (b"\"spam\nscam\n", "quote"),
+        ];
+        for (bytes, cause) in files {
+            let failure = read(bytes).unwrap_err();
+            assert!(failure.contains(cause), "{failure}");
+        }
+    }
+}

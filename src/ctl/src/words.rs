@@ -1,0 +1,220 @@
+//! `throng ctl words`: an app's word lists and their selection, through the Server API with the key of `cluster.json`.
+
+use std::fs::File;
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use hyper::Method;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use throng_admin::cluster_file::ClusterFile;
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+
+use super::api::escape_controls;
+use super::bulk::word_file::{WordFile, WordLayout};
+use super::events::call;
+
+const LISTS: &str = "/v1/moderation/word-lists";
+const DEFAULT_POLICY: &str = "/v1/moderation/policy";
+
+/// The subcommands of `throng ctl words`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum WordsCommand {
+    /// Create or replace a word list from a text or CSV file
+    Load(LoadArgs),
+    /// Show the lists and the default policy, or the words of one list
+    Show {
+        /// Name of the list
+        name: Option<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Choose the lists that apply to the app or to one group; the hook stays as it is
+    Select(SelectArgs),
+    /// Remove a word list
+    Remove {
+        /// Name of the list
+        name: String,
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+/// The arguments that all subcommands share.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Common {
+    /// Directory that contains cluster.json, whose API key selects the app
+    #[arg(long, value_name = "DIR")]
+    cluster: PathBuf,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// The arguments of `throng ctl words load`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct LoadArgs {
+    /// Name of the list
+    name: String,
+    /// File with one word or phrase per line, or CSV with a column `word`; UTF-8 or UTF-16
+    file: PathBuf,
+    /// Effect on a text with one of the words
+    #[arg(long, value_parser = ["reject", "mask"])]
+    action: String,
+    #[command(flatten)]
+    layout: WordLayout,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// The arguments of `throng ctl words select`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct SelectArgs {
+    /// Names of all lists that apply from now on
+    #[arg(required_unless_present_any = ["none", "default"])]
+    names: Vec<String>,
+    /// Select no list
+    #[arg(long, conflicts_with = "names")]
+    none: bool,
+    /// Give this group a policy of its own, instead of changing the app's default
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    group: Option<String>,
+    /// Return the group to the app's default policy, including its hook
+    #[arg(long, requires = "group", conflicts_with_all = ["names", "none"])]
+    default: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct List {
+    name: String,
+    action: String,
+    count: usize,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    words: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Lists {
+    word_lists: Vec<List>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Policy {
+    word_lists: Vec<String>,
+    hook: Option<String>,
+    default: bool,
+}
+
+#[derive(Debug, Deserialize)]
+struct Deleted {
+    existed: bool,
+}
+
+pub async fn run(command: WordsCommand) -> Result<Exit, Failure> {
+    match command {
+        WordsCommand::Load(args) => load(&args).await?,
+        WordsCommand::Show { name: None, common } => show_all(&common).await?,
+        WordsCommand::Show {
+            name: Some(name),
+            common,
+        } => {
+            let file = ClusterFile::read(&common.cluster)?;
+            let list: List = call(&file, Method::GET, &list_path(&name), String::new()).await?;
+            common.print(&json!(list), &list.words);
+        }
+        WordsCommand::Select(args) => select(&args).await?,
+        WordsCommand::Remove { name, common } => {
+            let file = ClusterFile::read(&common.cluster)?;
+            let Deleted { existed } = call(&file, Method::DELETE, &list_path(&name), String::new()).await?;
+            let line = match existed {
+                true => format!("the word list {name} is removed"),
+                false => format!("there is no word list {name}; nothing was changed"),
+            };
+            common.print(&json!({"name": name, "existed": existed}), &[line]);
+        }
+    }
+    Ok(Exit::Holds)
+}
+
+async fn load(args: &LoadArgs) -> Result<(), Failure> {
+    let input = File::open(&args.file).map_err(|error| Failure::io("reading", &args.file, &error))?;
+    let WordFile { words, notes } = WordFile::read(input, &args.layout, &args.file.display().to_string())?;
+    notes.iter().for_each(tell::note);
+    let file = ClusterFile::read(&args.common.cluster)?;
+    let body = json!({"action": args.action, "words": words}).to_string();
+    let list: List = call(&file, Method::PUT, &list_path(&args.name), body).await?;
+    let policy: Policy = call(&file, Method::GET, DEFAULT_POLICY, String::new()).await?;
+    args.common.print(&json!(list), &[list.line()]);
+    if !policy.word_lists.contains(&list.name) {
+        tell::note("the app's default policy does not select it; `throng ctl words select` does that");
+    }
+    Ok(())
+}
+
+async fn show_all(common: &Common) -> Result<(), Failure> {
+    let file = ClusterFile::read(&common.cluster)?;
+    let Lists { word_lists } = call(&file, Method::GET, LISTS, String::new()).await?;
+    let policy: Policy = call(&file, Method::GET, DEFAULT_POLICY, String::new()).await?;
+    let mut lines: Vec<String> = word_lists.iter().map(List::line).collect();
+    lines.push(policy.line());
+    common.print(&json!({"word_lists": word_lists, "policy": policy}), &lines);
+    Ok(())
+}
+
+async fn select(args: &SelectArgs) -> Result<(), Failure> {
+    let file = ClusterFile::read(&args.common.cluster)?;
+    let path = match &args.group {
+        Some(group) => format!(
+            "/v1/groups/{}/moderation",
+            utf8_percent_encode(group, NON_ALPHANUMERIC)
+        ),
+        None => DEFAULT_POLICY.to_owned(),
+    };
+    let before: Policy = call(&file, Method::GET, &path, String::new()).await?;
+    let (method, body) = match args.default {
+        true => (Method::DELETE, String::new()),
+        false => (
+            Method::PUT,
+            json!({"word_lists": args.names, "hook": before.hook}).to_string(),
+        ),
+    };
+    let policy: Policy = call(&file, method, &path, body).await?;
+    args.common.print(&json!(policy), &[policy.line()]);
+    Ok(())
+}
+
+fn list_path(name: &str) -> String {
+    format!("{LISTS}/{}", utf8_percent_encode(name, NON_ALPHANUMERIC))
+}
+
+impl Common {
+    fn print(&self, json: &serde_json::Value, lines: &[String]) {
+        match self.json {
+            true => tell::say(escape_controls(&json.to_string())),
+            false => lines.iter().for_each(|line| tell::say(escape_controls(line))),
+        }
+    }
+}
+
+impl List {
+    fn line(&self) -> String {
+        let noun = if self.count == 1 { "word" } else { "words" };
+        format!("{}: {} {noun} to {}", self.name, self.count, self.action)
+    }
+}
+
+impl Policy {
+    fn line(&self) -> String {
+        let owner = if self.default { "default" } else { "group's own" };
+        let lists = match self.word_lists.is_empty() {
+            true => "no word list".to_owned(),
+            false => self.word_lists.join(", "),
+        };
+        let hook = self.hook.as_ref().map(|hook| format!(", and the hook {hook}"));
+        format!("the {owner} policy selects {lists}{}", hook.unwrap_or_default())
+    }
+}
