@@ -80,6 +80,7 @@ mod tokens;
 mod unread;
 mod user;
 mod web;
+mod word_lists;
 
 use std::path::Path;
 use std::time::Duration;

@@ -173,6 +173,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "`example_receiver` of tests/cluster/e2e/pages/shell.rs, at a port that is free",
     ),
     (
+        "docs/moderation.md",
+        "python3 docs/moderation-hook.py",
+        "tests/cluster/e2e/word_lists.rs, at a port that is free",
+    ),
+    (
         "docs/develop/replay.md",
         "throng replay docs/sample-trace.jsonl",
         "docs/tour.md has the same command",

@@ -1,0 +1,74 @@
+//! `throng ctl words` and the example receiver of docs/moderation.md, with a client over a running system.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::json;
+use throng_client::Code;
+use throng_cluster::process::Running;
+
+use crate::START;
+use crate::support::{Room, TempCluster};
+
+const RECEIVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/moderation-hook.py");
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_from_a_file_and_the_example_hook_moderate_a_clients_messages() {
+    let Some(python) = crate::events::interpreter() else {
+        return;
+    };
+    let (cluster, dir) = (TempCluster::up(1), tempfile::tempdir().expect("a directory"));
+    let (csv, saved) = (dir.path().join("words.csv"), dir.path().join("hook.json"));
+    let mut receiver =
+        Running::start(Command::new(python).arg(RECEIVER).arg(&saved).arg("0")).expect("started");
+    let url = receiver.wait_for_line("http://", START).expect("its address");
+    let hook = json!({"url": url.trim(), "timeout_ms": 5_000, "on_failure": "reject"});
+    fs::write(
+        &saved,
+        cluster.api("PUT", "moderation/hooks/review", hook).to_string(),
+    )
+    .expect("written");
+    cluster.api("PUT", "moderation/policy", json!({"hook": "review"}));
+
+    fs::write(&csv, "\u{feff}Word;Kind\r\ndarn;mild\r\n傻瓜;insult\r\n").expect("written");
+    let load = cluster.ctl_with("words load mild --action mask", &[csv.to_str().expect("UTF-8")]);
+    load.prints(0, "mild: 2 words to mask");
+    cluster
+        .ctl("words select mild")
+        .prints(0, "selects mild, and the hook review");
+    assert_eq!(
+        cluster.ctl("words show mild --json").json()["words"],
+        json!(["darn", "傻瓜"])
+    );
+
+    cluster.create_hall("town", "ann");
+    let (ann, hall) = (cluster.connect("ann", 0).await, Room::hall("town"));
+    hall.send(&ann, "你是傻瓜").await;
+    hall.send(&ann, "darn 4242 4242 4242 4242").await;
+    let link = ann
+        .send(&hall.group, &hall.channel, "see https://spam.example")
+        .await;
+    let error = link.expect_err("rejected");
+    assert_eq!(
+        (error.code, error.text.as_str()),
+        (Some(Code::Rejected), "New members may not post links.")
+    );
+    cluster.ctl("words remove mild").prints(0, "is removed");
+    cluster.ctl("words show").prints(0, "the default policy");
+    hall.send(&ann, "darn").await;
+    let page = hall.first_page(&ann, 10).await;
+    let bodies: Vec<&[u8]> = page.entries.iter().map(|entry| &entry.body[..]).collect();
+    assert_eq!(bodies, ["你是**", "**** [card]", "darn"].map(str::as_bytes));
+}
+
+#[test]
+fn the_manual_shows_the_hook_that_is_tested() {
+    let block = format!(
+        "```python\n{}```",
+        include_str!("../../../docs/moderation-hook.py")
+    );
+    assert!(
+        include_str!("../../../docs/moderation.md").contains(&block),
+        "copy docs/moderation-hook.py into docs/moderation.md"
+    );
+}
