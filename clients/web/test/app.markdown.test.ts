@@ -53,6 +53,11 @@ test('text that is not meant as markup stays as it was typed', () => {
   assert.equal(plainOf('2024. A **good**\nyear'), '2024. A good year');
 });
 
+test('the asterisks of masked words are shown', () => {
+  for (const text of ['***', '**** it', '"***" or "***"', '(****) and (*****)', '你****的，他****的']) assert.equal(outline(text), text);
+  assert.equal(outline('***No!*** *a **** b*'), '{em {strong No!}} {em a **** b}');
+});
+
 test('bare markers and texts beyond the limits are not parsed', () => {
   for (const text of ['1.', '>', '-', `${'>'.repeat(10_000)} deep`, `a\n${'>'.repeat(30)} deep`, '*a* '.repeat(1_000), 'a'.repeat(128 * 1_024)]) {
     assert.equal(parse(text), undefined);

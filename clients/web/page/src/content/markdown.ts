@@ -47,9 +47,12 @@ parser.core.ruler.after('block', 'keep_spaces', ({ src, tokens }) => {
   }
 });
 
-// The characters of a mentioned name are not markup.
+// The characters of a mentioned name are not markup, nor are the asterisks of a masked word. One or two look like emphasis, and so do three
+// before a letter or after another mark.
 parser.inline.ruler.after('text', 'literals', (state, isProbe) => {
-  const literal = (state.env['literals'] as string[]).find((one) => state.src.startsWith(one, state.pos) && state.pos + one.length <= state.posMax);
+  const rest = state.src.slice(state.pos, state.posMax);
+  const mask = (state.delimiters.length > 0 ? /^\*{4,}/ : /^\*{3}(\*+|(?![\p{L}\d]))/u).exec(rest)?.[0];
+  const literal = mask ?? (state.env['literals'] as string[]).find((one) => rest.startsWith(one));
   if (!literal) return false;
   if (!isProbe) state.pending += literal;
   state.pos += literal.length;
