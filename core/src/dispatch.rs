@@ -208,12 +208,8 @@ async fn by_shard(ctx: &Context, peer: PeerId, shard: ShardId, request: ShardReq
             limit,
             grant,
         } => {
-            let wanted = MentionsWanted {
-                after,
-                before,
-                limit: limit.clamp(1, MENTIONS_PAGE_MAX) as usize,
-            };
-            mentions::of_shard(ctx, shard, &wanted, &grant).await
+            let limit = limit.clamp(1, MENTIONS_PAGE_MAX) as usize;
+            mentions::of_shard(ctx, shard, &MentionsWanted { after, before, limit }, &grant).await
         }
     }
 }

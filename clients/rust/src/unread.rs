@@ -131,7 +131,7 @@ impl Client {
         channel: &ChannelId,
         read: ReadUpTo,
     ) -> Result<ReadUpTo, RequestError> {
-        self.report(group, channel, read, false).await
+        self.report_read(group, channel, read, false).await
     }
 
     /// Marks the messages after a position as unread, for all devices. `read` must have the latest generation from
@@ -146,7 +146,7 @@ impl Client {
         read: ReadUpTo,
     ) -> Result<ReadUpTo, RequestError> {
         self.note(group, channel, |noted| noted.mark_unread(read.generation));
-        self.report(group, channel, read, true).await
+        self.report_read(group, channel, read, true).await
     }
 
     /// Like [`Self::mark_read`], without a generation: it overrides any earlier mark as unread.
@@ -157,7 +157,7 @@ impl Client {
         position: Position,
     ) -> Result<(), RequestError> {
         let read = ReadUpTo::in_current_generation(position);
-        self.report(group, channel, read, false).await.map(drop)
+        self.report_read(group, channel, read, false).await.map(drop)
     }
 
     /// Like [`Self::mark_unread`], without a generation: it overrides any earlier mark of another device.
@@ -170,10 +170,10 @@ impl Client {
         let listed = self.shared.removals.generation(&(group.clone(), channel.clone()));
         self.note(group, channel, |noted| noted.mark_unread(listed));
         let read = ReadUpTo::in_current_generation(position);
-        self.report(group, channel, read, true).await.map(drop)
+        self.report_read(group, channel, read, true).await.map(drop)
     }
 
-    async fn report(
+    async fn report_read(
         &self,
         group: &GroupId,
         channel: &ChannelId,

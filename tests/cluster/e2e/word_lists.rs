@@ -50,8 +50,8 @@ async fn a_list_from_a_file_and_the_example_hook_moderate_a_clients_messages() {
         .await;
     let error = link.expect_err("rejected");
     assert_eq!(
-        (error.code, error.text.as_str()),
-        (Some(Code::Rejected), "New members may not post links.")
+        (error.code, error.rejection_reason()),
+        (Some(Code::Rejected), Some("New members may not post links."))
     );
     cluster.ctl("words remove mild").prints(0, "is removed");
     cluster.ctl("words show").prints(0, "the default policy");

@@ -266,8 +266,7 @@ impl Replay {
         } = self;
         let record = options.record.as_deref().map(Record::create).transpose()?;
         let record = record.map(Arc::new);
-        let mut watchers = observer_names(&options);
-        watchers.extend(external::all(&options.programs).into_iter().map(|one| one.name));
+        let watchers = watcher_names(&options);
         let is_capped = options.group_kind == GroupKind::Capped;
         let topics = is_capped.then(|| Topics::new(&group, &trace)).transpose()?;
         let consumers = OptionFuture::from(options.events.then(|| Consumers::start(&host)));
@@ -320,14 +319,19 @@ impl Replay {
             GroupKind::Super => play(&options, context.clone(), plan, kick_indices, record).await?,
             GroupKind::Capped => play_topics(&options, &context, plan, kick_indices).await?,
         };
-        if let Some(consumers) = consumers {
-            report.events = Some(consumers.check(&context, &watchers).await?);
-        }
+        let events = OptionFuture::from(consumers.map(|consumers| consumers.check(&context, &watchers)));
+        report.events = events.await.transpose()?;
         report.moderation = moderation::check(&context).await?;
         report.placement = shards::check(&*context.host, &options).await?;
         report.resumes += close(&context).await;
         Ok(report)
     }
+}
+
+/// The built-in observers and the external ones.
+fn watcher_names(args: &Options) -> Vec<String> {
+    let external = external::all(&args.programs).into_iter().map(|one| one.name);
+    observer_names(args).into_iter().chain(external).collect()
 }
 
 fn observer_names(args: &Options) -> Vec<String> {

@@ -3089,6 +3089,154 @@ public func FfiConverterTypeAudience_lower(_ value: Audience) -> RustBuffer {
 
 
 /**
+ * The options of a ban. Without an end or a duration, it is permanent.
+ */
+public struct BanTerms: Equatable, Hashable {
+    /**
+     * The end of the ban, in Unix milliseconds by the cluster's clock.
+     */
+    public let untilMs: UInt64?
+    /**
+     * The duration of the ban, which takes precedence over `until_ms`.
+     */
+    public let durationMs: UInt64?
+    /**
+     * How far back the user's messages are deleted.
+     */
+    public let deleteMessagesMs: UInt64
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The end of the ban, in Unix milliseconds by the cluster's clock.
+         */untilMs: UInt64?, 
+        /**
+         * The duration of the ban, which takes precedence over `until_ms`.
+         */durationMs: UInt64?, 
+        /**
+         * How far back the user's messages are deleted.
+         */deleteMessagesMs: UInt64) {
+        self.untilMs = untilMs
+        self.durationMs = durationMs
+        self.deleteMessagesMs = deleteMessagesMs
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension BanTerms: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeBanTerms: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> BanTerms {
+        return
+            try BanTerms(
+                untilMs: FfiConverterOptionUInt64.read(from: &buf), 
+                durationMs: FfiConverterOptionUInt64.read(from: &buf), 
+                deleteMessagesMs: FfiConverterUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: BanTerms, into buf: inout [UInt8]) {
+        FfiConverterOptionUInt64.write(value.untilMs, into: &buf)
+        FfiConverterOptionUInt64.write(value.durationMs, into: &buf)
+        FfiConverterUInt64.write(value.deleteMessagesMs, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeBanTerms_lift(_ buf: RustBuffer) throws -> BanTerms {
+    return try FfiConverterTypeBanTerms.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeBanTerms_lower(_ value: BanTerms) -> RustBuffer {
+    return FfiConverterTypeBanTerms.lower(value)
+}
+
+
+/**
+ * A ban that is in effect.
+ */
+public struct BannedUser: Equatable, Hashable {
+    /**
+     * The user's name.
+     */
+    public let user: String
+    /**
+     * The end of the ban in Unix milliseconds, unless it is permanent.
+     */
+    public let untilMs: UInt64?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The user's name.
+         */user: String, 
+        /**
+         * The end of the ban in Unix milliseconds, unless it is permanent.
+         */untilMs: UInt64?) {
+        self.user = user
+        self.untilMs = untilMs
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension BannedUser: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeBannedUser: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> BannedUser {
+        return
+            try BannedUser(
+                user: FfiConverterString.read(from: &buf), 
+                untilMs: FfiConverterOptionUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: BannedUser, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.user, into: &buf)
+        FfiConverterOptionUInt64.write(value.untilMs, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeBannedUser_lift(_ buf: RustBuffer) throws -> BannedUser {
+    return try FfiConverterTypeBannedUser.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeBannedUser_lower(_ value: BannedUser) -> RustBuffer {
+    return FfiConverterTypeBannedUser.lower(value)
+}
+
+
+/**
  * The blocks of 300 entries that have changed in a range of the log.
  */
 public struct BlockVersions: Equatable, Hashable {
@@ -6802,6 +6950,95 @@ public func FfiConverterTypeRegistration_lower(_ value: Registration) -> RustBuf
 
 
 /**
+ * The open report of a message.
+ */
+public struct ReportedMessage: Equatable, Hashable {
+    /**
+     * The message's channel.
+     */
+    public let channel: String
+    /**
+     * The message's position.
+     */
+    public let place: Place
+    /**
+     * The time of the first report, in Unix milliseconds.
+     */
+    public let reportedMs: UInt64
+    /**
+     * The name of each recorded reporter's reason.
+     */
+    public let reasons: [String]
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The message's channel.
+         */channel: String, 
+        /**
+         * The message's position.
+         */place: Place, 
+        /**
+         * The time of the first report, in Unix milliseconds.
+         */reportedMs: UInt64, 
+        /**
+         * The name of each recorded reporter's reason.
+         */reasons: [String]) {
+        self.channel = channel
+        self.place = place
+        self.reportedMs = reportedMs
+        self.reasons = reasons
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension ReportedMessage: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeReportedMessage: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ReportedMessage {
+        return
+            try ReportedMessage(
+                channel: FfiConverterString.read(from: &buf), 
+                place: FfiConverterTypePlace.read(from: &buf), 
+                reportedMs: FfiConverterUInt64.read(from: &buf), 
+                reasons: FfiConverterSequenceString.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: ReportedMessage, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.channel, into: &buf)
+        FfiConverterTypePlace.write(value.place, into: &buf)
+        FfiConverterUInt64.write(value.reportedMs, into: &buf)
+        FfiConverterSequenceString.write(value.reasons, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeReportedMessage_lift(_ buf: RustBuffer) throws -> ReportedMessage {
+    return try FfiConverterTypeReportedMessage.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeReportedMessage_lower(_ value: ReportedMessage) -> RustBuffer {
+    return FfiConverterTypeReportedMessage.lower(value)
+}
+
+
+/**
  * A member's permissions, roles and mute status.
  */
 public struct Rights: Equatable, Hashable {
@@ -8780,6 +9017,26 @@ public enum GroupCommand: Equatable, Hashable {
      */
     case setProfile(title: String?, topic: String?
     )
+    /**
+     * Bans a user. Reply: `Fenced`.
+     */
+    case ban(user: String, terms: BanTerms
+    )
+    /**
+     * Lifts a ban.
+     */
+    case unban(user: String
+    )
+    /**
+     * Lists up to `limit` bans; with 0, all. Reply: `FoundBans`.
+     */
+    case readBans(limit: UInt32
+    )
+    /**
+     * Lists up to `limit` open reports; with 0, all. Reply: `FoundReports`.
+     */
+    case readReports(limit: UInt32
+    )
 
 
 
@@ -8842,6 +9099,18 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         case 16: return .readProfile
         
         case 17: return .setProfile(title: try FfiConverterOptionString.read(from: &buf), topic: try FfiConverterOptionString.read(from: &buf)
+        )
+        
+        case 18: return .ban(user: try FfiConverterString.read(from: &buf), terms: try FfiConverterTypeBanTerms.read(from: &buf)
+        )
+        
+        case 19: return .unban(user: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 20: return .readBans(limit: try FfiConverterUInt32.read(from: &buf)
+        )
+        
+        case 21: return .readReports(limit: try FfiConverterUInt32.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -8938,6 +9207,27 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
             FfiConverterOptionString.write(title, into: &buf)
             FfiConverterOptionString.write(topic, into: &buf)
             
+        
+        case let .ban(user,terms):
+            writeInt(&buf, Int32(18))
+            FfiConverterString.write(user, into: &buf)
+            FfiConverterTypeBanTerms.write(terms, into: &buf)
+            
+        
+        case let .unban(user):
+            writeInt(&buf, Int32(19))
+            FfiConverterString.write(user, into: &buf)
+            
+        
+        case let .readBans(limit):
+            writeInt(&buf, Int32(20))
+            FfiConverterUInt32.write(limit, into: &buf)
+            
+        
+        case let .readReports(limit):
+            writeInt(&buf, Int32(21))
+            FfiConverterUInt32.write(limit, into: &buf)
+            
         }
     }
 }
@@ -8998,6 +9288,15 @@ public enum MessageCommand: Equatable, Hashable {
      * Reads all key-value extensions. Reply: `FoundExpansion`.
      */
     case readExpansion
+    /**
+     * Reports the message, with the name of a reason such as `spam`. Reply: `Done`.
+     */
+    case report(reason: String
+    )
+    /**
+     * Closes the message's report. Reply: `Done`.
+     */
+    case closeReport
 
 
 
@@ -9036,6 +9335,11 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         )
         
         case 7: return .readExpansion
+        
+        case 8: return .report(reason: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 9: return .closeReport
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -9077,6 +9381,15 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         
         case .readExpansion:
             writeInt(&buf, Int32(7))
+        
+        
+        case let .report(reason):
+            writeInt(&buf, Int32(8))
+            FfiConverterString.write(reason, into: &buf)
+            
+        
+        case .closeReport:
+            writeInt(&buf, Int32(9))
         
         }
     }
@@ -9429,6 +9742,10 @@ public enum Reply: Equatable, Hashable {
     )
     case reviewed(obsolete: [UInt64], badge: UInt64
     )
+    case foundBans(bans: [BannedUser]
+    )
+    case foundReports(reports: [ReportedMessage]
+    )
 
 
 
@@ -9519,6 +9836,12 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 24: return .reviewed(obsolete: try FfiConverterSequenceUInt64.read(from: &buf), badge: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 25: return .foundBans(bans: try FfiConverterSequenceTypeBannedUser.read(from: &buf)
+        )
+        
+        case 26: return .foundReports(reports: try FfiConverterSequenceTypeReportedMessage.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -9649,6 +9972,16 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             writeInt(&buf, Int32(24))
             FfiConverterSequenceUInt64.write(obsolete, into: &buf)
             FfiConverterUInt64.write(badge, into: &buf)
+            
+        
+        case let .foundBans(bans):
+            writeInt(&buf, Int32(25))
+            FfiConverterSequenceTypeBannedUser.write(bans, into: &buf)
+            
+        
+        case let .foundReports(reports):
+            writeInt(&buf, Int32(26))
+            FfiConverterSequenceTypeReportedMessage.write(reports, into: &buf)
             
         }
     }
@@ -11248,6 +11581,31 @@ fileprivate struct FfiConverterSequenceTypeUnsent: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeBannedUser: FfiConverterRustBuffer {
+    typealias SwiftType = [BannedUser]
+
+    public static func write(_ value: [BannedUser], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeBannedUser.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [BannedUser] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [BannedUser]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeBannedUser.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeChangedBlock: FfiConverterRustBuffer {
     typealias SwiftType = [ChangedBlock]
 
@@ -11590,6 +11948,31 @@ fileprivate struct FfiConverterSequenceTypeReaction: FfiConverterRustBuffer {
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeReaction.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeReportedMessage: FfiConverterRustBuffer {
+    typealias SwiftType = [ReportedMessage]
+
+    public static func write(_ value: [ReportedMessage], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeReportedMessage.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [ReportedMessage] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [ReportedMessage]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeReportedMessage.read(from: &buf))
         }
         return seq
     }
