@@ -17,6 +17,7 @@ use super::bulk::word_file::{WordFile, WordLayout};
 use super::events::call;
 
 const LISTS: &str = "/v1/moderation/word-lists";
+const HOOKS: &str = "/v1/moderation/hooks";
 const DEFAULT_POLICY: &str = "/v1/moderation/policy";
 
 /// The subcommands of `throng ctl words`.
@@ -31,7 +32,7 @@ pub enum WordsCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Choose the lists that apply to the app or to one group; the hook stays as it is
+    /// Choose the lists that apply to the app or to one group; the hook stays as it is, unless it was deleted
     Select(SelectArgs),
     /// Remove a word list
     Remove {
@@ -97,9 +98,17 @@ struct List {
     words: Vec<String>,
 }
 
-#[derive(Debug, Deserialize)]
-struct Lists {
+/// The lists and hooks that exist. A policy can also name deleted ones.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Existing {
     word_lists: Vec<List>,
+    hooks: Vec<Hook>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Hook {
+    name: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -157,11 +166,14 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
 
 async fn show_all(common: &Common) -> Result<(), Failure> {
     let file = ClusterFile::read(&common.cluster)?;
-    let Lists { word_lists } = call(&file, Method::GET, LISTS, String::new()).await?;
+    let existing = Existing::read(&file).await?;
     let policy: Policy = call(&file, Method::GET, DEFAULT_POLICY, String::new()).await?;
-    let mut lines: Vec<String> = word_lists.iter().map(List::line).collect();
-    lines.push(policy.line());
-    common.print(&json!({"word_lists": word_lists, "policy": policy}), &lines);
+    let mut lines: Vec<String> = existing.word_lists.iter().map(List::line).collect();
+    lines.push(policy.line(&existing));
+    common.print(
+        &json!({"word_lists": existing.word_lists, "policy": policy}),
+        &lines,
+    );
     Ok(())
 }
 
@@ -174,16 +186,26 @@ async fn select(args: &SelectArgs) -> Result<(), Failure> {
         ),
         None => DEFAULT_POLICY.to_owned(),
     };
+    let existing = Existing::read(&file).await?;
+    if let Some(name) = args.names.iter().find(|name| !existing.has_list(name)) {
+        let next = "check the name with `throng ctl words show`";
+        return Err(Failure::usage(
+            format!("there is no word list {name:?}"),
+            LISTS,
+            next,
+        ));
+    }
     let before: Policy = call(&file, Method::GET, &path, String::new()).await?;
+    let hook = before.hook.filter(|name| existing.has_hook(name));
     let (method, body) = match args.default {
         true => (Method::DELETE, String::new()),
         false => (
             Method::PUT,
-            json!({"word_lists": args.names, "hook": before.hook}).to_string(),
+            json!({"word_lists": args.names, "hook": hook}).to_string(),
         ),
     };
     let policy: Policy = call(&file, method, &path, body).await?;
-    args.common.print(&json!(policy), &[policy.line()]);
+    args.common.print(&json!(policy), &[policy.line(&existing)]);
     Ok(())
 }
 
@@ -200,6 +222,22 @@ impl Common {
     }
 }
 
+impl Existing {
+    async fn read(file: &ClusterFile) -> Result<Self, Failure> {
+        let Self { word_lists, .. } = call(file, Method::GET, LISTS, String::new()).await?;
+        let Self { hooks, .. } = call(file, Method::GET, HOOKS, String::new()).await?;
+        Ok(Self { word_lists, hooks })
+    }
+
+    fn has_list(&self, name: &str) -> bool {
+        self.word_lists.iter().any(|list| list.name == name)
+    }
+
+    fn has_hook(&self, name: &str) -> bool {
+        self.hooks.iter().any(|hook| hook.name == name)
+    }
+}
+
 impl List {
     fn line(&self) -> String {
         let noun = if self.count == 1 { "word" } else { "words" };
@@ -208,13 +246,21 @@ impl List {
 }
 
 impl Policy {
-    fn line(&self) -> String {
+    fn line(&self, existing: &Existing) -> String {
         let owner = if self.default { "default" } else { "group's own" };
+        let mark = |name: &str, exists| format!("{name}{}", if exists { "" } else { " (deleted)" });
+        let names = self
+            .word_lists
+            .iter()
+            .map(|name| mark(name, existing.has_list(name)));
         let lists = match self.word_lists.is_empty() {
             true => "no word list".to_owned(),
-            false => self.word_lists.join(", "),
+            false => names.collect::<Vec<_>>().join(", "),
         };
-        let hook = self.hook.as_ref().map(|hook| format!(", and the hook {hook}"));
+        let hook = self
+            .hook
+            .as_ref()
+            .map(|name| format!(", and the hook {}", mark(name, existing.has_hook(name))));
         format!("the {owner} policy selects {lists}{}", hook.unwrap_or_default())
     }
 }

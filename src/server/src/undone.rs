@@ -11,9 +11,9 @@ const UNDONE: [(Plane, &str); 11] = [
     ),
     (
         Plane::Meta,
-        "new apps and keys, and changes of app settings, rate limits and push policies",
+        "new apps and keys, and changes of app settings, rate limits, push policies, word lists, hooks and moderation policies",
     ),
-    (Plane::Management, "kicks, leaves, mutes and blocks"),
+    (Plane::Management, "kicks, bans, leaves, mutes and blocks"),
     (
         Plane::Management,
         "changes of access: private channels, access lists, roles and user groups",
@@ -24,7 +24,10 @@ const UNDONE: [(Plane, &str); 11] = [
         "new users, members, groups, channels and webhooks, and changes of their profiles and settings",
     ),
     (Plane::Message, "recalls, deletions and edits of messages"),
-    (Plane::Message, "new messages and reactions"),
+    (
+        Plane::Message,
+        "new messages and reactions, and reports and their closing",
+    ),
     (Plane::Session, "sign-outs and removals of devices"),
     (
         Plane::Session,

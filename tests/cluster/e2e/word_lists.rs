@@ -54,7 +54,9 @@ async fn a_list_from_a_file_and_the_example_hook_moderate_a_clients_messages() {
         (Some(Code::Rejected), Some("New members may not post links."))
     );
     cluster.ctl("words remove mild").prints(0, "is removed");
-    cluster.ctl("words show").prints(0, "the default policy");
+    cluster
+        .ctl("words show")
+        .prints(0, "selects mild (deleted), and the hook review");
     hall.send(&ann, "darn").await;
     let page = hall.first_page(&ann, 10).await;
     let bodies: Vec<&[u8]> = page.entries.iter().map(|entry| &entry.body[..]).collect();

@@ -308,9 +308,9 @@ fn read_rows(bytes: &[u8], is_lines: bool, place: &str) -> Result<Vec<Row>, Fail
         for cell in &records.record {
             let line = usize::try_from(row.line).unwrap_or(usize::MAX);
             let cell = str::from_utf8(cell).map_err(|_| text::not_text(Path::new(place), line))?;
-            // Concatenated files have further byte order marks.
-            row.cells
-                .push(cell.trim_start_matches('\u{feff}').trim().to_owned());
+            // Concatenated files have further byte order marks, and text from web pages has zero-width spaces.
+            let is_blank = |one: char| one.is_whitespace() || matches!(one, '\u{feff}' | '\u{200b}');
+            row.cells.push(cell.trim_matches(is_blank).to_owned());
         }
         if row.values().next().is_some() && (declared.is_none() || row.line > 1) {
             rows.push(row);
@@ -332,7 +332,7 @@ mod tests {
     #[test]
     fn the_same_words_are_read_however_the_file_was_saved() {
         for text in [
-            "spam\n傻瓜\nдурак\nbuy now",
+            "spam\n傻瓜\n\u{200b}\nдурак\nbuy now",
             "spam \r\n傻瓜\r\n\r\n  \r\nдурак\rspam\n\"buy now\"\n",
             "spam, 傻瓜，дурак、buy now\n",
             "Words\nspam\n傻瓜\n\u{feff}Words\nдурак\nbuy now\n",

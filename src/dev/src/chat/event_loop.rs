@@ -584,7 +584,7 @@ impl EventLoop {
         match self.live.ended() {
             Some(error) if error.code == Some(Code::NotMember) => {
                 let what = "you are no longer a member of the group";
-                let next = "start chat again to join; if the app erased this user, that registers the name as a new user";
+                let next = "start chat again to join, unless you are banned; if the app erased this user, that registers the name as a new user";
                 because(Failure::new(what, group.as_str(), next), error)
             }
             Some(error) if error.code == Some(Code::ChannelUnknown) => {
