@@ -150,9 +150,15 @@ impl World {
             .is_err_and(|error| error.code == Some(Code::Forbidden))
             && channel.1 == Room::Chat
         {
+            // Any target can have blocked the sender, also one who is not in the chat.
+            let targets = write.only.iter().flatten();
+            let chats = targets.flat_map(|&user| [Group::Direct(sender, user), Group::Direct(user, sender)]);
+            let mut states = chats
+                .chain([channel.0])
+                .flat_map(|chat| model.during(chat, began..=now));
             self.check(
                 "only a block forbids a write to a chat",
-                blocks().any(|is_blocked| is_blocked),
+                states.any(|state| state.has(Fact::Blocked(sender))),
                 seen,
             );
         }
