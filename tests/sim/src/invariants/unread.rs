@@ -168,14 +168,15 @@ impl UnreadAnswer<'_> {
             let place = stored.seen.seq;
             place > self.read && place <= self.head && self.counts(stored)
         });
-        let places: Vec<Seq> = counting.map(|stored| stored.seen.seq).collect();
+        let places: Vec<Seq> = counting.clone().map(|stored| stored.seen.seq).collect();
         let most = places
             .iter()
             .filter(|seq| !gone.contains(seq) && !hides.contains(seq))
             .count() as u64;
         let known = self.known_from(run);
-        let least = places
-            .iter()
+        let least = counting
+            .filter(|stored| !self.may_lack(stored))
+            .map(|stored| &stored.seen.seq)
             .filter(|seq| **seq > known && !may_be_gone.contains(seq) && !may_hide.contains(seq))
             .count() as u64;
         let least = if self.user() == world::CREATOR { least } else { 0 };
@@ -186,6 +187,13 @@ impl UnreadAnswer<'_> {
                 self.count, self.read, self.head
             )),
         }
+    }
+
+    /// Whether a live list that is sampled under load may not count an entry yet. An update moves the head past a targeted message,
+    /// which only the refresh after it adds (LI-5.10-M13).
+    fn may_lack(&self, stored: &Stored) -> bool {
+        let options = qualities::of(self.channel, (stored.seen.sender, stored.seen.key));
+        matches!(self.asked.ask, Ask::Live { head: Seq(0), .. }) && !options.targets.is_empty()
     }
 
     /// Whether an entry counts as unread for the user, unless it is removed or hidden.
