@@ -50,6 +50,8 @@ mod profile;
 pub mod push;
 mod rate_limits;
 #[doc(hidden)]
+pub mod reactions;
+#[doc(hidden)]
 pub mod recovery;
 mod reply;
 #[doc(hidden)]
@@ -71,7 +73,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use self::encoding::As;
+use self::encoding::{As, Since};
 use crate::model::ids::{
     ChannelId, ChannelNumber, ClientMessageId, EdgeId, Epoch, NodeId, Position, RoleId, Seq, ShardId, Ts,
     UserId, UserNumber,
@@ -243,9 +245,21 @@ pub struct Entry {
     /// [`EntryKind::Quoted`], they identify the message that has changed.
     #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
     pub qualities: Option<Box<KeptQualities>>,
+    /// The annotations of a message or, for an edit or a publication, the current ones of its target; `None` if they are empty.
+    #[serde(with = "Since::<4, Option<Box<encoding::Annotations>>>")]
+    pub annotations: Option<Box<crate::model::Annotations>>,
 }
 
 impl Entry {
+    /// Whether this is a publication: a change of extensions without keys, which carries its target's annotations.
+    pub fn is_publication(&self) -> bool {
+        self.kind == EntryKind::Expand
+            && self.sender_number == UserNumber(0)
+            && self.client_message_id == ClientMessageId(0)
+            && self.expansion.is_empty()
+            && self.removed.is_empty()
+    }
+
     /// Whether `reader` may see the content: the message is unrestricted, or `reader` is its sender or a recipient.
     pub fn is_for(&self, reader: UserNumber) -> bool {
         let qualities = self.qualities.as_deref();
@@ -261,7 +275,11 @@ impl Entry {
         let removed = self.removed.iter().map(|key| key.len() + 8);
         let texts = pairs.sum::<usize>()
             + removed.sum::<usize>()
-            + self.qualities.as_deref().map_or(0, KeptQualities::size);
+            + self.qualities.as_deref().map_or(0, KeptQualities::size)
+            + self
+                .annotations
+                .as_ref()
+                .map_or(0, |annotations| annotations.size());
         self.body.len() + self.sender.as_str().len() + texts + ENTRY_OVERHEAD_BYTES
     }
 

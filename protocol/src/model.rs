@@ -4,7 +4,7 @@
 //! Domain types are separate from their encodings and cannot be serialised directly;
 //! [`encoding`](crate::encoding) defines the versioned formats. Adding a field to a domain type therefore changes
 //! no wire or storage format. The exceptions derive `serde` themselves, so the order of their fields and variants is fixed: the types
-//! of the public submodules, [`Anchor`], [`Direction`], [`InboxState`], [`KeepChange`] and [`ReadUpTo`].
+//! of the public submodules, [`Anchor`], [`Direction`], [`InboxState`], [`KeepChange`], [`ReactionAction`] and [`ReadUpTo`].
 
 pub mod block;
 pub mod code;
@@ -17,6 +17,7 @@ pub mod push;
 pub mod rate_limit;
 
 mod access;
+mod annotations;
 mod change;
 mod channel;
 mod delivery;
@@ -31,11 +32,13 @@ mod mention;
 mod online;
 mod permissions;
 mod quality;
+mod reaction;
 mod report;
 mod retention;
 mod user_state;
 
 pub use access::AccessChange;
+pub use annotations::Annotations;
 pub use change::{Change, ChangeError, Hole, check_expansion, check_expansion_key};
 pub use channel::{ChannelInfo, EntryKind};
 pub use delivery::{DeliveryMode, DeliveryPolicy};
@@ -50,6 +53,7 @@ pub use mention::{EVERYONE, How, MemberBadge, Mention};
 pub use online::OnlineState;
 pub use permissions::Permissions;
 pub use quality::{Mentions, Qualities, QualityError, Quote};
+pub use reaction::{ReactionAction, ReactionCounts, ReactionName, ReactionNameError};
 pub use report::ReportReason;
 pub use retention::{RETENTION_AGE_MS_MIN, RETENTION_ENTRIES_MIN, Retention, RetentionError};
 pub use user_state::{InboxState, KeepChange, ReadUpTo};

@@ -40,7 +40,7 @@ use serde_with::ser::SerializeAsWrap;
 use crate::model::Level;
 use crate::util::compact;
 
-pub use message::{Change, Mentions, MessageOptions, Qualities, Quote};
+pub use message::{Annotations, Change, Mentions, MessageOptions, Qualities, Quote};
 pub use model::*;
 pub use serde_with::{As, Same};
 #[doc(hidden)]

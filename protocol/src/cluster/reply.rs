@@ -330,4 +330,7 @@ pub enum Reply {
     /// Reply to `Moderation`.
     #[doc(hidden)]
     Moderation(Box<super::moderation::ModerationReply>),
+    /// Reply to `Reactions`.
+    #[doc(hidden)]
+    Reactions(super::reactions::ReactionsReply),
 }

@@ -66,6 +66,9 @@ pub enum Request {
     /// About word lists, pre-send hooks and moderation policies.
     #[doc(hidden)]
     Moderation(Box<super::moderation::ModerationRequest>),
+    /// About reactions to messages.
+    #[doc(hidden)]
+    Reactions(Box<super::reactions::ReactionsRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

@@ -43,6 +43,8 @@ mod presence;
 #[macro_use]
 mod profile;
 #[macro_use]
+mod reaction;
+#[macro_use]
 mod rights;
 #[macro_use]
 mod service;
@@ -59,6 +61,7 @@ mod unread;
 #[macro_use]
 mod version;
 
+mod annotations;
 mod codec;
 mod decode;
 mod fields;
@@ -67,6 +70,7 @@ mod kinds;
 mod quality;
 mod table;
 
+pub use annotations::{Annotated, AnnotationMap};
 pub use change::*;
 pub use channel::*;
 pub use decode::DecodeError;
@@ -87,6 +91,7 @@ pub use notify::*;
 pub use opening::*;
 pub use presence::*;
 pub use profile::*;
+pub use reaction::*;
 pub use rights::*;
 pub use service::*;
 pub use session::*;

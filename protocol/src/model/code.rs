@@ -127,6 +127,8 @@ codes! {
     Rejected = 409, "rejected", Fatal, false;
     /// The app's pre-send hook has not answered yet; retry with the same idempotency key.
     UnderReview = 410, "under_review", Retryable, false;
+    /// The message already has as many different reactions as allowed.
+    ReactionsFull = 411, "reactions_full", Fatal, false;
     /// No leader could be reached; retry.
     Unavailable = 500, "unavailable", Retryable, false;
     /// The shard has stopped: its disk is full or its store failed an integrity check.

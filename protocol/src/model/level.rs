@@ -139,6 +139,8 @@ gates! {
     restricts_muted_members: FOURTH;
     /// Whether a block also holds in groups, for presence and for pushes.
     enforces_blocks_everywhere: FOURTH;
+    /// Whether message shards store annotations and reactions, and management shards the reactions that a group allows.
+    stores_annotations: FOURTH;
 }
 
 impl fmt::Display for Level {

@@ -238,6 +238,15 @@ pub const REPORTS_CURSOR_BYTES_MAX: usize = 128;
 /// Maximum number of reporters that a report records. Further ones cost no write, so a crowd cannot flood the log.
 pub const REPORTERS_MAX: usize = 20;
 
+/// Longest reaction in bytes: the longest emoji sequence has 35.
+pub const REACTION_BYTES_MAX: usize = 64;
+
+/// Maximum number of different reactions to a message, and of the reactions that a group allows. Every publication carries all counts.
+pub const REACTIONS_MAX: usize = 50;
+
+/// Maximum number of users in a `Reactors`: a few screens.
+pub const REACTORS_LISTED_MAX: usize = 100;
+
 /// FlatBuffers verifier: maximum nesting depth of tables. The schema's deepest nesting is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 

@@ -10,11 +10,31 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Since, shape_by_way_of};
+use super::{Since, shape_by_way_of, shape_of};
 use crate::model;
 use crate::model::ids::{
     ChannelId, ChannelNumber, Position, RoleId, ShardId, UserGroupId, UserId, UserNumber,
 };
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "model::Annotations")]
+pub struct Annotations {
+    edited_ms: u64,
+    #[serde(with = "ReactionCounts")]
+    reactions: model::ReactionCounts,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "model::ReactionCounts")]
+struct ReactionCounts {
+    counts: Vec<(model::ReactionName, u64)>,
+    revision: u64,
+    cleared: u64,
+}
+
+shape_of! {
+    Annotations => model::Annotations;
+}
 
 #[derive(Serialize, Deserialize)]
 pub struct Quote {

@@ -13,6 +13,7 @@ use crate::cluster::moderation::ModerationRequest;
 use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
 use crate::cluster::push::{PushRequest, RecipientsRequest};
+use crate::cluster::reactions::{ReactionOperation, ReactionsRequest};
 use crate::cluster::recovery::RecoveryRequest;
 use crate::cluster::reports::{ReportChange, ReportQueue, ReportsRequest};
 use crate::cluster::{
@@ -43,6 +44,7 @@ impl Feature {
     pub const PROFILES: Self = Self::new(Level::stores_profiles, "profiles and app settings need").on_entry();
     pub const PUSH: Self = Self::new(Level::supports_push, "push needs");
     pub const RATE_LIMITS: Self = Self::new(Level::stores_rate_limits, "rate limits need").on_entry();
+    pub const REACTIONS: Self = Self::new(Level::stores_annotations, "reactions need");
     pub const REPORTS: Self = Self::new(Level::stores_reports, "reports need");
 }
 
@@ -71,6 +73,7 @@ impl Request {
             Self::Push(request) => request.spec(),
             Self::Events(request) => request.spec(),
             Self::Reports(request) => request.spec(),
+            Self::Reactions(request) => request.spec(),
         }
     }
 }
@@ -413,6 +416,22 @@ impl ReportsRequest {
                 ReportQueue::Group(by) => row(peers(by), *shard).harmless().paid(Payer::sender(by)),
                 ReportQueue::App(app) => row(NOT_EDGE, *shard).harmless().paid(Payer::App(app)),
             },
+        }
+    }
+}
+
+impl ReactionsRequest {
+    fn spec(&self) -> Spec<'_> {
+        let spec = Spec::new(12, edge_if(matches!(self.by, By::Member(_))))
+            .needs(Feature::REACTIONS)
+            .to(Route::Shard(self.shard))
+            .paid(Payer::sender(&self.by));
+        match self.operation {
+            ReactionOperation::Change { action, .. } => match action {
+                crate::model::ReactionAction::Add | crate::model::ReactionAction::Remove => spec,
+                crate::model::ReactionAction::Clear => spec.moderation(),
+            },
+            ReactionOperation::Reactors { .. } | ReactionOperation::Own { .. } => spec.harmless(),
         }
     }
 }

@@ -40,6 +40,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Devices(_)
         | Request::Push(_)
         | Request::Reports(_)
+        | Request::Reactions(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

@@ -1,12 +1,12 @@
 //! Frames for message-driven delivery from the user's inbox.
 
 use bytes::Bytes;
-use flatbuffers::Vector;
+use flatbuffers::{Vector, WIPOffset};
 
-use super::codec::{Codec, Decoded, Offsets, Written, optional_list};
+use super::codec::{Codec, Decoded, Element, Plain, Written, optional_list};
 use super::fields::Fields;
 use super::table::Builder;
-use super::{Entry, InboxState, RequestId, log};
+use super::{AnnotationMap, Entry, InboxState, RequestId, log};
 use crate::frames::wire::v1;
 use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Seq};
 use crate::model::limits::{INBOX_CURSOR_BYTES_MAX, INBOX_ITEMS_MAX};
@@ -36,31 +36,6 @@ tables! {
         pub from_start: bool,
         /// Whether the session receives [`InboxNews`] until its next `ReadInbox`.
         pub live: bool,
-    }
-
-    /// A change of one channel: the entries after `prev`, up to and including `head`, are due for delivery to the user.
-    #[derive(Debug, Clone, PartialEq, Eq)]
-    pub struct InboxItem: Element<InboxItemArgs> {
-        /// The group's name.
-        pub group: GroupId,
-        /// The channel's name.
-        pub channel: ChannelId,
-        /// The channel's number.
-        pub number: ChannelNumber,
-        /// The epoch of its log.
-        pub epoch: Epoch,
-        /// The position before the due entries.
-        pub prev: Seq,
-        /// The position up to and including which entries are due.
-        pub head: Seq,
-        /// The oldest retained entry; 0 if unknown.
-        pub oldest: Seq,
-        /// The first of the due entries, ascending.
-        pub entries: Vec<Entry> = OptionalEntries,
-        /// Whether the client must fetch further ones with `Sync`.
-        pub more: bool,
-        /// The state after `head`.
-        pub state: InboxState,
     }
 
     /// See [`Message::Inbox`](super::Message::Inbox).
@@ -110,17 +85,65 @@ impl Codec<Bytes> for Cursor {
     }
 }
 
-struct OptionalEntries;
+/// A change of one channel: the entries after `prev`, up to and including `head`, are due for delivery to the user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InboxItem {
+    /// The group's name.
+    pub group: GroupId,
+    /// The channel's name.
+    pub channel: ChannelId,
+    /// The channel's number.
+    pub number: ChannelNumber,
+    /// The epoch of its log.
+    pub epoch: Epoch,
+    /// The position before the due entries.
+    pub prev: Seq,
+    /// The position up to and including which entries are due.
+    pub head: Seq,
+    /// The oldest retained entry; 0 if unknown.
+    pub oldest: Seq,
+    /// The first of the due entries, ascending.
+    pub entries: Vec<Entry>,
+    /// Their annotations.
+    pub annotations: AnnotationMap,
+    /// Whether the client must fetch further ones with `Sync`.
+    pub more: bool,
+    /// The state after `head`.
+    pub state: InboxState,
+}
 
-impl Codec<Vec<Entry>> for OptionalEntries {
-    type Input<'a> = Option<Offsets<'a, v1::Entry<'a>>>;
-    type Output<'b> = Written<Offsets<'b, v1::Entry<'b>>>;
+impl Element for InboxItem {
+    type Wire<'a> = v1::InboxItem<'a>;
 
-    fn read(self, fields: &Fields<'_>, _: &str, input: Self::Input<'_>) -> Decoded<Vec<Entry>> {
-        fields.entries(input)
+    fn read(fields: &Fields<'_>, _: &'static str, t: v1::InboxItem<'_>) -> Decoded<Self> {
+        Ok(Self {
+            group: fields.name("group", t.group())?,
+            channel: fields.name("channel", t.channel())?,
+            number: ChannelNumber(t.number()),
+            epoch: Epoch(t.epoch()),
+            prev: Seq(t.prev()),
+            head: Seq(t.head()),
+            oldest: Seq(t.oldest()),
+            entries: fields.entries(t.entries())?,
+            annotations: AnnotationMap::read(fields, t.entries())?,
+            more: t.more(),
+            state: Codec::<InboxState>::read(Plain, fields, "state", t.state())?,
+        })
     }
 
-    fn write<'b>(self, b: &mut Builder<'b>, entries: &Vec<Entry>) -> Self::Output<'b> {
-        (!entries.is_empty()).then(|| log::entries(b, entries))
+    fn build<'b>(&self, b: &mut Builder<'b>) -> WIPOffset<v1::InboxItem<'b>> {
+        let args = v1::InboxItemArgs {
+            group: Some(b.create_string(self.group.as_str())),
+            channel: Some(b.create_string(self.channel.as_str())),
+            number: self.number.0,
+            epoch: self.epoch.0,
+            prev: self.prev.0,
+            head: self.head.0,
+            oldest: self.oldest.0,
+            entries: (!self.entries.is_empty()).then(|| log::entries(b, &self.entries, &self.annotations)),
+            more: self.more,
+            state: Plain.write(b, &self.state),
+        };
+        v1::InboxItem::create(b, &args)
     }
 }

@@ -24,12 +24,16 @@ macro_rules! messages {
     )*) => {
         /// A decoded frame of the client protocol.
         #[derive(Debug, Clone, PartialEq, Eq)]
-        pub enum Message { $($(#[$doc])* $name($name),)* }
+        pub enum Message {
+            $($(#[$doc])* $name($name),)*
+            /// Server: a [`Message::Page`] with the annotations of its entries. [`Message::decode`] never returns it.
+            AnnotatedPage(Annotated<Page>),
+        }
 
         impl Message {
             /// The type byte of the message's frame.
             pub fn kind(&self) -> u8 {
-                match self { $(Self::$name(_) => $kind,)* }
+                match self { $(Self::$name(_) => $kind,)* Self::AnnotatedPage(_) => Annotated::<Page>::KIND }
             }
 
             /// The name of a frame type, for logs and test vectors; `None` if it is unknown.
@@ -62,7 +66,10 @@ macro_rules! messages {
             /// `FRAME_BYTES_MAX`.
             pub fn encode(&self) -> Bytes {
                 let mut builder = Builder::with_capacity(256);
-                match self { $(Self::$name(message) => message.build(&mut builder),)* }
+                match self {
+                    $(Self::$name(message) => message.build(&mut builder),)*
+                    Self::AnnotatedPage(page) => page.frame.build_annotated(&mut builder, &page.annotations),
+                }
                 frame::encode(self.kind(), builder.finished_data())
             }
 
@@ -70,6 +77,7 @@ macro_rules! messages {
             pub fn answers(&self) -> Option<RequestId> {
                 match self {
                     $($(Self::$name(answer) => Some(answer.$field),)?)*
+                    Self::AnnotatedPage(page) => Some(page.frame.request),
                     _ => None,
                 }
             }
@@ -259,5 +267,5 @@ macro_rules! list {
 
 list! {
     (opening session group log subscription rights change signal mention version hidden channel service membership unread listing
-        member profile notify device skipped presence inbox direct moderation)
+        member profile notify device skipped presence inbox direct moderation reaction)
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use flatbuffers::WIPOffset;
 
+use super::annotations::{AnnotationMap, PreparedAnnotations};
 use super::codec::{Decoded, Offsets};
 use super::fields::Fields;
 use super::table::{Builder, Payload, Table, optional_string, pairs, strings};
@@ -343,7 +344,17 @@ impl Table for Ack {
 
 impl Table for Deliver {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Deliver<'_>>()?;
+        Ok(Self::of_table(payload, &payload.table::<v1::Deliver<'_>>()?)?.0)
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        self.build_annotated(b, &AnnotationMap::default());
+    }
+}
+
+impl Deliver {
+    #[inline]
+    pub(super) fn of_table<'a>(payload: &Payload<'a>, t: &v1::Deliver<'_>) -> Decoded<(Self, Fields<'a>)> {
         let fields = payload.fields(0);
         let entries = fields.entries(t.entries())?;
         match entries.first() {
@@ -354,17 +365,18 @@ impl Table for Deliver {
             Some(_) => {}
         }
         let (channel, epoch) = (ChannelNumber(t.channel()), Epoch(t.epoch()));
-        Ok(Self {
+        let deliver = Self {
             channel,
             epoch,
             prev: Seq(t.prev()),
             entries,
             oldest: Seq(t.oldest()),
-        })
+        };
+        Ok((deliver, fields))
     }
 
-    fn build(&self, b: &mut Builder<'_>) {
-        let entries = Some(entries(b, &self.entries));
+    pub(super) fn build_annotated(&self, b: &mut Builder<'_>, annotations: &AnnotationMap) {
+        let entries = Some(entries(b, &self.entries, annotations));
         let args = v1::DeliverArgs {
             channel: self.channel.0,
             epoch: self.epoch.0,
@@ -420,9 +432,18 @@ impl Table for History {
 
 impl Table for Page {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
-        let t = payload.table::<v1::Page<'_>>()?;
+        Ok(Self::of_table(payload, &payload.table::<v1::Page<'_>>()?)?.0)
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        self.build_annotated(b, &AnnotationMap::default());
+    }
+}
+
+impl Page {
+    pub(super) fn of_table<'a>(payload: &Payload<'a>, t: &v1::Page<'_>) -> Decoded<(Self, Fields<'a>)> {
         let fields = payload.fields(t.request());
-        Ok(Self {
+        let page = Self {
             request: t.request(),
             channel: ChannelNumber(t.channel()),
             epoch: Epoch(t.epoch()),
@@ -430,11 +451,12 @@ impl Table for Page {
             head: Seq(t.head()),
             entries: fields.entries(t.entries())?,
             oldest: Seq(t.oldest()),
-        })
+        };
+        Ok((page, fields))
     }
 
-    fn build(&self, b: &mut Builder<'_>) {
-        let entries = Some(entries(b, &self.entries));
+    pub(super) fn build_annotated(&self, b: &mut Builder<'_>, annotations: &AnnotationMap) {
+        let entries = Some(entries(b, &self.entries, annotations));
         let args = v1::PageArgs {
             request: self.request,
             channel: self.channel.0,
@@ -449,7 +471,11 @@ impl Table for Page {
     }
 }
 
-pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a> {
+pub(super) fn entries<'a>(
+    b: &mut Builder<'a>,
+    entries: &[Entry],
+    annotations: &AnnotationMap,
+) -> Entries<'a> {
     let tables: Vec<_> = entries
         .iter()
         .map(|entry| {
@@ -464,8 +490,14 @@ pub(super) fn entries<'a>(b: &mut Builder<'a>, entries: &[Entry]) -> Entries<'a>
                 false => ((None, None), None),
             };
             let qualities = quality::build(b, entry.qualities.as_deref());
+            let annotations = annotations
+                .get(entry.seq)
+                .map(|own| PreparedAnnotations::new(b, own));
             // Add wide fields before narrow ones, to avoid padding.
             let mut table = v1::EntryBuilder::new(b);
+            if let Some(annotations) = annotations {
+                annotations.add_to(&mut table);
+            }
             if has_change_fields {
                 table.add_version(entry.version.0);
                 table.add_target(entry.target.0);

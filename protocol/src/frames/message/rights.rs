@@ -6,8 +6,8 @@ use super::{DecodeError, RequestId};
 use crate::frames::wire::v1;
 use crate::model::code::Code;
 use crate::model::ids::{ChannelId, ChannelNumber, GroupId, Position, RoleId, UserId};
-use crate::model::limits::{NAME_BYTES_MAX, TEXT_BYTES_MAX};
-use crate::model::{MEMBER_ROLES_MAX, PENDING_CHANNELS_MAX};
+use crate::model::limits::{NAME_BYTES_MAX, REACTIONS_MAX, TEXT_BYTES_MAX};
+use crate::model::{MEMBER_ROLES_MAX, PENDING_CHANNELS_MAX, ReactionName};
 
 macro_rules! rights {
     ($($listed:tt)*) => {
@@ -114,6 +114,8 @@ pub struct Rights {
     pub roles: Vec<RoleId>,
     /// The end of the user's mute, in Unix milliseconds on the server's clock; 0 if not muted.
     pub muted_until_ms: u64,
+    /// The only reactions that the group allows; `None` if it allows all.
+    pub reactions: Option<Vec<ReactionName>>,
 }
 
 impl Table for Rights {
@@ -122,22 +124,27 @@ impl Table for Rights {
         let fields = payload.fields(t.request());
         let count = t.permissions().map_or(0, |permissions| permissions.len());
         fields.count("permissions", count, "permissions", PERMISSIONS_MAX)?;
+        let reactions = names(REACTIONS_MAX).read(&fields, "reactions", t.reactions())?;
         Ok(Self {
             request: t.request(),
             permissions: fields.texts("permissions", t.permissions(), NAME_BYTES_MAX)?,
             roles: names(MEMBER_ROLES_MAX).read(&fields, "roles", t.roles())?,
             muted_until_ms: t.muted_until_ms(),
+            reactions: t.restricts_reactions().then_some(reactions),
         })
     }
 
     fn build(&self, b: &mut Builder<'_>) {
         let permissions = strings(b, self.permissions.iter().map(String::as_str));
         let roles = optional_vector(b, &self.roles);
+        let reactions = optional_vector(b, self.reactions.as_deref().unwrap_or_default());
         let args = v1::RightsArgs {
             request: self.request,
             permissions,
             roles,
             muted_until_ms: self.muted_until_ms,
+            restricts_reactions: self.reactions.is_some(),
+            reactions,
         };
         let table = v1::Rights::create(b, &args);
         b.finish_minimal(table);

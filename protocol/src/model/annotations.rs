@@ -1,0 +1,41 @@
+//! Annotations: the part of a message that the cluster owns.
+
+use super::ReactionCounts;
+
+/// The server-owned state of a message. Extension keys, in contrast, belong to the app.
+///
+/// A message carries its annotations, and so does a change that alters them: an edit or a publication. They are always complete, so a
+/// reader replaces the ones that it holds. A recall or deletion clears them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Annotations {
+    /// The time of the last edit, in Unix milliseconds. 0 if there was none, or if it preceded cluster version 4.
+    pub edited_ms: u64,
+    /// The published reaction counts.
+    pub reactions: ReactionCounts,
+}
+
+impl Annotations {
+    /// Whether all fields have their defaults, as for most messages.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The form that entries hold: `None` if the annotations are empty.
+    pub fn boxed(self) -> Option<Box<Self>> {
+        (!self.is_empty()).then(|| Box::new(self))
+    }
+
+    /// An upper bound of their size in a frame, in bytes.
+    pub fn size(&self) -> usize {
+        /// The scalars, the headers of the vectors and the longer vtable.
+        const FIXED: usize = 96;
+        /// An offset, a length, a terminator with padding, and a count.
+        const PER_REACTION: usize = 20;
+        let names = self.reactions.counts.iter();
+        FIXED
+            + names
+                .map(|(name, _)| name.as_str().len() + PER_REACTION)
+                .sum::<usize>()
+    }
+}
