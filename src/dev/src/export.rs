@@ -12,6 +12,7 @@ use throng_output::tell;
 use throng_protocol::cluster::{ChannelInfo, Entry, FenceAt, Hole, Page};
 use throng_protocol::ids::{MessageId, Seq, Ts, UserNumber};
 use throng_replay::{as_text, hash};
+use throng_server_api::AnnotationsJson;
 
 /// The arguments of `throng export`.
 #[derive(Debug, Clone, clap::Args)]
@@ -47,6 +48,8 @@ struct EntryLine<'a> {
     hole: Option<&'a str>,
     len: usize,
     hash: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    annotations: Option<AnnotationsJson>,
 }
 
 /// The JSON line of a fence. A fence has no position, so `seq` and `ts` are those of the preceding entry, or 0 if there is none.
@@ -135,6 +138,7 @@ impl<W: Write> Printer<'_, W> {
             hole: (entry.hole != Hole::None).then_some(entry.hole.name()),
             len: entry.body.len(),
             hash: hash(&entry.body),
+            annotations: AnnotationsJson::of(entry),
         })
     }
 
@@ -191,6 +195,7 @@ mod tests {
             keys_elsewhere: false,
             counted: 0,
             qualities: None,
+            annotations: None,
         }
     }
 
