@@ -592,3 +592,7 @@ pub(crate) const UNSTORED_TTL_MS: u64 = 5_000;
 
 /// The retry delay for a connection over its user's cap. It is unknown when another one will close, and each retry costs a handshake.
 pub(crate) const CONNECTION_RETRY_MS: u32 = 5_000;
+
+/// The maximum number of capped channels for which a session remembers publications that its list has not been sent. For an evicted
+/// channel, the next update costs the client a row request.
+pub(crate) const LIST_OMITTED_RUNS_MAX: usize = 32;

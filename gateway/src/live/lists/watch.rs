@@ -23,7 +23,7 @@ use tokio::time::{Duration, Instant, sleep_until};
 pub(crate) use admission::ListAttempt;
 use admission::Prompt;
 use frames::Frames;
-use inbox::InboxProgress;
+use inbox::{InboxProgress, OmittedRuns};
 use notices::Notices;
 pub(super) use pacing::AllTurns;
 
@@ -47,6 +47,7 @@ struct State {
     /// The [salts](Watch::salt) of the followed groups, by their marks.
     groups: BTreeMap<u64, u64>,
     inbox: InboxProgress,
+    omitted: OmittedRuns,
     wanted: bool,
     /// The client takes personal updates.
     personal: bool,

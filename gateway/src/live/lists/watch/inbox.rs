@@ -1,16 +1,20 @@
-//! Live updates of capped groups, from the changes of the user's inbox. A session's only state for them is one inbox version.
+//! Live updates of capped groups, from the changes of the user's inbox. A session's state for them is one inbox version, and
+//! the publications that it has left out.
 //!
 //! Messages without mentions become `ListNews`, so that conversation costs no request. Any other change causes a general `ListChanged`:
 //! unlike a row request, its response also adds and removes rows, and advances the version for `MarkAllRead`.
 
-use throng_protocol::cluster::LastEntry;
+use std::ops::Range;
+
 use throng_protocol::cluster::inbox::InboxState;
-use throng_protocol::ids::{Seq, UserNumber};
+use throng_protocol::cluster::{Entry, LastEntry};
+use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::limits::{LIST_BODY_BYTES_MAX, NEWS_ITEMS_MAX};
 use throng_protocol::listing::{NewsItem, NewsRow};
 use throng_protocol::model::{EntryKind, Hole};
 
 use super::Watch;
+use crate::limits::LIST_OMITTED_RUNS_MAX;
 use crate::live::inbox::{ChangedRow, InboxChange};
 use crate::live::lists::Cause;
 use crate::live::lists::frames::Source;
@@ -25,6 +29,26 @@ pub(super) enum InboxProgress {
     Reading(u64),
     /// The client has been notified of all changes up to this version.
     Following(u64),
+}
+
+/// Runs of publications, which cause no list update. A channel's next update starts before its run, so that the client sees no gap.
+#[derive(Debug, Default)]
+pub(super) struct OmittedRuns(Vec<(ChannelNumber, Range<Seq>)>);
+
+impl OmittedRuns {
+    /// Removes a channel's run, and returns the start of an update that spans it and the entries after `prev`.
+    fn take(&mut self, channel: ChannelNumber, prev: Seq) -> Seq {
+        let found = self.0.iter().position(|(number, _)| *number == channel);
+        let run = found.map(|index| self.0.remove(index).1);
+        run.filter(|run| run.end == prev).map_or(prev, |run| run.start)
+    }
+
+    fn put(&mut self, channel: ChannelNumber, run: Range<Seq>) {
+        if self.0.len() == LIST_OMITTED_RUNS_MAX {
+            self.0.remove(0);
+        }
+        self.0.push((channel, run));
+    }
 }
 
 impl Watch {
@@ -66,9 +90,19 @@ impl Watch {
         }
         // The user's own changes have their own notifications.
         for row in change.rows.iter().filter(|row| row.reference.is_some()) {
-            let Some(news) = news_row(row, change.user).filter(|_| self.is_personal()) else {
+            let Some(mut news) = news_row(row, change.user) else {
                 return self.note(Cause::Message);
             };
+            let mut state = self.state.lock();
+            news.from = state.omitted.take(row.channel.number, news.from);
+            if row.entries().next().is_some() && row.entries().all(Entry::is_publication) {
+                state.omitted.put(row.channel.number, news.from..news.head);
+                continue;
+            }
+            drop(state);
+            if !self.is_personal() {
+                return self.note(Cause::Message);
+            }
             let source = Source {
                 group: &row.channel.group,
                 shard: row.channel.shard,
@@ -132,4 +166,20 @@ fn news_row(row: &ChangedRow<'_>, user: UserNumber) -> Option<NewsRow> {
         gone: false,
         busy: false,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_update_spans_only_the_omitted_run_that_directly_precedes_it() {
+        let mut runs = OmittedRuns::default();
+        for channel in 0..=LIST_OMITTED_RUNS_MAX as u64 {
+            runs.put(ChannelNumber(channel), Seq(3)..Seq(5));
+        }
+        let mut from = |channel, prev| runs.take(ChannelNumber(channel), Seq(prev)).0;
+        assert_eq!(from(0, 5), 5, "evicted");
+        assert_eq!([from(1, 5), from(1, 5), from(2, 6)], [3, 5, 6]);
+    }
 }
