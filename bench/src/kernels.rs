@@ -135,6 +135,7 @@ fn feed_entry(round: u64, sender: &UserId) -> Entry {
         keys_elsewhere: false,
         counted: 0,
         qualities: None,
+        annotations: None,
     }
 }
 

@@ -6,7 +6,7 @@ use throng_protocol::cluster::Entry;
 use throng_protocol::code::Code;
 use throng_protocol::frame;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, Ts, UserId, UserNumber};
-use throng_protocol::message::{self, Deliver, Ended, Message};
+use throng_protocol::message::{self, Annotated, AnnotationMap, Deliver, Ended, Message};
 use throng_protocol::model::{EntryKind, Hole};
 
 use crate::ring::Private;
@@ -20,7 +20,7 @@ pub(crate) fn of_entry(
     prev: Seq,
     entry: &Entry,
 ) -> (Bytes, Option<Box<Private>>) {
-    let encode = |entry| {
+    let encode = |entry, annotations| {
         let deliver = Deliver {
             channel,
             epoch,
@@ -28,13 +28,15 @@ pub(crate) fn of_entry(
             entries: vec![entry],
             oldest: Seq(0),
         };
-        Message::Deliver(deliver).encode()
+        Annotated::new(deliver, annotations).encode()
     };
-    let frame = encode(whole(entry));
+    let mut annotations = AnnotationMap::default();
+    annotate(entry, &mut annotations);
+    let frame = encode(whole(entry), annotations);
     match readers(entry) {
         None => (frame, None),
         Some(readers) => (
-            encode(withheld(entry)),
+            encode(withheld(entry), AnnotationMap::default()),
             Some(Box::new(Private { readers, frame })),
         ),
     }
@@ -49,10 +51,10 @@ pub(crate) fn ends(kind: EntryKind) -> Option<Hole> {
     }
 }
 
-/// Re-encodes the delivery of a message, or of a change to it, as a hole without content. `version` is the `seq` of the change that
+/// Re-encodes the delivery of a message, or of a change to it, as a hole without content or annotations. `version` is the `seq` of the change that
 /// removed the message, or 0 if retention did.
 pub(crate) fn emptied(delivery: &Bytes, hole: Hole, version: Seq) -> Bytes {
-    let Some(mut deliver) = decoded(delivery) else {
+    let Some(mut deliver) = decoded(delivery).map(|annotated| annotated.frame) else {
         return Bytes::new();
     };
     for entry in &mut deliver.entries {
@@ -73,14 +75,16 @@ pub(crate) fn emptied(delivery: &Bytes, hole: Hole, version: Seq) -> Bytes {
 pub(crate) fn merged<'a>(mut deliveries: impl Iterator<Item = &'a Bytes>) -> Option<Bytes> {
     let mut merged = decoded(deliveries.next()?)?;
     for delivery in deliveries {
-        merged.entries.append(&mut decoded(delivery)?.entries);
+        let mut next = decoded(delivery)?;
+        merged.frame.entries.append(&mut next.frame.entries);
+        merged.annotations.append(next.annotations);
     }
-    Some(Message::Deliver(merged).encode())
+    Some(merged.encode())
 }
 
-fn decoded(delivery: &Bytes) -> Option<Deliver> {
+fn decoded(delivery: &Bytes) -> Option<Annotated<Deliver>> {
     let frame = frame::decode(&mut BytesMut::from(&delivery[..])).ok()??;
-    Deliver::decode(&frame).ok()
+    Annotated::<Deliver>::decode(&frame).ok()
 }
 
 /// Encodes `Ended`, the last frame of a subscription.
@@ -118,6 +122,20 @@ pub fn client_entry(entry: &Entry, reader: UserNumber) -> message::Entry {
     match entry.is_for(reader) {
         true => whole(entry),
         false => withheld(entry),
+    }
+}
+
+/// Like [`client_entry`], and adds the annotations that `reader` may see to those of the entry's frame.
+pub fn annotated_entry(entry: &Entry, reader: UserNumber, annotations: &mut AnnotationMap) -> message::Entry {
+    if entry.is_for(reader) {
+        annotate(entry, annotations);
+    }
+    client_entry(entry, reader)
+}
+
+fn annotate(entry: &Entry, annotations: &mut AnnotationMap) {
+    if let Some(own) = entry.annotations.as_deref() {
+        annotations.insert(entry.seq, own.clone());
     }
 }
 

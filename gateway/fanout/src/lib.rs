@@ -32,7 +32,7 @@ pub use channel::{ChannelFanout, Delay};
 pub use copies::Copies;
 pub use effect::Effect;
 pub use fences::{FENCES_MAX, Rights};
-pub use frames::{client_entry, empty};
+pub use frames::{annotated_entry, client_entry, empty};
 pub use pacer::Deliveries;
 pub use partition::{Seat, WorkerNumber};
 pub use policy::{COALESCE_INTERVAL_MS, COALESCE_RATE, COALESCE_SUBSCRIBERS, Mode, NOTICE_INTERVAL_MS};

@@ -47,7 +47,7 @@ pub enum Worth {
 
 impl Kept {
     /// The version of the on-disk encoding. Increase it whenever the encoded bytes change.
-    pub const FORMAT: u32 = 1;
+    pub const FORMAT: u32 = 2;
 
     /// Builds a cache entry from a core node's reply. If the reply was truncated, the unit is marked as too large.
     pub fn new(unit: Unit, read: Stretch) -> Self {
@@ -250,6 +250,7 @@ mod tests {
             keys_elsewhere: false,
             counted: 1,
             qualities: None,
+            annotations: None,
         };
         let page = Page {
             epoch: Epoch(1),
@@ -271,8 +272,8 @@ mod tests {
         assert_eq!(
             (Kept::FORMAT, written.as_str()),
             (
-                1,
-                "01ae02050200ad02020100000001ad0202010303616e6e040268690528000001036b6579000100"
+                2,
+                "01ae02050200ad02020100000001ad0202010303616e6e040268690528000001036b657900010000"
             )
         );
         assert_eq!(Kept::from_bytes(&kept.to_bytes()), Some(kept));

@@ -1,12 +1,12 @@
 //! Converts pages from the core to their client form: one frame, or a series of deliveries.
 
 use bytes::Bytes;
-use throng_fanout::client_entry;
+use throng_fanout::annotated_entry;
 use throng_protocol::cluster::{Direction, Entry, Page};
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::limits::PAGE_BYTES_TARGET;
-use throng_protocol::message::{self, Deliver, Message, RequestId};
-use throng_protocol::model::KeptQualities;
+use throng_protocol::message::{self, Annotated, AnnotationMap, Deliver, Message, RequestId};
+use throng_protocol::model::{Annotations, KeptQualities};
 
 use crate::limits::{ENTRY_OVERHEAD, PAGE_FRAME_BYTES};
 
@@ -20,7 +20,8 @@ pub(crate) fn weight(entry: &Entry, reader: UserNumber) -> usize {
     let removed = entry.removed.iter().map(|key| text(key));
     let texts = pairs.sum::<usize>()
         + removed.sum::<usize>()
-        + entry.qualities.as_deref().map_or(0, KeptQualities::size);
+        + entry.qualities.as_deref().map_or(0, KeptQualities::size)
+        + entry.annotations.as_deref().map_or(0, Annotations::size);
     entry.body.len() + entry.sender.as_str().len() + texts + ENTRY_OVERHEAD
 }
 
@@ -64,8 +65,8 @@ pub(crate) fn answer(
             }
         }
     }
-    let entries = entries.iter().map(|entry| client_entry(entry, reader)).collect();
-    message::Page {
+    let (entries, annotations) = client_entries(&entries, reader);
+    let page = message::Page {
         request,
         channel,
         epoch,
@@ -73,8 +74,14 @@ pub(crate) fn answer(
         head,
         entries,
         oldest,
-    }
-    .into()
+    };
+    Message::AnnotatedPage(Annotated::new(page, annotations))
+}
+
+fn client_entries(entries: &[Entry], reader: UserNumber) -> (Vec<message::Entry>, AnnotationMap) {
+    let mut annotations = AnnotationMap::default();
+    let convert = |entry| annotated_entry(entry, reader, &mut annotations);
+    (entries.iter().map(convert).collect(), annotations)
 }
 
 /// Encodes a page as `Deliver` frames for a subscriber at `from`. If retention has removed entries after `from`, the first frame
@@ -91,17 +98,15 @@ pub(crate) fn deliveries(channel: ChannelNumber, from: Seq, page: &Page, reader:
         });
         let count = fit.count().max(1);
         let (now, later) = rest.split_at(count);
-        let entries = now.iter().map(|entry| client_entry(entry, reader)).collect();
-        frames.push(
-            Message::Deliver(Deliver {
-                channel,
-                epoch: page.epoch,
-                prev,
-                entries,
-                oldest: std::mem::take(&mut oldest),
-            })
-            .encode(),
-        );
+        let (entries, annotations) = client_entries(now, reader);
+        let deliver = Deliver {
+            channel,
+            epoch: page.epoch,
+            prev,
+            entries,
+            oldest: std::mem::take(&mut oldest),
+        };
+        frames.push(Annotated::new(deliver, annotations).encode());
         prev = now.last().map_or(prev, |entry| entry.seq);
         rest = later;
     }
@@ -113,10 +118,10 @@ mod tests {
     use throng_protocol::cluster::{EntryKind, Hole};
     use throng_protocol::frame;
     use throng_protocol::ids::{ClientMessageId, Epoch, Seq, Ts, UserId};
-    use throng_protocol::limits::{BODY_BYTES_MAX, FRAME_BYTES_MAX, PAGE_ENTRIES_MAX};
+    use throng_protocol::limits::{BODY_BYTES_MAX, FRAME_BYTES_MAX, PAGE_ENTRIES_MAX, REACTIONS_MAX};
 
     use super::*;
-    use throng_protocol::model::Qualities;
+    use throng_protocol::model::{Qualities, ReactionName};
 
     fn page(bodies: &[usize]) -> Page {
         let entry = |(place, len): (usize, &usize)| Entry {
@@ -135,6 +140,7 @@ mod tests {
             keys_elsewhere: false,
             counted: 0,
             qualities: None,
+            annotations: None,
         };
         Page {
             oldest: Seq(1),
@@ -145,6 +151,19 @@ mod tests {
             fences: Vec::new(),
             entries: bodies.iter().enumerate().map(entry).collect(),
         }
+    }
+
+    fn for_bob() -> Option<Box<KeptQualities>> {
+        let targets = vec![UserId::new("bob").unwrap()];
+        let said = Qualities {
+            targets,
+            ..Qualities::default()
+        };
+        let for_bob = KeptQualities {
+            target_numbers: vec![UserNumber(2)],
+            ..said.into()
+        };
+        for_bob.boxed()
     }
 
     fn decoded(bytes: &Bytes) -> Message {
@@ -188,6 +207,27 @@ mod tests {
     }
 
     #[test]
+    fn annotations_count_towards_a_page_and_reach_only_the_readers_of_their_message() {
+        let mut annotations = Annotations::default();
+        let reaction = |index| (ReactionName::new(&format!("{index:064}")).unwrap(), 1);
+        annotations.reactions.counts = (0..REACTIONS_MAX).map(reaction).collect();
+        let mut page = page(&[1; PAGE_ENTRIES_MAX as usize]);
+        for entry in &mut page.entries {
+            entry.annotations = annotations.clone().boxed();
+        }
+        page.entries[0].qualities = for_bob();
+        let bytes = answer(1, ChannelNumber(1), page, Direction::After, UserNumber(3)).encode();
+        let frame = frame::decode(&mut bytes::BytesMut::from(&bytes[..]))
+            .unwrap()
+            .unwrap();
+        let page = Annotated::<message::Page>::decode(&frame).unwrap();
+        assert_eq!(
+            [1, 2].map(|seq| page.annotations.get(Seq(seq))),
+            [None, Some(&annotations)]
+        );
+    }
+
+    #[test]
     fn only_the_first_frame_reports_entries_removed_by_retention() {
         let mut late = page(&[PAGE_BYTES_TARGET; 2]);
         late.entries.remove(0);
@@ -208,16 +248,7 @@ mod tests {
     fn frame_boundaries_do_not_leak_the_size_of_withheld_messages() {
         let mut page = page(&[BODY_BYTES_MAX; 6]);
         for entry in &mut page.entries {
-            let targets = vec![UserId::new("bob").unwrap()];
-            let said = Qualities {
-                targets,
-                ..Qualities::default()
-            };
-            let for_bob = KeptQualities {
-                target_numbers: vec![UserNumber(2)],
-                ..said.into()
-            };
-            entry.qualities = for_bob.boxed();
+            entry.qualities = for_bob();
         }
         for (reader, frames) in [(UserNumber(2), 6), (UserNumber(3), 1)] {
             assert_eq!(deliveries(ChannelNumber(1), Seq(0), &page, reader).len(), frames);

@@ -119,6 +119,7 @@ impl Admitted {
         let channel = match &answer.message {
             // 0 stands for a channel that the user cannot access.
             Message::Page(page) => (page.channel != ChannelNumber(0)).then_some(page.channel),
+            Message::AnnotatedPage(page) => Some(page.frame.channel),
             Message::Expansion(expansion) => Some(expansion.channel),
             _ => None,
         };

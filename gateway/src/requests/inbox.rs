@@ -13,7 +13,7 @@ use throng_protocol::cluster::inbox::{
 use throng_protocol::cluster::{Grant, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
-use throng_protocol::message::{Inbox, InboxItem, Message, ReadInbox};
+use throng_protocol::message::{AnnotationMap, Inbox, InboxItem, Message, ReadInbox};
 
 use super::{Answer, Requests, carry_out};
 use crate::cache::rate_limits::Origin;
@@ -117,6 +117,7 @@ impl Requests {
                 }
                 if !self.charge_history(&row.channel, room.bytes - used) {
                     (item.entries, item.more) = (Vec::new(), true);
+                    item.annotations = AnnotationMap::default();
                 }
             }
             cursor.version = row.version;

@@ -242,6 +242,7 @@ impl State {
             keys_elsewhere: false,
             counted: 0,
             qualities: None,
+            annotations: None,
         });
         drop(logs);
         self.grown.send_modify(|grown| *grown += 1);

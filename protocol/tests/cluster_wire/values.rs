@@ -147,6 +147,15 @@ pub fn qualities() -> Option<Box<KeptQualities>> {
 }
 
 /// One entry of each kind, and with each reason for missing content.
+fn annotations() -> Option<Box<throng_protocol::model::Annotations>> {
+    let mut annotations = throng_protocol::model::Annotations::default();
+    annotations.edited_ms = 6_000;
+    let reactions = &mut annotations.reactions;
+    reactions.counts = vec![(throng_protocol::model::ReactionName::new("👍").unwrap(), 3)];
+    (reactions.revision, reactions.cleared) = (5, 2);
+    annotations.boxed()
+}
+
 pub fn entries() -> Vec<Entry> {
     let kinds = [
         (EntryKind::Message, Hole::None),
@@ -172,6 +181,7 @@ pub fn entries() -> Vec<Entry> {
         keys_elsewhere: true,
         counted: 12,
         qualities: qualities().filter(|_| kind == EntryKind::Message),
+        annotations: annotations().filter(|_| kind == EntryKind::Message),
     };
     kinds.map(entry).into()
 }

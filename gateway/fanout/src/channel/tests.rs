@@ -1,4 +1,5 @@
 mod access;
+mod annotations;
 mod delay;
 mod fence_model;
 mod fences;
@@ -73,6 +74,7 @@ fn entry(seq: u64) -> Entry {
         keys_elsewhere: false,
         counted: 0,
         qualities: None,
+        annotations: None,
     }
 }
 

@@ -425,6 +425,7 @@ mod tests {
             keys_elsewhere: false,
             counted: 1,
             qualities: None,
+            annotations: None,
         };
         let page = Page {
             epoch: Epoch(1),

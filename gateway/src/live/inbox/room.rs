@@ -1,11 +1,11 @@
 //! Fits inbox items into one frame.
 
-use throng_fanout::client_entry;
+use throng_fanout::annotated_entry;
 use throng_protocol::cluster::Entry;
 use throng_protocol::cluster::inbox::{InboxChannel, InboxState, Watermarks};
 use throng_protocol::ids::{Seq, UserNumber};
 use throng_protocol::limits::INBOX_ENTRIES_MAX;
-use throng_protocol::message::InboxItem;
+use throng_protocol::message::{AnnotationMap, InboxItem};
 
 use crate::limits::PAGE_FRAME_BYTES;
 use crate::live::page::weight;
@@ -27,6 +27,7 @@ pub(crate) fn item(channel: &InboxChannel, head: Seq, state: InboxState) -> Inbo
         head,
         oldest: Seq(0),
         entries: Vec::new(),
+        annotations: AnnotationMap::default(),
         more: false,
         state,
     }
@@ -63,7 +64,8 @@ impl Room {
                 return false;
             }
             (self.bytes, self.entries) = (bytes, self.entries + 1);
-            item.entries.push(client_entry(entry, self.reader));
+            item.entries
+                .push(annotated_entry(entry, self.reader, &mut item.annotations));
         }
         true
     }

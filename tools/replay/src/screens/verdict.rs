@@ -201,6 +201,7 @@ mod tests {
             keys_elsewhere: false,
             counted: 0,
             qualities: None,
+            annotations: None,
         }
     }
 

@@ -31,6 +31,7 @@ fn entry(seq: u64, kind: EntryKind, target: u64, version: u64, hole: Hole, body:
         keys_elsewhere: false,
         counted: 0,
         qualities: None,
+        annotations: None,
     }
 }
 
