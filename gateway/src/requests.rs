@@ -21,6 +21,7 @@ mod notifications;
 mod preferences;
 mod presence;
 mod profiles;
+mod reactions;
 mod read_batches;
 mod reports;
 mod send;

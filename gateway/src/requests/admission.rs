@@ -8,7 +8,7 @@ use rustc_hash::FxBuildHasher;
 use throng_protocol::cluster::Permissions;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
 use throng_protocol::message::Message;
-use throng_protocol::model::Change;
+use throng_protocol::model::{Change, ReactionAction};
 use throng_protocol::rate_limit::{Kind, Limited};
 use throng_protocol::session::server::ServerRequest;
 
@@ -23,7 +23,7 @@ use crate::refused::Refused;
 pub(crate) struct Admitted {
     member: Arc<Member>,
     attempt: Attempt,
-    /// The idempotency key of a send or change, or the frame type of a join or creation.
+    /// The idempotency key of a send or change, the hash of a reaction's change, or the frame type of a join or creation.
     key: u64,
     /// Only for a read.
     reservation: Option<Reservation>,
@@ -86,6 +86,7 @@ impl Requests {
             ServerRequest::Send(send) => is_old(send.first_attempt_ms),
             ServerRequest::Change(change) => is_old(change.first_attempt_ms),
             ServerRequest::Join(_) | ServerRequest::CreateGroup(_) | ServerRequest::CreateChannel(_) => true,
+            ServerRequest::React(_) => true,
             _ => false,
         }
     }
@@ -189,6 +190,11 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
             };
             attempt(kinds, &m.group, Some(&m.channel), m.client_message_id.0)
         }
+        ServerRequest::React(m) => {
+            let key = FxBuildHasher.hash_one((&m.channel, m.position, &m.reaction, m.action as u8));
+            // A channel's own limit does not apply to reactions.
+            attempt(&[Kind::Change], &m.group, None, key)
+        }
         ServerRequest::Signal(m) if !m.is_typing() => {
             attempt(&[Kind::Signal], &m.group, m.channel.as_ref(), 0)
         }
@@ -200,16 +206,19 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
         ServerRequest::Changes(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadMessages(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadExpansion(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::ReadReactors(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::ReadOwnReactions(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadMentions(m) => read(&m.group, None),
         _ => None,
     }
 }
 
-/// The permission with which a request removes the message of another member.
+/// The permission with which a request removes the message or the reactions of other members.
 fn moderation(request: &ServerRequest) -> Option<Permissions> {
     match request {
         ServerRequest::Change(m) if m.change == Change::Recall => Some(Permissions::RECALL_OTHERS),
         ServerRequest::Change(m) if m.change == Change::Delete => Some(Permissions::DELETE),
+        ServerRequest::React(m) if m.action == ReactionAction::Clear => Some(Permissions::DELETE),
         _ => None,
     }
 }

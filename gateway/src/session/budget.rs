@@ -45,8 +45,9 @@ impl Budget {
         wait.max(self.control_frames.owe(CONTROL_FRAMES_RATE, now_ms, 1))
     }
 
-    /// Charges a request. One rate covers subscriptions, opening direct chats, reports, and reads of the inbox, members, bans, presence, profiles,
-    /// notification settings, devices and blocks. Writes of the last four share another rate. Other requests are not charged here.
+    /// Charges a request. One rate covers subscriptions, opening direct chats, reports, and reads of the inbox, members, bans, reactions,
+    /// presence, profiles, notification settings, devices and blocks. Writes of the last four share another rate. Other requests are not
+    /// charged here.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
@@ -59,6 +60,8 @@ impl Budget {
             | ServerRequest::OpenDirect(_)
             | ServerRequest::ReadBans(_)
             | ServerRequest::ReadBlocks(_)
+            | ServerRequest::ReadReactors(_)
+            | ServerRequest::ReadOwnReactions(_)
             | ServerRequest::ReadGroupProfile(_)
             | ServerRequest::ReadNotifications(_)
             | ServerRequest::ReadDevices(_) => 1,

@@ -7,7 +7,8 @@ use throng_protocol::cluster::{FenceKind, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, GroupId, Position, Seq, Ts};
 use throng_protocol::limits::BODY_BYTES_MAX;
-use throng_protocol::message::{self, Message, Subscribe, Unsubscribe};
+use throng_protocol::message::{self, Message, React, Subscribe, Unsubscribe};
+use throng_protocol::model::{ReactionAction, ReactionName};
 use tokio::time::Instant;
 
 use crate::client::{Client, in_time};
@@ -362,5 +363,26 @@ async fn queued_sends_are_bounded_in_bytes() {
     for _ in 1..count {
         let received = client.recv_frame().await;
         assert!(matches!(received, Message::Ack(_)), "{received:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_retried_reaction_is_not_overtaken_by_the_next_one() {
+    let edge = Edge::start().await;
+    let mut ann = Client::open(&edge, "ann").await;
+    for (request, action) in [(1, ReactionAction::Add), (2, ReactionAction::Remove)] {
+        let react = React {
+            request,
+            group: group(),
+            channel: channel(1),
+            position: Position::default(),
+            reaction: ReactionName::new("👍").unwrap(),
+            action,
+        };
+        ann.write_frame(react).await;
+    }
+    for request in [1, 2] {
+        let reacted = expect_frame!(Reacted, ann.recv_frame().await);
+        assert_eq!((reacted.request, reacted.revision), (request, request));
     }
 }

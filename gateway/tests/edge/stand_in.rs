@@ -164,6 +164,8 @@ pub struct State {
     /// Read positions by user and channel; `read_commands` counts the requests that reported them.
     pub reads: Mutex<BTreeMap<(String, ChannelNumber), Position>>,
     pub read_commands: AtomicUsize,
+    /// The attempts to react so far, which serve as revisions. The first is refused as unavailable.
+    reactions: AtomicU64,
     /// A management shard that cannot list a user's groups yet.
     pub upgrading: Mutex<Option<ShardId>>,
     /// While set, `GroupRequest::Extent` is refused as unavailable.

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use throng_protocol::cluster::reactions::{ReactionState, ReactionsReply};
 use throng_protocol::cluster::{
     Answer, AppKey, AppsReply, AppsRequest, By, ChannelInfo, ChannelPlace, ChannelRead, ChannelRequest,
     ChannelUnread, Counted, DeliverySettings, ErasureNotices, ErasureReply, FenceKind, FenceRequest, Grant,
@@ -67,6 +68,13 @@ impl State {
             }),
             Request::Limits(request) => self.limits.answer(request),
             Request::Notify(request) => self.notifications.answer(request),
+            Request::Reactions(_) => match self.reactions.fetch_add(1, Ordering::SeqCst) {
+                0 => Err(refusal_of(Code::Unavailable)),
+                revision => Ok(Reply::Reactions(ReactionsReply::Change(ReactionState {
+                    revision,
+                    count: 0,
+                }))),
+            },
             Request::Node(_)
             | Request::Moderation(_)
             | Request::Profile(_)
@@ -242,6 +250,7 @@ impl State {
             ShardRequest::Typing(report) => Ok(self.take_typing(report)),
             ShardRequest::Groups { .. }
             | ShardRequest::Listed { .. }
+            | ShardRequest::Reacted { .. }
             | ShardRequest::Deletion { .. }
             | ShardRequest::Blocks(_)
             | ShardRequest::CheckBlocks(_)

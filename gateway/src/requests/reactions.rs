@@ -1,0 +1,108 @@
+//! Handlers for reactions. A user's own reactions are read from the channel's shard and never cached, so that history pages stay shared.
+
+use throng_protocol::cluster::reactions::{ReactionOperation, ReactionsReply, ReactionsRequest};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{By, Reply, Request};
+use throng_protocol::ids::{ChannelId, GroupId, UserNumber};
+use throng_protocol::limits::REACTORS_LISTED_MAX;
+use throng_protocol::message::{
+    Message, OwnReactionSet, OwnReactions, React, Reacted, Reactors, ReadOwnReactions, ReadReactors,
+};
+
+use super::{Answer, Requests, carry_out};
+use crate::refused::Refused;
+use crate::upstream::final_refusal;
+
+carry_out! {
+    React by react,
+    ReadReactors by read_reactors,
+    ReadOwnReactions by read_own_reactions,
+}
+
+impl Requests {
+    async fn react(&self, react: React) -> Result<Answer, Refused> {
+        let operation = ReactionOperation::Change {
+            position: react.position,
+            reaction: react.reaction,
+            action: react.action,
+        };
+        let state = match self
+            .ask_reactions(&react.group, &react.channel, operation)
+            .await?
+        {
+            Reply::Reactions(ReactionsReply::Change(state)) => state,
+            other => return Err(Refused::unexpected(&other)),
+        };
+        let reacted = Reacted {
+            request: react.request,
+            revision: state.revision,
+            count: state.count,
+        };
+        Ok(Message::from(reacted).into())
+    }
+
+    async fn read_reactors(&self, read: ReadReactors) -> Result<Answer, Refused> {
+        let operation = ReactionOperation::Reactors {
+            position: read.position,
+            reaction: read.reaction,
+            after: UserNumber(read.after),
+            limit: match read.limit {
+                0 => REACTORS_LISTED_MAX as u32,
+                limit => limit,
+            },
+        };
+        let page = match self.ask_reactions(&read.group, &read.channel, operation).await? {
+            Reply::Reactions(ReactionsReply::Reactors(page)) => page,
+            other => return Err(Refused::unexpected(&other)),
+        };
+        let reactors = Reactors {
+            request: read.request,
+            users: page.users,
+            count: page.count,
+            next: page.next.0,
+        };
+        Ok(Message::from(reactors).into())
+    }
+
+    async fn read_own_reactions(&self, read: ReadOwnReactions) -> Result<Answer, Refused> {
+        let (epoch, seqs) = (read.epoch, read.seqs);
+        let operation = ReactionOperation::Own { epoch, seqs };
+        let page = match self.ask_reactions(&read.group, &read.channel, operation).await? {
+            Reply::Reactions(ReactionsReply::Own(page)) => page,
+            other => return Err(Refused::unexpected(&other)),
+        };
+        let messages = page.messages.into_iter().map(|own| OwnReactionSet {
+            seq: own.seq,
+            revision: own.revision,
+            reactions: own.reactions,
+        });
+        let own = OwnReactions {
+            request: read.request,
+            messages: messages.collect(),
+            through: page.through,
+        };
+        Ok(Message::from(own).into())
+    }
+
+    async fn ask_reactions(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        operation: ReactionOperation,
+    ) -> Result<Reply, Refused> {
+        let asked = self.ask(group, channel, |info, grant| {
+            Request::from(ReactionsRequest {
+                shard: info.shard,
+                channel: info.number,
+                by: By::Member(grant),
+                operation: operation.clone(),
+            })
+        });
+        match asked.await {
+            Ok((_, reply)) => Ok(reply),
+            // Nodes that cannot decode the request are below cluster version 4 too.
+            Err(refused) if refused.older => Err(final_refusal(Feature::REACTIONS.refusal(None), false)),
+            Err(refused) => Err(refused),
+        }
+    }
+}
