@@ -5,6 +5,7 @@
 
 mod access;
 pub(crate) mod admission;
+mod allowed_reactions;
 mod apps;
 mod authorization;
 mod bans;
@@ -194,6 +195,7 @@ async fn by_shard(ctx: &Context, peer: PeerId, shard: ShardId, request: ShardReq
             list_updates::of_groups(ctx, shard, since, until, groups).await
         }
         ShardRequest::Listed { users } => list_updates::notify(ctx, shard, users).await,
+        ShardRequest::Reacted { notices } => list_notifier::forward_reactions(ctx, shard, &notices).await,
         ShardRequest::Pages { questions } => history_cache::revalidate(ctx, shard, questions).await,
         ShardRequest::Inbox(request) => inbox::execute(ctx, shard, *request).await,
         ShardRequest::Inventory(request) => deletion::inventory(ctx, shard, request).await,

@@ -326,6 +326,10 @@ pub const CHANGE_LOG_MAX: usize = 65_536;
 /// changes of further users by polling.
 pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 
+/// The maximum number of reaction notices queued for one session shard, or for one presence lane: at most 2.5 MB. Further ones are
+/// dropped, and those devices learn of the reaction when they next read their own.
+pub const REACTION_NOTICES_MAX: usize = 10_000;
+
 /// The maximum number of online users of one session shard at one edge: five times an edge's default connection limit. Each costs about
 /// 16 bytes, or twice that if active. Users beyond the limit receive no signals until the edge reports them again.
 pub const ONLINE_PER_LANE_MAX: usize = 500_000;

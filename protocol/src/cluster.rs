@@ -132,7 +132,7 @@ pub use pages::{
 pub use presence::{
     ADDRESS_BYTES_MAX, DEVICE_READS_MAX, DEVICE_READS_PER_FRAME, DeviceRead, DeviceReads, EDGE_PLACE_SINCE,
     EdgePlace, OnlineAt, PRESENCE_BEAT, PRESENCE_LANE, PRESENCE_UNSUPPORTED, PresenceEvent, PresenceRequest,
-    ROW_CHANGES_SINCE, RowChange, SIGN_OUTS_SINCE, group_mark,
+    REACTION_NOTICES_SINCE, ROW_CHANGES_SINCE, ReactionNotice, RowChange, SIGN_OUTS_SINCE, group_mark,
 };
 pub use profile::{
     AppSettings, AppSettingsUpdate, ChangedProfiles, Heading, HeadingUpdate, ProfileReply, ProfileRequest,
@@ -371,6 +371,9 @@ pub struct GroupInfo {
     pub presence_visible: bool,
     #[serde(with = "encoding::Since::<3>")]
     pub kind: GroupKind,
+    /// The only reactions that it allows; `None` if it allows all.
+    #[serde(with = "encoding::Since::<4>")]
+    pub allowed_reactions: Option<Vec<crate::model::ReactionName>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,6 +17,7 @@ mod profiles;
 mod push;
 mod push_options;
 mod rate_limits;
+mod reactions;
 mod recovery;
 mod replies;
 mod reports;
@@ -69,6 +70,7 @@ fn samples(version: u16) -> Samples {
     shards::add(&mut samples);
     recovery::add(&mut samples);
     reports::add(&mut samples);
+    reactions::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

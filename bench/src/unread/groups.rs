@@ -115,6 +115,7 @@ impl Groups {
             roles,
             user_groups,
             limits,
+            ..
         } = standing
         else {
             bail!("user {number} is no member of {group}");

@@ -91,6 +91,8 @@ pub struct Group {
     kind: Kind,
     /// The cap; `null` for a super group.
     members_max: Option<u32>,
+    /// The only reactions that members may add; `null` if all are allowed.
+    allowed_reactions: Option<Vec<String>>,
 }
 
 /// Pagination of groups.
@@ -445,6 +447,7 @@ async fn shown(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>
             list_interval_s,
             presence_visible,
             kind,
+            allowed_reactions,
             ..
         }) => Ok(Json(Group {
             group: group.to_string(),
@@ -467,6 +470,7 @@ async fn shown(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>
                 GroupKind::Direct => Kind::Direct,
             },
             members_max: kind.members_max(),
+            allowed_reactions: allowed_reactions.map(|names| names.iter().map(ToString::to_string).collect()),
         })),
         other => Err(unexpected(&other)),
     }

@@ -13,6 +13,7 @@
 
 mod access;
 mod access_requests;
+mod allowed_reactions;
 mod badges;
 mod bans;
 mod body;

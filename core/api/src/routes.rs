@@ -11,10 +11,10 @@ use futures_util::future::BoxFuture;
 
 use crate::openapi::Operation;
 use crate::{
-    Api, access, badges, bans, changes, channels, deletion, delivery, devices, direct, directory, erasure,
-    events, groups, headings, list_updates, members, memberships, mentions, messages, moderation,
-    notifications, openapi, presence, profiles, push, rate_limits, reading, removals, retention, roles,
-    settings, signals, user_groups, users, webhooks,
+    Api, access, allowed_reactions, badges, bans, changes, channels, deletion, delivery, devices, direct,
+    directory, erasure, events, groups, headings, list_updates, members, memberships, mentions, messages,
+    moderation, notifications, openapi, presence, profiles, push, rate_limits, reading, removals, retention,
+    roles, settings, signals, user_groups, users, webhooks,
 };
 
 /// Declares a tag of the document and its handlers.
@@ -90,6 +90,8 @@ pub const ALL: &[Routes] = &[
         deletion::get_deletion,
         groups::set_limits,
         groups::set_policy,
+        allowed_reactions::set_allowed_reactions,
+        allowed_reactions::remove_allowed_reactions,
         list_updates::set_list_updates
     ],
     routes![

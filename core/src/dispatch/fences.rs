@@ -194,6 +194,7 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
             by,
         },
         FenceRequest::SetLimits { limits } => ManagementCommand::SetLimits { app, group, limits },
+        FenceRequest::SetReactions { allowed } => ManagementCommand::SetReactions { app, group, allowed },
         FenceRequest::SetListInterval { seconds } => {
             ManagementCommand::SetListInterval { app, group, seconds }
         }

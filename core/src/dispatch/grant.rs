@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use ring::hmac;
 use throng_protocol::cluster::{Grant, Refusal};
 use throng_protocol::code::Code;
@@ -51,7 +52,10 @@ impl GrantError {
 
 /// Encodes claims for the issuing shard's cluster version, and seals them.
 pub fn seal(key: &ClusterKey, claims: &GrantClaims, level: Level) -> Grant {
-    let claims = Grant::write(claims, level);
+    seal_encoded(key, Grant::write(claims, level))
+}
+
+pub fn seal_encoded(key: &ClusterKey, claims: Bytes) -> Grant {
     let tag = hmac::sign(&hmac_key(key), &claims);
     let mut seal = [0; 32];
     // Cannot panic: an HMAC-SHA256 tag has 32 bytes.

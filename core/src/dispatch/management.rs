@@ -415,7 +415,7 @@ pub(super) fn issue_grant(
     number: UserNumber,
     standing: Standing,
 ) -> Result<Grant, Refusal> {
-    let claims = match standing {
+    let (claims, allowed_reactions) = match standing {
         Standing::GroupUnknown => {
             return Err(group_unknown(group));
         }
@@ -429,23 +429,27 @@ pub(super) fn issue_grant(
             roles,
             user_groups,
             limits,
-        } if name == *user => GrantClaims {
-            app: app.clone(),
-            group: group.clone(),
-            user: name,
-            number,
-            version,
-            since,
-            issued_ms: ctx.cluster.now_ms(),
-            muted_until,
-            fenced,
-            permissions,
-            roles,
-            user_groups,
-            // Omit the limits if they equal the protocol's defaults, because the grant travels with every message.
-            limits: Some(limits.or(&ctx.group_limits()))
-                .filter(|limits| limits.whole() != GroupLimits::default().whole()),
-        },
+            allowed_reactions,
+        } if name == *user => {
+            let claims = GrantClaims {
+                app: app.clone(),
+                group: group.clone(),
+                user: name,
+                number,
+                version,
+                since,
+                issued_ms: ctx.cluster.now_ms(),
+                muted_until,
+                fenced,
+                permissions,
+                roles,
+                user_groups,
+                // Omit the limits if they equal the protocol's defaults, because the grant travels with every message.
+                limits: Some(limits.or(&ctx.group_limits()))
+                    .filter(|limits| limits.whole() != GroupLimits::default().whole()),
+            };
+            (claims, allowed_reactions)
+        }
         // A member under another name means that the caller has the wrong number for this user.
         Standing::Member { .. } | Standing::NotMember { .. } => {
             return Err(refused(
@@ -458,5 +462,8 @@ pub(super) fn issue_grant(
     let key = state
         .sealing_key()
         .ok_or_else(|| refused(Code::Unavailable, "this node has no cluster key yet"))?;
-    Ok(grant::seal(key, &claims, replica.level()?))
+    Ok(match allowed_reactions {
+        Some(allowed) => grant::seal_encoded(key, Grant::write_with_reactions(&claims, &allowed)),
+        None => grant::seal(key, &claims, replica.level()?),
+    })
 }

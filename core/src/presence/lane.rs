@@ -6,7 +6,7 @@ use std::sync::Arc;
 use throng_protocol::cluster::inbox::{INBOX_SINCE, InboxUpdate};
 use throng_protocol::cluster::{
     self, ADDRESS_BYTES_MAX, DEVICE_READS_PER_FRAME, PRESENCE_BEAT, PeerId, PresenceEvent, PresenceRequest,
-    Refusal, SIGN_OUTS_SINCE,
+    REACTION_NOTICES_SINCE, Refusal, SIGN_OUTS_SINCE,
 };
 use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::placement::Plane;
@@ -219,7 +219,7 @@ impl Users<'_> {
         Ok(InboxUpdate::hints(versions))
     }
 
-    /// Writes all queued events: sign-outs, read positions, list changes and signals.
+    /// Writes all queued events: sign-outs, read positions, list changes, reactions and signals.
     async fn write_events(&self, writer: &mut LaneWriter, version: u16) -> Result<(), LaneWriteError> {
         let sign_outs = self.edge_presence.take_sign_outs();
         for some in sign_outs
@@ -238,6 +238,13 @@ impl Users<'_> {
         }
         for event in list_changes.into_events(version) {
             writer.write_one(cluster::encode_at(&event, version)).await?;
+        }
+        let reactions = self.edge_presence.take_reactions();
+        if version >= REACTION_NOTICES_SINCE {
+            for some in reactions.chunks(DEVICE_READS_PER_FRAME) {
+                let event = PresenceEvent::Reacted(some.to_vec());
+                writer.write_one(cluster::encode_at(&event, version)).await?;
+            }
         }
         loop {
             let (waiting, late) = self.edge_presence.take(Instant::now());

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 use throng_protocol::cluster::inbox::InboxUpdate;
-use throng_protocol::cluster::{DeviceRead, DeviceReads, EdgePlace, FedSignal, OnlineAt, PeerId, RowChange};
+use throng_protocol::cluster::{
+    DeviceRead, DeviceReads, EdgePlace, FedSignal, OnlineAt, PeerId, ReactionNotice, RowChange,
+};
 use throng_protocol::ids::{GroupId, ShardId, UserNumber};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::list_changes::ListChanges;
 use crate::feed::signal_queue::{QueuedSignal, SignalQueue};
-use crate::limits::ONLINE_PER_LANE_MAX;
+use crate::limits::{ONLINE_PER_LANE_MAX, REACTION_NOTICES_MAX};
 
 /// The group of a signal, and its recipients at one edge.
 pub(super) type ToUsers = (GroupId, Vec<UserNumber>);
@@ -32,6 +34,8 @@ pub(super) struct EdgePresence {
     list_changes: Mutex<ListChanges>,
     /// Unsent read positions that this edge's users have reported at other edges.
     reads: Mutex<DeviceReads>,
+    /// At most [`REACTION_NOTICES_MAX`].
+    reactions: Mutex<Vec<ReactionNotice>>,
     notify: Notify,
 }
 
@@ -46,6 +50,7 @@ impl EdgePresence {
             signals: Mutex::default(),
             list_changes: Mutex::default(),
             reads: Mutex::default(),
+            reactions: Mutex::default(),
             notify: Notify::new(),
         }
     }
@@ -187,6 +192,11 @@ impl EdgePresence {
         self.reads.lock().take()
     }
 
+    /// Takes the queued reaction notices.
+    pub fn take_reactions(&self) -> Vec<ReactionNotice> {
+        std::mem::take(&mut *self.reactions.lock())
+    }
+
     /// Takes the queued list changes.
     pub fn take_list_changes(&self) -> ListChanges {
         std::mem::take(&mut *self.list_changes.lock())
@@ -279,6 +289,20 @@ impl Presence {
         edges.iter().for_each(|edge| edge.queue_list_changes(&[], rows));
     }
 
+    /// Queues each notice for every edge where its user is online.
+    pub fn notify_reactions(&self, shard: ShardId, notices: &[ReactionNotice]) {
+        let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
+        for edge in edges {
+            let (online, mut queued) = (edge.online.read(), edge.reactions.lock());
+            let room = REACTION_NOTICES_MAX.saturating_sub(queued.len());
+            let of_online = notices.iter().filter(|notice| online.contains(&notice.user));
+            queued.extend(of_online.take(room).cloned());
+            if !queued.is_empty() {
+                edge.notify.notify_one();
+            }
+        }
+    }
+
     /// Forwards read positions from one edge to the other edges where the same users are online.
     pub(super) fn forward_reads(&self, shard: ShardId, at: &Arc<EdgePresence>, reads: &[DeviceRead]) {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
@@ -310,7 +334,8 @@ impl Presence {
 mod tests {
     use bytes::Bytes;
     use throng_protocol::cluster::SignalContent;
-    use throng_protocol::ids::{EdgeId, Region, UserId};
+    use throng_protocol::ids::{ChannelId, EdgeId, Position, Region, UserId};
+    use throng_protocol::model::ReactionName;
 
     use super::*;
 
@@ -376,6 +401,28 @@ mod tests {
         assert_eq!((recipients(&first), recipients(&second)), (None, None));
         presence.close(SHARD, &first);
         assert!(presence.edges.read().is_empty());
+    }
+
+    #[test]
+    fn reaction_notices_are_queued_up_to_a_limit_where_their_user_is_online() {
+        let presence = Presence::default();
+        let edges = [1, 2, 3].map(|id| presence.open(SHARD, edge(id)));
+        for (edge, user) in edges.iter().zip([ANN, ANN, BOB]) {
+            edge.enter(&[user]);
+        }
+        let notice = ReactionNotice {
+            user: ANN,
+            group: GroupId::new("town").unwrap(),
+            channel: ChannelId::new("hall").unwrap(),
+            position: Position::default(),
+            reaction: ReactionName::new("👍").unwrap(),
+            own: true,
+            revision: 1,
+            count: 1,
+        };
+        presence.notify_reactions(SHARD, &vec![notice; REACTION_NOTICES_MAX + 1]);
+        let queued = edges.map(|edge| edge.take_reactions().len());
+        assert_eq!(queued, [REACTION_NOTICES_MAX, REACTION_NOTICES_MAX, 0]);
     }
 
     #[test]

@@ -96,7 +96,7 @@ records! {
     RewrittenRecord: THIRD 1;
     NumberStockRecord: FIRST 1;
     UserRecord: FIRST 1;
-    GroupRecord: FIRST 6, THIRD 7;
+    GroupRecord: FIRST 6, THIRD 7, FOURTH 8;
     GoneGroupRecord: FIRST 1;
     MemberRecord: FIRST 1;
     ChannelRecord: FIRST 4, SECOND 5, THIRD 6;

@@ -139,6 +139,9 @@ fn execute(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Ef
             channel_settings::archive(view, app, group, channel, *archived, effects)
         }
         Command::SetLimits { app, group, limits } => limits::set(view, app, group, limits, effects),
+        Command::SetReactions { app, group, allowed } => {
+            limits::set_reactions(view, app, group, allowed.as_deref(), effects)
+        }
         Command::Roles { app, group, change } => Roles { view, app, group }.change(change, effects),
         Command::Access {
             app,

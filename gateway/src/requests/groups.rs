@@ -1,7 +1,7 @@
 //! Handlers for creating groups and channels, joining, leaving, kicking and muting. The management shard
 //! executes them.
 
-use throng_protocol::cluster::{FenceRequest, GroupRequest, Permissions, Reply, Request};
+use throng_protocol::cluster::{ClusterDecodeError, FenceRequest, GroupRequest, Permissions, Reply, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId, UserNumber};
 use throng_protocol::message::{
@@ -179,8 +179,8 @@ impl Requests {
             // The lookup joined a request that started before this one.
             granted = directory.fresh_grant(who, &read.group, by).await?;
         }
-        let claims = granted.grant.read();
-        let claims = claims.map_err(|error| Refused::new(Code::Internal, error.to_string()))?;
+        let malformed = |error: ClusterDecodeError| Refused::new(Code::Internal, error.to_string());
+        let claims = granted.grant.read().map_err(malformed)?;
         let is_muted = claims.muted_until > self.core_now_ms();
         let named = Permissions::NAMES
             .iter()
@@ -194,6 +194,7 @@ impl Requests {
             } else {
                 0
             },
+            reactions: granted.grant.allowed_reactions().map_err(malformed)?,
         };
         Ok(Message::from(rights).into())
     }

@@ -5,15 +5,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterDecodeError, GrantClaims};
 use crate::cluster::encoding::{self, Read, written};
-use crate::model::Level;
 use crate::model::ids::{AppId, GroupId};
+use crate::model::{Level, ReactionName};
 
 /// A sealed grant: the encoded claims, and their HMAC-SHA256 under a cluster key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     /// The id of the cluster key that sealed it.
     pub key_id: u32,
-    /// The [`GrantClaims`], encoded by [`Grant::write`].
+    /// The [`GrantClaims`], encoded by [`Grant::write`] or [`Grant::write_with_reactions`].
     pub claims: Bytes,
     /// HMAC-SHA256 over `claims`.
     pub seal: [u8; 32],
@@ -26,6 +26,10 @@ const VERSIONED: u8 = 0;
 /// The levels that changed the encoding of the claims, newest first, each with its prefix.
 const ENCODINGS: [(Level, &[u8]); 2] = [(Level::SECOND, &[VERSIONED, 2]), (Level::FIRST, &[])];
 
+/// The prefix of claims that are followed by the reactions which the group allows. Those are no part of [`GrantClaims`], so commands do
+/// not store them and a send does not decode them. Only a cluster at level 4 has such a set, so no older node sees this prefix.
+const WITH_REACTIONS: &[u8] = &[VERSIONED, 4];
+
 impl Grant {
     /// Encodes claims for sealing. Other nodes decode them later, so the encoding follows the shard's level and not the connection.
     pub fn write(claims: &GrantClaims, level: Level) -> Bytes {
@@ -34,8 +38,17 @@ impl Grant {
         encoding::encode(prefix, &written::<encoding::GrantClaims, _>(claims), level)
     }
 
+    /// Like [`Self::write`], for a group that allows only some reactions.
+    pub fn write_with_reactions(claims: &GrantClaims, allowed: &[ReactionName]) -> Bytes {
+        let both = (written::<encoding::GrantClaims, _>(claims), allowed);
+        encoding::encode(WITH_REACTIONS, &both, Level::FOURTH)
+    }
+
     /// Decodes the claims, without verifying the seal.
     pub fn read(&self) -> Result<GrantClaims, ClusterDecodeError> {
+        if let Some(both) = self.claims.strip_prefix(WITH_REACTIONS) {
+            return Ok(decode_claims(both, Level::FOURTH)?.0);
+        }
         let (prefix, claims) = match self.claims[..] {
             [VERSIONED, _, ..] => self.claims.split_at(2),
             _ => self.claims.split_at(0),
@@ -45,13 +58,30 @@ impl Grant {
                 "claims have an unknown version: {prefix:?}"
             )));
         };
-        let (claims, rest) = encoding::decode::<Read<encoding::GrantClaims, GrantClaims>>(claims, level)
-            .map_err(|error| ClusterDecodeError(error.to_string()))?;
+        let (claims, rest) = decode_claims(claims, level)?;
         match rest.len() {
-            0 => Ok(claims.0),
+            0 => Ok(claims),
             left => Err(ClusterDecodeError(format!("{left} bytes are left over"))),
         }
     }
+
+    /// The only reactions that the group allows; `None` if it allows all. Does not verify the seal.
+    pub fn allowed_reactions(&self) -> Result<Option<Vec<ReactionName>>, ClusterDecodeError> {
+        let Some(both) = self.claims.strip_prefix(WITH_REACTIONS) else {
+            return Ok(None);
+        };
+        let (_, rest) = decode_claims(both, Level::FOURTH)?;
+        let allowed = encoding::decode::<Vec<ReactionName>>(rest, Level::FOURTH);
+        let (allowed, _) = allowed.map_err(|error| ClusterDecodeError(error.to_string()))?;
+        Ok(Some(allowed))
+    }
+}
+
+/// Decodes claims, and returns the bytes after them too.
+fn decode_claims(bytes: &[u8], level: Level) -> Result<(GrantClaims, &[u8]), ClusterDecodeError> {
+    let (claims, rest) = encoding::decode::<Read<encoding::GrantClaims, GrantClaims>>(bytes, level)
+        .map_err(|error| ClusterDecodeError(error.to_string()))?;
+    Ok((claims.0, rest))
 }
 
 /// The authority under which a request is made.

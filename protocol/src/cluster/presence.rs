@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::{FedSignal, ReadUpTo};
-use crate::model::ids::{AppId, ChannelId, EdgeId, GroupId, Region, ShardId, UserNumber};
+use crate::model::ReactionName;
+use crate::model::ids::{AppId, ChannelId, EdgeId, GroupId, Position, Region, ShardId, UserNumber};
 
 /// The lane kind for presence: [`PresenceRequest`]s in one direction and [`PresenceEvent`]s in the other, one per frame.
 pub const PRESENCE_LANE: u8 = 3;
@@ -31,6 +32,9 @@ pub const SIGN_OUTS_SINCE: u16 = 11;
 
 /// The first version of the cluster wire with [`PresenceEvent::Rows`].
 pub const ROW_CHANGES_SINCE: u16 = 11;
+
+/// The first version of the cluster wire with [`PresenceEvent::Reacted`].
+pub const REACTION_NOTICES_SINCE: u16 = 12;
 
 /// The maximum length of an address: the longest host name and a port.
 pub const ADDRESS_BYTES_MAX: usize = 261;
@@ -71,11 +75,25 @@ pub struct RowChange {
     pub read: Option<ReadUpTo>,
 }
 
+/// A reaction that a user has added or removed, for the user's devices. Its other fields are those of
+/// [`ReactionChanged`](crate::frames::message::ReactionChanged).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReactionNotice {
+    pub user: UserNumber,
+    pub group: GroupId,
+    pub channel: ChannelId,
+    pub position: Position,
+    pub reaction: ReactionName,
+    pub own: bool,
+    pub revision: u64,
+    pub count: u64,
+}
+
 /// The maximum number of [`DeviceRead`]s queued for a lane, at about 100 bytes each. Further ones are dropped, and devices learn of them
 /// when the position is stored, a second later.
 pub const DEVICE_READS_MAX: usize = 10_000;
 
-/// The maximum number of [`DeviceRead`]s or [`RowChange`]s in one frame of a lane.
+/// The maximum number of [`DeviceRead`]s, [`RowChange`]s or [`ReactionNotice`]s in one frame of a lane.
 pub const DEVICE_READS_PER_FRAME: usize = 500;
 
 /// A queue of read positions to forward, which keeps only the latest for each user and channel.
@@ -164,6 +182,8 @@ pub enum PresenceEvent {
     /// Changes of online users' inboxes, in commit order. Hints follow each `Online`, and replace changes that were dropped. Sent only from
     /// wire version [`INBOX_SINCE`](super::inbox::INBOX_SINCE) on.
     Inbox(Box<super::inbox::InboxUpdate>),
+    /// Changed reactions of online users. Sent only from wire version [`REACTION_NOTICES_SINCE`] on.
+    Reacted(Vec<ReactionNotice>),
 }
 
 /// The mark of a group: a 64-bit hash that identifies it in list updates, and is the same on every node. Collisions are assumed not to

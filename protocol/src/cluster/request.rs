@@ -321,6 +321,11 @@ pub enum FenceRequest {
         /// Only members who joined after this time, Unix milliseconds.
         joined_after_ms: Option<u64>,
     },
+    /// Sets the only reactions that the group allows, or with `None` allows all. Not from edges.
+    #[doc(hidden)]
+    SetReactions {
+        allowed: Option<Vec<crate::model::ReactionName>>,
+    },
 }
 
 impl FenceRequest {
@@ -539,6 +544,9 @@ pub enum ShardRequest {
     /// Looks up blocks between given users. Not from edges.
     #[doc(hidden)]
     CheckBlocks(super::blocks::BlockCheck),
+    /// Makes a session shard tell users' devices of the users' own reactions. Not from edges.
+    #[doc(hidden)]
+    Reacted { notices: Vec<super::ReactionNotice> },
 }
 
 impl ShardRequest {

@@ -47,6 +47,7 @@ pub fn add(samples: &mut Samples) {
         PresenceEvent::Read(device_reads()),
         PresenceEvent::SignedOut(vec![(NUMBER, 9)]),
         PresenceEvent::Inbox(Box::new(super::inbox::update())),
+        PresenceEvent::Reacted(super::reactions::notices()),
         PresenceEvent::Rows(vec![RowChange {
             user: NUMBER,
             channel: (group(), channel()),

@@ -50,6 +50,7 @@ pub fn add(samples: &mut Samples) {
         vec![push::PushReply::Saved { superseded: false }.into()],
         vec![events::EventsReply::Ahead.into()],
         vec![super::reports::reply()],
+        vec![Reply::Reactions(super::reactions::changed())],
     ];
     samples.answers(replies.concat(), Ok);
     samples.answers(access(), |answer| Ok(Reply::Access(answer)));
@@ -236,6 +237,7 @@ fn management() -> Vec<Reply> {
             closed: true,
             list_interval_s: 30,
             presence_visible: true,
+            allowed_reactions: Some(vec![super::reactions::name()]),
             kind: GroupKind::Capped(300),
         }),
         Reply::Groups(vec![group()]),

@@ -275,6 +275,9 @@ fn fences() -> Vec<FenceRequest> {
         },
         FenceRequest::SetLimits { limits: limits() },
         FenceRequest::SetListInterval { seconds: 30 },
+        FenceRequest::SetReactions {
+            allowed: Some(vec![super::reactions::name()]),
+        },
         FenceRequest::Remove {
             members: vec![(user(), NUMBER)],
             joined_after_ms: Some(NOW_MS),
@@ -441,6 +444,9 @@ fn writes() -> Vec<ShardRequest> {
         }),
         ShardRequest::Read { reads: vec![read] },
         ShardRequest::Listed { users: vec![NUMBER] },
+        ShardRequest::Reacted {
+            notices: super::reactions::notices(),
+        },
     ]
 }
 

@@ -44,6 +44,7 @@ mod notifications;
 mod observed;
 mod offline;
 mod output;
+mod own_reactions;
 mod pacing;
 mod package;
 mod pages;

@@ -65,6 +65,7 @@ fn valid_body(operation: &Operation) -> Value {
         "assign_roles" => json!({"roles": []}),
         "put_access" => json!({"private": false}),
         "set_list_updates" => json!({"interval_s": 5}),
+        "set_allowed_reactions" => json!({"allowed": ["👍"]}),
         "put_webhook" => json!({"url": "http://127.0.0.1:1/"}),
         "put_hook" => json!({"url": "http://127.0.0.1:1/", "on_failure": "allow"}),
         "put_word_list" => json!({"action": "mask", "words": []}),

@@ -5,7 +5,7 @@ use throng_protocol::cluster::{DeliverySettings, HeadingUpdate, UserProfileUpdat
 use throng_protocol::encoding::{self, Since};
 use throng_protocol::fair::Priority::Moderation;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, RoleId, ShardId, UserId, UserNumber};
-use throng_protocol::model::{AccessChange, GroupLimits, Level, Permissions, Retention};
+use throng_protocol::model::{AccessChange, GroupLimits, Level, Permissions, ReactionName, Retention};
 
 use super::spec::{Events, Spec};
 use super::{CappedChange, CappedCommand, PushCommand, SetNotifyDefault};
@@ -185,6 +185,13 @@ pub enum ManagementCommand {
     /// Bans or unbans users, or removes expired bans.
     #[doc(hidden)]
     Bans(super::BanCommand),
+    /// Sets the only reactions that a group allows, or with `None` allows all. Reply: [`Reply::Fenced`].
+    #[doc(hidden)]
+    SetReactions {
+        app: AppId,
+        group: GroupId,
+        allowed: Option<Vec<ReactionName>>,
+    },
 }
 
 impl ManagementCommand {
@@ -217,6 +224,7 @@ impl ManagementCommand {
             } => setting(first, app, group, Some(channel)),
             Self::SetRetention(set) => setting(first, &set.app, &set.group, Some(&set.channel)),
             Self::SetLimits { app, group, .. } => setting(first, app, group, None),
+            Self::SetReactions { app, group, .. } => setting(Level::FOURTH, app, group, None),
             Self::SetListInterval { app, group, .. } => setting(third, app, group, None),
             Self::SetPresence { app, group, .. } => setting(third, app, group, None),
             Self::SetDelivery(set) => setting(third, &set.app, &set.group, set.channel.as_ref()),

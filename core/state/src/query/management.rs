@@ -5,7 +5,9 @@ use throng_protocol::cluster::{GroupInfo, ListedChannel, MemberInfo, ROLES_MAX, 
 use throng_protocol::ids::{
     AppId, ChannelId, GroupId, GroupRef, RoleId, ShardId, UserGroupId, UserId, UserNumber,
 };
-use throng_protocol::model::{CHANNELS_PER_GROUP_MAX, ChannelInfo, GroupLimits, MemberBadge, Permissions};
+use throng_protocol::model::{
+    CHANNELS_PER_GROUP_MAX, ChannelInfo, GroupLimits, MemberBadge, Permissions, ReactionName,
+};
 
 use crate::management::{access, membership, role};
 
@@ -43,6 +45,8 @@ pub enum Standing {
         user_groups: Vec<MemberBadge<UserGroupId>>,
         /// The group's own limits.
         limits: GroupLimits,
+        /// The only reactions that the group allows; `None` if it allows all.
+        allowed_reactions: Option<Vec<ReactionName>>,
     },
 }
 
@@ -72,6 +76,7 @@ pub fn standing(
         roles: access::roles(view, GroupRef { app, group }, number)?,
         user_groups: access::user_groups(view, GroupRef { app, group }, number)?,
         limits: record.limits,
+        allowed_reactions: record.allowed_reactions,
     })
 }
 
@@ -92,6 +97,7 @@ pub fn group_info(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Optio
         channels: record.channels,
         default_channel: record.default_channel,
         limits: record.limits,
+        allowed_reactions: record.allowed_reactions,
         closed: record.closed,
         list_interval_s: record.list_interval_s,
         presence_visible: record.presence_visible,

@@ -69,6 +69,9 @@ pub struct GroupRecord {
     pub presence_visible: bool,
     #[serde(with = "Since::<3>")]
     pub kind: GroupKind,
+    /// The only reactions that members may add; `None` for all.
+    #[serde(with = "Since::<4>")]
+    pub allowed_reactions: Option<Vec<throng_protocol::model::ReactionName>>,
 }
 
 /// Management: the tombstone of a deleted group, until its name is reused.

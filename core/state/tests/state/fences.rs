@@ -235,6 +235,7 @@ fn a_mute_outlives_the_membership_and_ends_without_a_fence() {
     assert_eq!(deliveries(&shard, MESSAGE)[1..], [fence(6, 2, FenceKind::Mute)]);
     let member = |version, since, fenced, muted_until| Standing::Member {
         limits: Default::default(),
+        allowed_reactions: None,
         roles: Vec::new(),
         user_groups: Vec::new(),
         version,

@@ -58,6 +58,8 @@ fn written(level: Level) -> Written {
     written.extend(commands.map(|(name, bytes)| (format!("command {name}"), bytes)));
     written.extend(deliveries.map(|(name, bytes)| (format!("delivery {name}"), bytes)));
     written.insert("grant".to_owned(), Grant::write(&values::claims(), level));
+    let restricted = Grant::write_with_reactions(&values::claims(), &values::allowed_reactions());
+    written.insert("grant with reactions".to_owned(), restricted);
     written.extend(state_hashes(level));
     written
 }
@@ -170,6 +172,11 @@ fn the_newest_level_stores_every_field() {
         seal: [0; 32],
     };
     assert_eq!(grant.read(), Ok(values::claims()));
+    assert_eq!(grant.allowed_reactions(), Ok(None));
+    let claims = Grant::write_with_reactions(&values::claims(), &values::allowed_reactions());
+    let grant = Grant { claims, ..grant };
+    assert_eq!(grant.read(), Ok(values::claims()));
+    assert_eq!(grant.allowed_reactions(), Ok(Some(values::allowed_reactions())));
 }
 
 #[test]

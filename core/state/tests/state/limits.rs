@@ -1,7 +1,7 @@
 //! Per-group limits: the requests that they apply to, and when a change takes effect.
 
 use throng_protocol::code::Code;
-use throng_protocol::model::GroupLimits;
+use throng_protocol::model::{GroupLimits, ReactionName};
 use throng_protocol::placement::Plane;
 use throng_state::command::{AppendMessage, ManagementCommand};
 use throng_state::testing::MapView;
@@ -116,4 +116,36 @@ fn only_a_lowered_limit_is_sent_to_shards_and_grants_carry_the_limits() {
         limits: limits(1, 1),
     });
     refused(&mut shard, &nowhere, Code::GroupUnknown);
+}
+
+#[test]
+fn only_a_narrowed_set_of_reactions_is_sent_to_shards() {
+    let mut shard = shard_at(Plane::Management, 4);
+    shard.reply(&create_group("g", 1));
+    channels(&mut shard, &["a"]);
+    let allow = |names: Option<&str>| {
+        let name = |name: &str| ReactionName::new(name).expect("valid");
+        let allowed = names.map(|names| names.split_whitespace().map(name).collect());
+        let (app, group) = (app(), group("g"));
+        Command::Management(ManagementCommand::SetReactions { app, group, allowed })
+    };
+    for (names, expected) in [
+        (None, (false, 0)),
+        (Some("👍 ❤"), (true, 1)),
+        (Some("👍 ❤"), (false, 0)),
+        (Some("👍 ❤\u{fe0f}"), (true, 0)),
+        (Some("🎉 ❤ 👍"), (true, 0)),
+        (Some("🎉 ❤ 👀"), (true, 1)),
+        (Some(""), (true, 1)),
+        (None, (true, 0)),
+    ] {
+        match shard.reply(&allow(names)) {
+            Reply::Fenced { changed, sent, .. } => assert_eq!((changed, sent.len()), expected, "{names:?}"),
+            other => panic!("{other:?}"),
+        }
+    }
+    let too_many: Vec<String> = (0..=50).map(|number| number.to_string()).collect();
+    for wrong in [too_many.join(" ").as_str(), "❤ ❤\u{fe0f}"] {
+        refused(&mut shard, &allow(Some(wrong)), Code::InvalidField);
+    }
 }

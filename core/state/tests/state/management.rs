@@ -235,6 +235,7 @@ fn joining_and_leaving_each_change_the_version_once() {
         standing,
         Standing::Member {
             limits: Default::default(),
+            allowed_reactions: None,
             roles: Vec::new(),
             user_groups: Vec::new(),
             version: 4,
@@ -259,6 +260,7 @@ fn a_group_survives_its_last_member_and_its_creator_comes_back_by_joining_only()
         standing(&shard, 1),
         Standing::Member {
             limits: Default::default(),
+            allowed_reactions: None,
             roles: Vec::new(),
             user_groups: Vec::new(),
             version: 3,

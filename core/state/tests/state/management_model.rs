@@ -408,6 +408,7 @@ impl World {
                         let (fenced, muted_until) = model.fenced.get(&number).copied().unwrap_or_default();
                         Standing::Member {
                             limits: Default::default(),
+                            allowed_reactions: None,
                             roles: Vec::new(),
                             user_groups: Vec::new(),
                             version,

@@ -521,6 +521,7 @@ pub fn group_record(version: u64, members: u64, channels: u32) -> GroupRecord {
         list_interval_s: 0,
         delivery: Default::default(),
         presence_visible: false,
+        allowed_reactions: None,
         kind: Default::default(),
         default_channel: None,
         epoch: Epoch(1),

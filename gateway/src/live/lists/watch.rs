@@ -95,7 +95,7 @@ const SALT_STEP: u64 = 1 << 40;
 pub(crate) enum Notification {
     /// Request these rows, or the list if there are none.
     ListChanged(Vec<ChannelName>),
-    /// Encoded list updates.
+    /// Encoded list updates and reaction notices.
     News(VecDeque<Bytes>),
     /// Watched profiles have changed.
     Profiles,
@@ -253,17 +253,21 @@ impl Watch {
 
     /// Queues a `ListRead`, which is sent at once with all queued frames.
     pub fn queue_urgent(&self, frame: &Bytes) {
-        let mut state = self.state.lock();
-        if !state.wanted {
-            return;
+        if self.is_wanted() && !self.try_queue(frame) {
+            self.note(Cause::User);
         }
+    }
+
+    /// Like [`Self::queue_urgent`], for a frame that a client gets even if it follows no list. Returns whether the frame had room.
+    pub fn try_queue(&self, frame: &Bytes) -> bool {
+        let mut state = self.state.lock();
         if !state.news.push(None, frame) {
-            drop(state);
-            return self.note(Cause::User);
+            return false;
         }
         state.news_due = Some(Instant::now());
         drop(state);
         self.changed.notify_one();
+        true
     }
 
     /// Queues a `ListNews` of the group with this mark.

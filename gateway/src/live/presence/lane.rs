@@ -215,6 +215,9 @@ impl Lane {
                     .iter()
                     .for_each(|device_read| self.online.notify_read(device_read, None)),
                 PresenceEvent::Inbox(update) => self.online.inboxes_changed(&update),
+                PresenceEvent::Reacted(notices) => {
+                    notices.into_iter().for_each(|notice| self.online.reacted(notice))
+                }
                 PresenceEvent::Leading => {}
                 PresenceEvent::Opened => {
                     return Err(LaneEnd::Broken("the lane was opened twice".to_owned()));

@@ -6,9 +6,9 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use throng_fanout::{Signal, WorkerNumber};
 use throng_protocol::cluster::inbox::InboxUpdate;
-use throng_protocol::cluster::{DeviceRead, DeviceReads, RowChange};
+use throng_protocol::cluster::{DeviceRead, DeviceReads, ReactionNotice, RowChange};
 use throng_protocol::ids::{SessionId, UserNumber};
-use throng_protocol::message::{ListRead, Message};
+use throng_protocol::message::{ListRead, Message, ReactionChanged};
 use tokio::sync::Notify;
 
 use super::users::{PresenceReport, Users};
@@ -155,6 +155,23 @@ impl Online {
                 Some(frame) if member.watch.is_personal() => member.watch.queue_urgent(frame),
                 _ => member.watch.note_row(Cause::User, group, channel),
             }
+        }
+    }
+
+    /// Tells a user's sessions of a reaction that the user has added or removed.
+    pub fn reacted(&self, notice: ReactionNotice) {
+        let changed = ReactionChanged {
+            group: notice.group,
+            channel: notice.channel,
+            position: notice.position,
+            reaction: notice.reaction,
+            own: notice.own,
+            revision: notice.revision,
+            count: notice.count,
+        };
+        let frame = Message::from(changed).encode();
+        for member in self.members_of(&[notice.user]) {
+            member.watch.try_queue(&frame);
         }
     }
 

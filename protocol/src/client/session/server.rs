@@ -334,8 +334,8 @@ impl ServerSession {
         }
     }
 
-    /// Sends channel list updates: [`ListNews`](message::ListNews) and [`ListRead`](message::ListRead) frames, encoded once for many
-    /// clients.
+    /// Sends frames that were encoded once for many clients: [`ListNews`](message::ListNews), [`ListRead`](message::ListRead) and
+    /// [`ReactionChanged`](message::ReactionChanged).
     pub fn list_news(&mut self, frames: impl IntoIterator<Item = Bytes>) {
         if self.is_open() {
             self.transmits.extend(frames);

@@ -142,6 +142,7 @@ impl FenceRequest {
             Self::ChangeAccess { .. } | Self::SetLimits { .. } => row(1, NOT_EDGE),
             Self::SetListInterval { .. } => row(11, NOT_EDGE).needs(Feature::LIST_INTERVALS),
             Self::Remove { .. } => row(11, NOT_EDGE).needs(Feature::BULK_REMOVAL),
+            Self::SetReactions { .. } => row(12, NOT_EDGE).needs(Feature::REACTIONS),
         }
     }
 }
@@ -192,6 +193,7 @@ impl ShardRequest {
             Self::Unread { groups } => read(9, ALL).paid(Payer::holder(groups.first().map(|of| &of.grant))),
             Self::Read { .. } | Self::News { .. } | Self::GroupNews { .. } => row(9, ALL),
             Self::Listed { .. } => row(9, NOT_EDGE).leaf(),
+            Self::Reacted { .. } => row(12, NOT_EDGE).leaf(),
             Self::Pages { .. } => read(10, ALL),
             Self::Deletion { app, .. } => row(11, NOT_EDGE).paid(Payer::App(app)),
             Self::GroupChanges { .. } => read(11, ALL),

@@ -108,6 +108,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::Access { change, .. } => return format!("access {}", access_name(change)),
         ManagementCommand::Purge => "purge",
         ManagementCommand::SetLimits { .. } => "set limits",
+        ManagementCommand::SetReactions { .. } => "set allowed reactions",
         ManagementCommand::SetListInterval { .. } => "set list interval",
         ManagementCommand::SetDelivery(_) => "set delivery",
         ManagementCommand::SetPresence { .. } => "set presence",
@@ -364,7 +365,7 @@ fn removal() -> ManagementCommand {
     })
 }
 
-fn of_policies() -> [ManagementCommand; 2] {
+fn of_policies() -> [ManagementCommand; 3] {
     let (app, group) = (app(), group("g"));
     [
         ManagementCommand::SetDelivery(throng_state::command::SetDelivery {
@@ -373,6 +374,11 @@ fn of_policies() -> [ManagementCommand; 2] {
             channel: Some(channel("hall")),
             settings: values::delivery(),
         }),
+        ManagementCommand::SetReactions {
+            app: app.clone(),
+            group: group.clone(),
+            allowed: Some(values::allowed_reactions()),
+        },
         ManagementCommand::SetPresence {
             app,
             group,

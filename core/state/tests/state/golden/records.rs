@@ -175,6 +175,7 @@ fn of_groups() -> Vec<Sample> {
             list_interval_s: 30,
             delivery: values::delivery(),
             presence_visible: true,
+            allowed_reactions: Some(values::allowed_reactions()),
             kind: throng_protocol::cluster::GroupKind::Capped(300),
         }),
         of(GoneGroupRecord {

@@ -158,6 +158,10 @@ pub fn fence(kind: FenceKind) -> Fence {
     }
 }
 
+pub fn allowed_reactions() -> Vec<throng_protocol::model::ReactionName> {
+    vec![throng_protocol::model::ReactionName::new("👍").expect("valid")]
+}
+
 pub fn claims() -> GrantClaims {
     GrantClaims {
         app: app(),

@@ -159,6 +159,7 @@ pub fn grant_now(management: &MapView, number: u64) -> Option<GrantClaims> {
             roles,
             user_groups,
             limits,
+            ..
         } => Some(GrantClaims {
             app: app(),
             group: group("g"),

@@ -1,4 +1,4 @@
-//! A session's queue of encoded `ListNews` and `ListRead` frames, bounded by bytes.
+//! A session's queue of encoded `ListNews`, `ListRead` and `ReactionChanged` frames, bounded by bytes.
 
 use std::collections::VecDeque;
 
