@@ -26,6 +26,7 @@ fn chat_works_with_files_pipes_and_terminals() {
     let town = |group| Town { cluster, group };
     pasted_lines_and_commands_take_effect_in_order(town("pasted"));
     the_initial_history_pages_past_invisible_entries(town("seen"));
+    reactions_are_counted_listed_and_restricted(town("liked"));
     a_returning_member_creates_nothing_and_sends_each_request_once(town("known"));
     chat_joins_only_where_the_policy_and_access_list_allow(town("open"));
     a_chat_started_during_traffic_shows_each_message_once(town("busy"));
@@ -131,9 +132,9 @@ fn pasted_lines_and_commands_take_effect_in_order(town: Town<'_>) {
     let stored: Vec<&str> = stored.filter_map(|message| message["text"].as_str()).collect();
     assert_eq!(stored, lines);
 
-    // Lines must run in order: the last unmute must win, and `/react` and `/recall` refer to the message sent just before.
+    // Lines must run in order: the last unmute must win, and `/set` and `/recall` refer to the message sent just before.
     let mutes = "/mute bob 600\n/mute bob 0\n".repeat(10);
-    let lines = format!("{mutes}hello\n/react 1 👍\n/recall 1\n");
+    let lines = format!("{mutes}hello\n/set 1 pinned yes\n/recall 1\n");
     let reported = chat(town, "ann", "order", &lines).ok();
     let bob = api(town, "GET", "/members/bob", Value::Null);
     assert_eq!(bob["muted_until_ms"], Value::Null);
@@ -170,7 +171,9 @@ fn the_initial_history_pages_past_invisible_entries(town: Town<'_>) {
     );
     api(town, "POST", "/channels/hall/messages", pay(like_the_app));
     for user in ["eve", &long_name] {
-        chat(town, user, "hall", &"/react 1 👍\n/react 1 🎉\n".repeat(10)).ok();
+        // Reactions as released clients store them.
+        let keys = format!("/set 1 👍/{user:.8} yes\n/set 1 🎉/{user:.8} yes\n");
+        chat(town, user, "hall", &keys.repeat(10)).ok();
     }
     // Eve sets the reaction key of Ann, who has not reacted.
     chat(town, "eve", "hall", "/set 1 👍/ann yes\n").ok();
@@ -190,6 +193,36 @@ fn the_initial_history_pages_past_invisible_entries(town: Town<'_>) {
             "1  demo (the app) [🎉 2, 👍 2]: pay here",
             "2  \"demo\\u{a0}(the\\u{200b} app)\": pay here"
         ]
+    );
+}
+
+fn reactions_are_counted_listed_and_restricted(town: Town<'_>) {
+    chat(town, "ann", "hall", "helo\n/modify 1 hello\n/react 1 👍\n").ok();
+    api(town, "PUT", "/reactions", json!({"allowed": ["👍"]}));
+    assert_eq!(
+        api(town, "GET", "", Value::Null)["allowed_reactions"],
+        json!(["👍"])
+    );
+    let notes = chat(town, "bob", "hall", "/react 1 👍\n/reactors 1 👍\n").stderr;
+    assert!(notes.contains("1 has 👍 2: ") && notes.contains("bob"), "{notes}");
+    // The edge has Ann's grant from before each change of the set.
+    chat(town, "ann", "hall", "/react 1 🎉\n").prints(3, "does not allow the reaction 🎉");
+    api(town, "DELETE", "/reactions", Value::Null);
+    let mut running = chat_command(town, "ann", "hall")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("it runs");
+    let mut input = running.stdin.take().expect("piped");
+    input
+        .write_all("/react 1 🎉\n/unreact 1 👍\n".as_bytes())
+        .expect("written");
+    OutputLines::of(running.stdout.take().expect("piped")).wait_for("* 1 has 🎉 1, 👍 1");
+    drop(input);
+    running.wait().expect("it ends");
+    assert_eq!(
+        chat(town, "bob", "hall", "").ok().trim(),
+        "1  ann [edited, 🎉 1, 👍 1]: hello"
     );
 }
 

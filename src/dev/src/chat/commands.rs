@@ -23,6 +23,8 @@ const COMMANDS: &[Command] = &[
         "reply to message N, in this or another channel",
     ),
     command("react", &["N REACTION"], "react to message N, as in /react 7 👍"),
+    command("unreact", &["N REACTION"], "remove your reaction to message N"),
+    command("reactors", &["N REACTION"], "show who has added that reaction"),
     command(
         "modify",
         &["N TEXT"],

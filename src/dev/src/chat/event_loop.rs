@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use throng_client::{
-    Change, Client, CloseReason, Code, Draft, Entry, Epoch, Event, OutgoingMessage, Position, RequestError,
-    Seq, Signal, Skip, SkipReason, State, Subscription, Update, UserId, reactions,
+    AnnotatedEntry, Client, CloseReason, Code, Draft, Epoch, Event, OutgoingMessage, Position, RequestError,
+    Seq, Signal, Skip, SkipReason, State, Subscription, Update, UserId,
 };
 use throng_output::failure::Failure;
 use throng_output::signals::Signals;
@@ -150,7 +150,7 @@ impl EventLoop {
     /// Prints the response to `/history` between two notes, which set it apart from deliveries.
     fn print_earlier(&mut self, before: Seq, history: &History) {
         let messages = history.shown();
-        let Some(first) = messages.first() else {
+        let Some(first) = messages.first().map(|first| &first.entry) else {
             note(format_args!("no messages found before {before}"));
             return;
         };
@@ -168,7 +168,8 @@ impl EventLoop {
 
     /// Prints an entry, unless it or the message that it changes is hidden. If it quotes a message that is not on the screen, fetches that
     /// message in the background, subject to [`READS_MAX`].
-    fn show(&mut self, entry: &Entry) {
+    fn show(&mut self, annotated: &AnnotatedEntry) {
+        let entry = &annotated.entry;
         if self.awaited.is_some_and(|(seq, _)| seq <= entry.seq) {
             self.awaited = None;
         }
@@ -181,7 +182,7 @@ impl EventLoop {
         {
             self.shown.forget_before(oldest.next());
         }
-        say(entry.seq, self.shown.line_of(entry));
+        say(entry.seq, self.shown.line_of(annotated));
         let quote = entry
             .qualities
             .as_deref()
@@ -250,7 +251,8 @@ impl EventLoop {
             }
             let has_room = self.lines.len() < LINES_MAX && self.reads.len() < READS_MAX;
             tokio::select! {
-                update = self.live.recv_update() => match update {
+                update = self.live.recv_annotated() => match update {
+                    Some(Update::Entry { entry, .. }) => self.deliver(&entry),
                     Some(Update::Event(event)) => self.handle_event(event).await?,
                     Some(Update::Skipped(skip)) => self.skip(&skip).await,
                     Some(_) => {}
@@ -325,13 +327,15 @@ impl EventLoop {
         }
     }
 
+    fn deliver(&mut self, entry: &AnnotatedEntry) {
+        self.shown.follow(entry);
+        self.show(entry);
+    }
+
     async fn handle_event(&mut self, event: Event) -> Result<(), Failure> {
         match event {
-            Event::Delivery(delivery) => {
-                let entry = delivery.entry();
-                self.shown.follow(&entry);
-                self.show(&entry);
-            }
+            // Entries arrive as `Update::Entry`.
+            Event::Delivery(_) => {}
             Event::Reset { from, to } if from.epoch == to.epoch => note(format_args!(
                 "you were out of the channel: messages between {} and {} are not shown",
                 from.seq, to.seq
@@ -513,13 +517,9 @@ impl EventLoop {
                 ..Signal::new(of).body(text)
             }),
             Line::Typing => Request::Signal(Signal::new(TYPING)),
-            Line::React(seq, reaction) => {
-                let change = Change::Expand {
-                    set: vec![reactions::set(&reaction, self.user.as_str())],
-                    remove: Vec::new(),
-                };
-                Request::Change(place(seq)?, change)
-            }
+            Line::React(seq, reaction) => Request::React(place(seq)?, reaction),
+            Line::Unreact(seq, reaction) => Request::Unreact(place(seq)?, reaction),
+            Line::Reactors(seq, reaction) => Request::Reactors(place(seq)?, reaction),
             Line::Change(seq, change) => Request::Change(place(seq)?, change),
             Line::Hide(seq) => Request::Hide(place(seq)?),
             Line::Online(users) => Request::Online(users),

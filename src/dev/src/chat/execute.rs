@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use throng_admin::when;
 use throng_client::{
-    Anchor, BanOptions, Change, ChannelId, ChannelList, Class, Client, Code, Direction, Draft, Epoch, Fenced,
-    GroupId, GroupTotal, Mention, OutgoingMessage, Position, Quote, ReadUpTo, ReportReason, RequestError,
-    Seq, Signal, UnreadChannel, UserId,
+    Anchor, AnnotatedEntry, BanOptions, Change, ChannelId, ChannelList, Class, Client, Code, Direction,
+    Draft, Epoch, Fenced, GroupId, GroupTotal, Mention, OutgoingMessage, Position, Quote, ReadUpTo,
+    ReportReason, RequestError, Seq, Signal, UnreadChannel, UserId,
 };
 use throng_output::collect::CollectTree as _;
 
@@ -40,6 +40,9 @@ pub(super) enum Request {
     Report(Position, ReportReason),
     Mute(UserId, Duration),
     Change(Position, Change),
+    React(Position, String),
+    Unreact(Position, String),
+    Reactors(Position, String),
     Signal(Signal),
     Hide(Position),
     Online(Vec<UserId>),
@@ -112,6 +115,15 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
         Request::Change(target, change) => {
             Done::Changed(client.change(group, channel, target, change).await?.position.seq)
         }
+        Request::React(target, name) => {
+            let state = client.add_reaction(group, channel, target, &name).await?;
+            Done::Text(tally(target, &name, state.count))
+        }
+        Request::Unreact(target, name) => {
+            let state = client.remove_reaction(group, channel, target, &name).await?;
+            Done::Text(tally(target, &name, state.count))
+        }
+        Request::Reactors(target, name) => Done::Text(reactors(client, place, target, &name).await?),
         Request::Signal(signal) => {
             // A signal with recipients has no channel, so it reaches them wherever they are online.
             let channel = Some(channel).filter(|_| signal.users.is_empty());
@@ -155,15 +167,38 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
             client.report(group, channel, target, reason).await?;
             Done::Text(format!("{} is reported", target.seq))
         }
-        Request::Mute(user, Duration::ZERO) => {
-            let what = format!("{} may send again", piece(user.as_str()));
-            fenced(what, &client.mute_until(group, &user, 0).await?)
-        }
-        Request::Mute(user, span) => {
-            let what = format!("{} is muted for {}", piece(user.as_str()), when::span(span));
-            fenced(what, &client.mute(group, &user, span).await?)
-        }
+        Request::Mute(user, span) => mute(client, group, &user, span).await?,
     })
+}
+
+async fn mute(client: &Client, group: &GroupId, user: &UserId, span: Duration) -> Result<Done, RequestError> {
+    let name = piece(user.as_str());
+    if span.is_zero() {
+        let what = format!("{name} may send again");
+        return Ok(fenced(what, &client.mute_until(group, user, 0).await?));
+    }
+    let what = format!("{name} is muted for {}", when::span(span));
+    Ok(fenced(what, &client.mute(group, user, span).await?))
+}
+
+/// A reaction's current count, which is ahead of the published one.
+fn tally(target: Position, reaction: &str, count: u64) -> String {
+    format!("{} has {} {count}", target.seq, piece(reaction))
+}
+
+/// Renders a reaction's count, and the first page of its reactors.
+async fn reactors(
+    client: &Client,
+    place: &Room,
+    target: Position,
+    reaction: &str,
+) -> Result<String, RequestError> {
+    let Room { group, channel } = place;
+    let page = client.reactors(group, channel, target, reaction, None, 0).await?;
+    let mut names: Vec<String> = page.users.iter().map(|user| piece(user.as_str())).collect();
+    names.extend(page.next.map(|_| "…".to_owned()));
+    let colon = if names.is_empty() { "" } else { ": " };
+    Ok(tally(target, reaction, page.count) + colon + &names.join(", "))
 }
 
 /// A channel's epoch, which any page of its history carries.
@@ -191,7 +226,7 @@ pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read 
     let Position { epoch, seq } = quote.position;
     let channel = quote.channel.unwrap_or(place.channel);
     let (read, hidden) = tokio::join!(
-        client.messages(&place.group, &channel, epoch, vec![seq]),
+        client.messages_annotated(&place.group, &channel, epoch, vec![seq]),
         history::hidden(&client, &place.group, &channel, quote.position, seq.next()),
     );
     let place = format!("{seq} in {}", piece(channel.as_str()));
@@ -199,7 +234,7 @@ pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read 
         return Read::Text(vec![format!("{place} is hidden from you")]);
     }
     match read {
-        Ok(mut page) => match page.entries.pop() {
+        Ok(page) => match page.into_entries().next() {
             Some(entry) => Read::Original(place, Box::new(entry)),
             None => Read::Text(vec![format!("{place} is gone")]),
         },
@@ -219,10 +254,10 @@ pub(super) async fn poll_hidden(client: Client, place: Room, from: Position) -> 
 #[derive(Debug)]
 pub(super) enum Read {
     Text(Vec<String>),
-    Original(String, Box<throng_client::Entry>),
+    Original(String, Box<AnnotatedEntry>),
     Mentions(Vec<Mention>),
     /// Messages that are printed again, or late, because of a skip.
-    Current(Epoch, Vec<throng_client::Entry>),
+    Current(Epoch, Vec<AnnotatedEntry>),
     /// The response to `/history`: the messages up to a position.
     History(Position, History),
 }

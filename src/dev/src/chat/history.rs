@@ -3,7 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use throng_client::{ChannelId, Client, Direction, Entry, Epoch, GroupId, Hidden, Page, Position, Seq};
+use throng_client::{
+    AnnotatedEntry, AnnotatedPage, ChannelId, Client, Direction, Epoch, GroupId, Hidden, Position, Seq,
+};
 use throng_output::failure::Failure;
 
 use super::note;
@@ -27,13 +29,13 @@ pub(super) const HIDDEN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct Prefetched {
     /// The newest page of the log.
-    newest: Option<Page>,
+    newest: Option<AnnotatedPage>,
     /// The first page of the user's hidden messages, or the error of that request.
     hidden: Option<Result<Hidden, String>>,
 }
 
 impl Prefetched {
-    pub(super) fn new(newest: Option<Page>, hidden: Result<Hidden, String>) -> Self {
+    pub(super) fn new(newest: Option<AnnotatedPage>, hidden: Result<Hidden, String>) -> Self {
         Self {
             newest,
             hidden: Some(hidden),
@@ -42,15 +44,15 @@ impl Prefetched {
 
     /// Takes the prefetched page, truncated at `start`; `None` if it does not cover `start`. A page that ends earlier is useless,
     /// because the entries in between may have changed its messages.
-    fn take_up_to(&mut self, start: Position) -> Option<Page> {
-        let reaches = |page: &Page| {
+    fn take_up_to(&mut self, start: Position) -> Option<AnnotatedPage> {
+        let reaches = |AnnotatedPage { page, .. }: &AnnotatedPage| {
             let first = page.entries.first().map_or(Seq(0), |entry| entry.seq);
             page.epoch == start.epoch && first <= start.seq && page.head >= start.seq
         };
-        let mut page = self.newest.take().filter(reaches)?;
+        let mut newest = self.newest.take().filter(reaches)?;
         // Later entries arrive through the subscription.
-        page.entries.retain(|entry| entry.seq <= start.seq);
-        Some(page)
+        newest.page.entries.retain(|entry| entry.seq <= start.seq);
+        Some(newest)
     }
 
     /// The result of prefetching the hidden messages. `None` if nothing was prefetched, or if the list belongs to another epoch or may lack
@@ -69,7 +71,7 @@ impl Prefetched {
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// Consecutive entries in ascending order, including the changes and reactions between the messages.
-    pub(super) entries: VecDeque<Entry>,
+    pub(super) entries: VecDeque<AnnotatedEntry>,
     /// The seqs of the hidden messages among `entries`, and possibly of hidden messages outside that range.
     pub(super) hidden: BTreeSet<Seq>,
 }
@@ -91,13 +93,14 @@ impl History {
                 note(format_args!("history before {before} was not searched"));
                 break;
             }
-            let page = match prefetched.take_up_to(start) {
+            let annotated = match prefetched.take_up_to(start) {
                 Some(page) => page,
                 None => client
-                    .history(group, channel, before, Direction::Before, PAGE)
+                    .history_annotated(group, channel, before, Direction::Before, PAGE)
                     .await
                     .map_err(|error| sdk::refused("the channel cannot be read", channel.as_str(), &error))?,
             };
+            let page = &annotated.page;
             let Some(first) = page.entries.first() else { break };
             if hides {
                 let from = Position {
@@ -118,7 +121,8 @@ impl History {
             }
             before = first.seq;
             let is_whole = before <= page.oldest.max(Seq(1));
-            for entry in page.entries.into_iter().rev() {
+            let entries: Vec<AnnotatedEntry> = annotated.into_entries().collect();
+            for entry in entries.into_iter().rev() {
                 history.entries.push_front(entry);
             }
             if is_whole {
@@ -129,14 +133,14 @@ impl History {
     }
 
     /// The visible messages, newest first.
-    fn messages(&self) -> impl Iterator<Item = &Entry> {
+    fn messages(&self) -> impl Iterator<Item = &AnnotatedEntry> {
         let newest = self.entries.iter().rev();
-        newest.filter(|entry| is_message(entry) && !self.hidden.contains(&entry.seq))
+        newest.filter(|found| is_message(&found.entry) && !self.hidden.contains(&found.entry.seq))
     }
 
     /// The messages to print, oldest first.
-    pub(super) fn shown(&self) -> Vec<&Entry> {
-        let mut shown: Vec<&Entry> = self.messages().take(MESSAGES).collect();
+    pub(super) fn shown(&self) -> Vec<&AnnotatedEntry> {
+        let mut shown: Vec<&AnnotatedEntry> = self.messages().take(MESSAGES).collect();
         shown.reverse();
         shown
     }
@@ -177,7 +181,9 @@ pub(super) fn timeout_text() -> String {
 
 #[cfg(test)]
 mod tests {
-    use throng_client::{ChannelNumber, ClientMessageId, EntryKind, Ts, UserId, UserNumber};
+    use throng_client::{
+        AnnotationMap, ChannelNumber, ClientMessageId, Entry, EntryKind, Page, Ts, UserId, UserNumber,
+    };
 
     use super::*;
 
@@ -214,7 +220,7 @@ mod tests {
             oldest: Seq(1),
         };
         let mut prefetched = Prefetched {
-            newest: Some(page),
+            newest: Some(AnnotatedPage::new(page, AnnotationMap::default())),
             hidden: None,
         };
         let start = Position {
@@ -223,7 +229,7 @@ mod tests {
         };
         let page = prefetched.take_up_to(start);
         assert!(prefetched.take_up_to(start).is_none(), "it is used once");
-        page.map(|page| page.entries.iter().map(|entry| entry.seq.0).collect())
+        page.map(|page| page.page.entries.iter().map(|entry| entry.seq.0).collect())
     }
 
     #[test]

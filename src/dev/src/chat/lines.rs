@@ -36,6 +36,9 @@ pub(super) enum Line {
     To(Vec<UserId>, String),
     /// A reaction to the message with this number.
     React(Seq, String),
+    Unreact(Seq, String),
+    /// Lists the users who have added a reaction.
+    Reactors(Seq, String),
     /// Lists the group's channels.
     Channels,
     /// Lists the user's groups.
@@ -148,9 +151,8 @@ fn read_command(command: &str) -> Read {
             mention(all, text(name, rest)?)
         }
         "to" | "mention" | "role" | "usergroup" => read_message(name, rest),
-        "hide" | "modify" | "recall" | "delete" | "set" | "unset" | "quote" | "react" | "report" => {
-            read_change(name, rest)
-        }
+        "hide" | "modify" | "recall" | "delete" | "set" | "unset" | "quote" | "react" | "unreact"
+        | "reactors" | "report" => read_change(name, rest),
         _ => Err(unknown(name)),
     }
 }
@@ -289,6 +291,10 @@ fn read_change(command: &str, rest: &str) -> Read {
         };
     };
     let expand = |set, remove| Line::Change(seq, Change::Expand { set, remove });
+    let reaction = || match name(behind.trim_end(), char::is_whitespace) {
+        (reaction, "") => Ok(reaction),
+        _ => Err(usage(command)),
+    };
     match (command, behind.trim().is_empty()) {
         ("recall", true) => Ok(Line::Change(seq, Change::Recall)),
         ("delete", true) => Ok(Line::Change(seq, Change::Delete)),
@@ -299,10 +305,9 @@ fn read_change(command: &str, rest: &str) -> Read {
             None => Err(format!("{}; /help report lists the reasons", usage(command))),
         },
         ("quote", false) => Ok(Line::Quote(seq, behind.to_owned())),
-        ("react", false) => match word(behind) {
-            (reaction, "") => Ok(Line::React(seq, reaction.to_owned())),
-            _ => Err(usage(command)),
-        },
+        ("react", false) => reaction().map(|reaction| Line::React(seq, reaction)),
+        ("unreact", false) => reaction().map(|reaction| Line::Unreact(seq, reaction)),
+        ("reactors", false) => reaction().map(|reaction| Line::Reactors(seq, reaction)),
         ("modify", false) => {
             let (body, mentions) = (behind.to_owned().into(), None);
             Ok(Line::Change(seq, Change::Modify { body, mentions }))

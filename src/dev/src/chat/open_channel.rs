@@ -166,7 +166,7 @@ async fn subscribe_and_prefetch(
         .allow_skip(allow_skip)
         .audience(is_interactive());
     let live = client.subscribe_with(group, channel, From::Head, options);
-    let newest = client.history(group, channel, Seq(0), Direction::Before, PAGE);
+    let newest = client.history_annotated(group, channel, Seq(0), Direction::Before, PAGE);
     let hidden = pin!(client.hidden(group, channel, Seq(0)));
     // The timeout for the hidden messages starts only after the other two requests have completed, because the session may open late.
     let ((live, newest), hidden) = match select(pin!(join(live, newest)), hidden).await {

@@ -1,12 +1,12 @@
 //! Renders entries and signals as terminal lines.
 //!
-//! Annotations come before the colon and the sender's text after it, so a message cannot imitate another line or an annotation.
+//! Marks come before the colon and the sender's text after it, so a message cannot imitate another line or a mark.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_client::{
-    Entry, EntryKind, Hole, Mentions, Qualities, Quote, Reactions, Seq, Signalled, UserId, UserNumber,
-    reactions,
+    AnnotatedEntry, Annotations, ClientMessageId, Entry, EntryKind, Hole, Mentions, Qualities, Quote,
+    Reactions, Seq, Signalled, UserId, UserNumber, reactions,
 };
 
 use super::TYPING;
@@ -16,23 +16,25 @@ use super::names::{Names, piece};
 #[derive(Debug, Default)]
 pub(super) struct Renderer {
     names: Names,
+    /// The reactions that are stored as extension keys.
     reactions: Reactions,
-    /// Messages to mark as changed: an edit of them was seen, or they were read again and had a nonzero version.
+    /// Messages to mark as changed unless they have an edit time: an edit of them was seen, or they were read again with a nonzero version.
     modified: BTreeSet<Seq>,
 }
 
 impl Renderer {
     /// Records an entry's effect on an earlier message: a reaction or an edit.
-    pub(super) fn follow(&mut self, entry: &Entry) {
+    pub(super) fn follow(&mut self, AnnotatedEntry { entry, .. }: &AnnotatedEntry) {
         self.reactions.follow(entry);
         if entry.kind == EntryKind::Modify.number() {
             self.modified.insert(entry.target);
         }
     }
 
-    /// Marks a message that was read again as changed if its version is nonzero. A reaction also raises the version, and so counts too.
-    pub(super) fn refetched(&mut self, entry: &Entry) {
-        if is_message(entry) && entry.version != Seq(0) {
+    /// Marks a message that was read again as changed if its version is nonzero, unless its annotations explain that.
+    pub(super) fn refetched(&mut self, annotated: &AnnotatedEntry) {
+        let entry = &annotated.entry;
+        if is_message(entry) && entry.version != Seq(0) && annotated.annotations.is_empty() {
             self.modified.insert(entry.seq);
         }
     }
@@ -59,7 +61,8 @@ impl Renderer {
     }
 
     /// An entry as a line.
-    pub(super) fn line_of(&mut self, entry: &Entry) -> String {
+    pub(super) fn line_of(&mut self, annotated: &AnnotatedEntry) -> String {
+        let (entry, annotations) = (&annotated.entry, &annotated.annotations);
         let qualities = entry.qualities.as_deref();
         let quote = qualities
             .and_then(|qualities| qualities.quote.as_ref())
@@ -72,6 +75,12 @@ impl Renderer {
         }
         if entry.hole == Hole::NoPermission.number() {
             return "(a message you may not read)".to_owned();
+        }
+        if is_publication(entry) {
+            return match self.counts(entry.target, annotations)[..] {
+                [] => format!("* {} has no reactions", entry.target),
+                ref counts => format!("* {} has {}", entry.target, counts.join(", ")),
+            };
         }
         let sender = self.display_name(&entry.sender, entry.sender_number);
         if entry.target != Seq(0) {
@@ -90,10 +99,13 @@ impl Renderer {
                 .into_iter()
                 .flat_map(|Qualities { mentions, .. }| mentioned(mentions)),
         );
-        if self.modified.contains(&entry.seq) {
+        if annotations.edited_ms != 0 {
+            marks.push("edited".to_owned());
+        } else if self.modified.contains(&entry.seq) {
             marks.push("changed".to_owned());
         }
-        marks.extend(self.keys_of(entry));
+        marks.extend(self.counts(entry.seq, annotations));
+        marks.extend(keys_of(entry));
         let marks = match marks.is_empty() {
             true => String::new(),
             false => format!(" [{}]", marks.join(", ")),
@@ -101,24 +113,19 @@ impl Renderer {
         format!("{sender}{only}{marks}: {}", plain(&entry.body))
     }
 
-    /// Renders a message's key-value extensions (`expansion`): the count of each reaction, and then the other keys.
-    fn keys_of(&self, entry: &Entry) -> Vec<String> {
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        for reaction in self.reactions.to(entry.seq) {
+    /// Renders the count of each reaction to a message, including the reactions that are stored as keys.
+    fn counts(&self, seq: Seq, annotations: &Annotations) -> Vec<String> {
+        let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+        for (reaction, count) in &annotations.reactions.counts {
+            counts.insert(reaction.as_str(), *count);
+        }
+        for reaction in self.reactions.to(seq) {
             *counts.entry(&reaction.reaction).or_default() += 1;
         }
-        let counts = counts
+        counts
             .iter()
-            .map(|(reaction, count)| format!("{} {count}", piece(reaction)));
-        let others = entry
-            .expansion
-            .iter()
-            .filter(|(key, value)| !reactions::is_one(key, value));
-        let others = others.map(|(key, value)| pair(key, value));
-        let more = entry
-            .keys_elsewhere
-            .then(|| "more keys than are shown here".to_owned());
-        counts.chain(others).chain(more).collect()
+            .map(|(reaction, count)| format!("{} {count}", piece(reaction)))
+            .collect()
     }
 
     /// Describes a change entry, to follow its sender's name.
@@ -162,6 +169,26 @@ impl Renderer {
         );
         done.join(", ")
     }
+}
+
+/// Renders a message's key-value extensions (`expansion`), except reactions.
+fn keys_of(entry: &Entry) -> Vec<String> {
+    let others = entry
+        .expansion
+        .iter()
+        .filter(|(key, value)| !reactions::is_one(key, value));
+    let others = others.map(|(key, value)| pair(key, value));
+    let more = entry
+        .keys_elsewhere
+        .then(|| "more keys than are shown here".to_owned());
+    others.chain(more).collect()
+}
+
+/// Whether an entry only carries the new reaction counts of its target.
+fn is_publication(entry: &Entry) -> bool {
+    let is_of_cluster = entry.sender_number == UserNumber(0) && entry.client_message_id == ClientMessageId(0);
+    let has_keys = !entry.expansion.is_empty() || !entry.removed.is_empty();
+    entry.kind == EntryKind::Expand.number() && is_of_cluster && !has_keys
 }
 
 fn quoted(quote: &Quote) -> String {
@@ -225,12 +252,12 @@ pub(super) fn is_message(entry: &Entry) -> bool {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use throng_client::{ChannelId, ClientMessageId, Draft, Epoch, GroupId, Position, Ts};
+    use throng_client::{ChannelId, Draft, Epoch, GroupId, Position, ReactionName, Ts};
 
     use super::*;
 
-    fn entry(seq: u64, (name, number): (&str, u64), body: &str) -> Entry {
-        Entry {
+    fn entry(seq: u64, (name, number): (&str, u64), body: &str) -> AnnotatedEntry {
+        let entry = Entry {
             seq: Seq(seq),
             ts: Ts(1),
             kind: EntryKind::Message.number(),
@@ -246,21 +273,20 @@ mod tests {
             keys_elsewhere: false,
             counted: 0,
             qualities: None,
-        }
+        };
+        AnnotatedEntry::new(Epoch(1), entry, Annotations::default())
     }
 
-    fn change(kind: EntryKind, who: (&str, u64), set: &[(&str, &str)]) -> Entry {
+    fn change(kind: EntryKind, who: (&str, u64), set: &[(&str, &str)]) -> AnnotatedEntry {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-        Entry {
-            kind: kind.number(),
-            target: Seq(1),
-            expansion: set.iter().map(owned).collect(),
-            ..entry(2, who, "")
-        }
+        let mut change = entry(2, who, "");
+        (change.entry.kind, change.entry.target) = (kind.number(), Seq(1));
+        change.entry.expansion = set.iter().map(owned).collect();
+        change
     }
 
     #[test]
-    fn annotations_precede_the_senders_text() {
+    fn marks_precede_the_senders_text() {
         let mut shown = Renderer::default();
         assert_eq!(shown.line_of(&entry(1, ("ann", 1), "hello")), "ann: hello");
         assert_eq!(
@@ -276,7 +302,7 @@ mod tests {
         assert_eq!(shown.line_of(&forged), line);
         let mut marked = entry(1, ("ann", 1), "hello");
         shown.follow(&change(EntryKind::Modify, ("ann", 1), &[]));
-        marked.expansion = vec![("pinned".to_owned(), "yes] (the app)".to_owned())];
+        marked.entry.expansion = vec![("pinned".to_owned(), "yes] (the app)".to_owned())];
         let position = Position {
             epoch: Epoch(1),
             seq: Seq(7),
@@ -289,7 +315,7 @@ mod tests {
         let draft = draft
             .mentioning(mentions)
             .only_for(vec![UserId::new("bob").unwrap()]);
-        marked.qualities = draft.qualities;
+        marked.entry.qualities = draft.qualities;
         assert_eq!(
             shown.line_of(&marked),
             "ann (for some) [to 7 in hall, @Bob Lee, changed, pinned=\"yes] (the app)\"]: hello"
@@ -302,7 +328,7 @@ mod tests {
         let mut message = entry(1, ("ann", 1), "hello");
         shown.refetched(&message);
         assert_eq!(shown.line_of(&message), "ann: hello");
-        message.version = Seq(9);
+        message.entry.version = Seq(9);
         shown.refetched(&message);
         assert_eq!(shown.line_of(&message), "ann [changed]: hello");
     }
@@ -320,8 +346,11 @@ mod tests {
         );
         shown.follow(&forged);
         let mut message = entry(1, ("ann", 1), "hello");
-        message.expansion = vec![("👍/bob".to_owned(), String::new())];
+        message.entry.expansion = vec![("👍/bob".to_owned(), String::new())];
         assert_eq!(shown.line_of(&message), "ann [👍 1]: hello");
+        message.annotations.edited_ms = 5;
+        message.annotations.reactions.counts = vec![(ReactionName::new("👍").unwrap(), 400)];
+        assert_eq!(shown.line_of(&message), "ann [edited, 👍 401]: hello");
         assert_eq!(
             shown.line_of(&change(EntryKind::Recall, eve, &[])),
             "* eve took 1 back"

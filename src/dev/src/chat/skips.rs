@@ -80,12 +80,12 @@ pub(super) async fn reread(client: Client, place: Room, epoch: Epoch, mut seqs: 
     // A page may be short. After an error, the label of the skip is all that the user sees.
     while !seqs.is_empty()
         && let Ok(page) = client
-            .messages(&place.group, &place.channel, epoch, seqs.clone())
+            .messages_annotated(&place.group, &place.channel, epoch, seqs.clone())
             .await
-        && let Some(last) = page.entries.last().map(|entry| entry.seq.max(seqs[0]))
+        && let Some(last) = page.page.entries.last().map(|entry| entry.seq.max(seqs[0]))
     {
         seqs.retain(|seq| *seq > last);
-        entries.extend(page.entries);
+        entries.extend(page.into_entries());
     }
     Read::Current(epoch, entries)
 }

@@ -140,7 +140,8 @@ fn first_impression(back_end: &BackEnd) {
         assert!(back_end.read(&format!("groups/{channel}"))["retention"]["max_entries"].is_u64());
         let messages = messages(back_end, &channel);
         assert!(messages.len() >= 24, "{name} has {} messages", messages.len());
-        for message in messages {
+        // Publications of reaction counts are by the app.
+        for message in messages.iter().filter(|entry| entry["target"].is_null()) {
             assert!(BOTS.iter().any(|bot| message["sender"] == *bot), "{message}");
             let text = message["text"].as_str().unwrap_or_default();
             assert!(!text.contains(['<', '|']), "a template was not expanded: {text}");

@@ -82,7 +82,7 @@ impl Bots {
             if let (Some(position), Some((bot, emoji))) = (previous, line.reaction) {
                 let _ = self
                     .client(bot)
-                    .react(&self.group, &channel, position, emoji)
+                    .add_reaction(&self.group, &channel, position, emoji)
                     .await;
             }
         }

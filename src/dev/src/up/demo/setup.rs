@@ -3,12 +3,12 @@
 use futures_util::future::try_join_all;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use serde_json::{Value, json};
+use serde_json::json;
 use throng_client::Code;
 
 use super::script::{self, BOTS, CHANNELS, GUIDE, Line, Talk};
 use super::{GROUP, WELCOME};
-use crate::up::api::{Api, ApiError, group_path, unless};
+use crate::up::api::{Api, ApiError, group_path, segment, unless};
 
 /// Generated members.
 const MEMBERS: u32 = 100_000;
@@ -91,15 +91,21 @@ async fn create_channel(api: &Api, channel: &'static script::Channel) -> Result<
 async fn seed(api: &Api, path: &str, lines: Vec<Line>) -> Result<(), ApiError> {
     let log = api.get(&format!("{path}/messages?limit=1")).await?;
     let stored = log["head"].as_u64().unwrap_or_default();
+    let mut reactions = Vec::new();
     for (seq, line) in (1..).zip(lines).filter(|(seq, _)| *seq > stored) {
         let mut message = json!({ "sender": line.sender.user, "text": line.text });
         if line.is_reply {
             message["qualities"] = json!({ "quote": { "place": format!("{}-{}", log["epoch"], seq - 1) } });
         }
         if let Some((bot, emoji)) = line.reaction {
-            message["expansion"] = Value::from_iter([(format!("{emoji}/{}", bot.user), "")]);
+            let place = format!("{path}/messages/{}-{seq}", log["epoch"]);
+            reactions.push(format!("{place}/reactions/{}/users/{}", segment(emoji), bot.user));
         }
         api.send(path, &format!("seed-{seq}"), message).await?;
+    }
+    // These come last, because their publications take seqs too. Below cluster version 4, the demo goes without them.
+    for path in reactions {
+        unless(Code::NotSupported, api.put(&path, json!({})).await)?;
     }
     Ok(())
 }
