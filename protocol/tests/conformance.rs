@@ -24,6 +24,7 @@ mod originals;
 mod personal_lists;
 mod profiles;
 mod raw;
+mod reactions;
 mod receiving;
 mod rights;
 mod samples;

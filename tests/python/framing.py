@@ -45,6 +45,9 @@ DELETE_MESSAGES_S_MAX = 86_400
 REPORTS_LISTED_MAX = 100
 REPORTS_CURSOR_BYTES_MAX = 128
 REPORTERS_MAX = 20
+REACTIONS_MAX = 50
+REACTORS_LISTED_MAX = 100
+PAGE_ENTRIES_MAX = 300
 TEXTS = {"since": CURSOR_BYTES_MAX, "next": CURSOR_BYTES_MAX, "client": TEXT_BYTES_MAX, "edge": TEXT_BYTES_MAX, "reason": TEXT_BYTES_MAX, "message": TEXT_BYTES_MAX}
 REQUESTS = {
     "CreateGroup", "CreateChannel", "Join", "Leave", "Send", "Subscribe", "Unsubscribe", "Sync", "History", "Resume",
@@ -54,7 +57,7 @@ REQUESTS = {
     "ReadMembers", "FindMembers", "ReadProfiles", "SetProfile", "ReadGroupProfile", "SetGroupProfile",
     "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
     "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
-    "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport",
+    "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport", "React", "ReadReactors", "ReadOwnReactions",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -173,6 +176,7 @@ def check(schema, name: str, fields: dict):
     if name == "Blocks" and not (len(fields["users"]) <= BLOCKS_LISTED_MAX and all(map(_is_name, fields["users"]))):
         refuse("invalid_field", "users")
     _check_moderation(name, fields, refuse)
+    _check_reactions(name, fields, refuse)
     if name == "Change":
         _check_change(fields, refuse)
     if name == "Changes" and not 0 <= int(fields["to"]) - int(fields["from"]) < CHANGES_RANGE_MAX:
@@ -193,9 +197,9 @@ def check(schema, name: str, fields: dict):
         refuse("invalid_field", "keys")
     if name == "Send" and len(fields["push_text"].encode()) > PUSH_TEXT_BYTES_MAX:
         refuse("invalid_field", "push_text")
-    if name in ("ReadMessages", "Hide", "Hidden"):
+    if name in ("ReadMessages", "Hide", "Hidden", "ReadOwnReactions"):
         seqs = [int(seq) for seq in fields["seqs"]]
-        if len(seqs) > 300 or 0 in seqs or (name != "Hidden" and (not seqs or fields["epoch"] == 0)):
+        if len(seqs) > 300 or 0 in seqs or (name != "Hidden" and not seqs) or (name in ("ReadMessages", "Hide") and fields["epoch"] == 0):
             refuse("invalid_field", "places")
         if any(later <= earlier for earlier, later in zip(seqs, seqs[1:])):
             refuse("invalid_field", "places do not ascend")
@@ -274,6 +278,8 @@ def check(schema, name: str, fields: dict):
         for role in fields["roles"]:
             _check_name("roles", role, refuse)
     for batch in [fields] if name in ("Deliver", "Page") else fields.get("items", []):
+        for entry in batch["entries"]:
+            _check_reactions("Entry", entry, refuse)
         seqs = [int(entry["seq"]) for entry in batch["entries"]]
         if any(later <= earlier for earlier, later in zip(seqs, seqs[1:])):
             refuse("invalid_field", "entries do not ascend")
@@ -338,6 +344,26 @@ def _check_moderation(name: str, fields: dict, refuse: Callable[[str, str], None
             refuse("invalid_field", "reports or next")
         if any(len(report["reasons"]) // 2 > REPORTERS_MAX for report in fields["reports"]):
             refuse("invalid_field", "reasons")
+
+
+def _check_reactions(name: str, fields: dict, refuse: Callable[[str, str], None]) -> None:
+    """The limits of the tables that have reactions (§4.6, §5.15, §5.16)."""
+    reactions = [fields["reaction"]] if "reaction" in fields else fields.get("reactions", [])
+    if len(reactions) > REACTIONS_MAX or not all(_is_name(one) and one.strip(" \ufe0e\ufe0f") for one in reactions):
+        refuse("invalid_field", "reactions")
+    if name == "Entry" and len(fields["reaction_counts"]) != len(reactions):
+        refuse("invalid_field", "reaction_counts")
+    if name == "React" and not 1 <= fields["action"] <= 3:
+        refuse("invalid_field", "action")
+    if name == "ReadReactors" and fields["limit"] > REACTORS_LISTED_MAX:
+        refuse("invalid_field", "limit")
+    if name == "Reactors" and not (len(fields["users"]) <= REACTORS_LISTED_MAX and all(map(_is_name, fields["users"]))):
+        refuse("invalid_field", "users")
+    if name == "OwnReactions":
+        if len(fields["messages"]) > PAGE_ENTRIES_MAX:
+            refuse("invalid_field", "messages")
+        for message in fields["messages"]:
+            _check_reactions("OwnReactionSet", message, refuse)
 
 
 def _check_change(fields, refuse):

@@ -8,8 +8,8 @@ use throng_protocol::limits::{
     VERIFIER_TABLES_MAX,
 };
 use throng_protocol::message::{
-    Blocks, Direct, Inbox, InboxItem, InboxNews, InboxState, Message, OpenDirect, ReadBlocks, ReadInbox,
-    SetBlock,
+    AnnotationMap, Blocks, Direct, Inbox, InboxItem, InboxNews, InboxState, Message, OpenDirect, ReadBlocks,
+    ReadInbox, SetBlock,
 };
 
 use super::json::{entries, hex, long};
@@ -33,6 +33,7 @@ fn item(seqs: &[u64], more: bool, state: InboxState) -> InboxItem {
         head: Seq(44),
         oldest: Seq(2),
         entries: seqs.iter().map(|seq| entry(*seq, b"hello")).collect(),
+        annotations: AnnotationMap::default(),
         more,
         state,
     }
@@ -74,11 +75,14 @@ fn inbox() -> Vec<Sample> {
         item(&[], false, InboxState::Removed),
     ];
     let active = vec![item(&[42, 44], false, InboxState::Active)];
+    let mut annotated = item(&[], false, InboxState::Active);
+    (annotated.entries, annotated.annotations) = super::reactions::annotated_entries();
     vec![
         ("read_inbox_after_a_cursor", read(CURSOR, false, true)),
         ("read_inbox_from_start", read(Bytes::new(), true, false)),
         ("inbox_without_items", page(false, Vec::new())),
         ("inbox_with_ended_channels", page(true, ended)),
+        ("inbox_with_annotations", page(false, vec![annotated])),
         ("inbox_news", news(7, CURSOR, active)),
         ("inbox_hint", news(version, Bytes::new(), Vec::new())),
     ]
@@ -122,7 +126,7 @@ fn items(items: &[InboxItem]) -> Json {
         json!({
             "group": i.group, "channel": i.channel, "number": long(i.number.0), "epoch": i.epoch.0,
             "prev": long(i.prev.0), "head": long(i.head.0), "oldest": long(i.oldest.0),
-            "entries": entries(&i.entries), "more": i.more, "state": i.state as u8,
+            "entries": entries(&i.entries, &i.annotations), "more": i.more, "state": i.state as u8,
         })
     };
     items.iter().map(item).collect()

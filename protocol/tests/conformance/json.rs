@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use throng_protocol::cluster::Change;
 use throng_protocol::code::Class;
 use throng_protocol::ids::Position;
-use throng_protocol::message::{Direction, Entry, Mentions, Message, Place, Qualities, Start};
+use throng_protocol::message::{AnnotationMap, Direction, Entry, Mentions, Message, Place, Qualities, Start};
 
 /// Lower-case base16.
 pub fn hex(bytes: &[u8]) -> String {
@@ -32,8 +32,11 @@ pub fn with_position(mut fields: Value, position: Position) -> Value {
     fields
 }
 
-pub fn entries(entries: &[Entry]) -> Value {
+pub fn entries(entries: &[Entry], annotations: &AnnotationMap) -> Value {
     let entry = |entry: &Entry| {
+        let own = annotations.get(entry.seq).cloned().unwrap_or_default();
+        let counts = own.reactions.counts.iter();
+        let (reactions, counts): (Vec<_>, Vec<_>) = counts.map(|(name, count)| (name, long(*count))).unzip();
         json!({
             "seq": long(entry.seq.0), "ts": long(entry.ts.0), "kind": entry.kind,
             "sender": entry.sender.as_str(), "sender_number": long(entry.sender_number.0),
@@ -41,7 +44,9 @@ pub fn entries(entries: &[Entry]) -> Value {
             "target": long(entry.target.0), "version": long(entry.version.0), "hole": entry.hole,
             "keys": keys(&entry.expansion), "values": values(&entry.expansion), "removed": entry.removed,
             "keys_elsewhere": entry.keys_elsewhere, "counted": long(entry.counted),
-            "qualities": qualities(entry.qualities.as_deref()),
+            "qualities": qualities(entry.qualities.as_deref()), "edited_ms": long(own.edited_ms),
+            "reactions": reactions, "reaction_counts": counts,
+            "reactions_revision": long(own.reactions.revision), "reactions_cleared": long(own.reactions.cleared),
         })
     };
     entries.iter().map(entry).collect()
@@ -113,6 +118,7 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| super::hot_channels::fields(message))
         .or_else(|| super::inbox::fields(message))
         .or_else(|| super::moderation::fields(message))
+        .or_else(|| super::reactions::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,
@@ -170,7 +176,7 @@ fn delivery(message: &Message) -> Option<Value> {
         }),
         Message::Deliver(m) => json!({
             "channel": long(m.channel.0), "epoch": m.epoch.0, "prev": long(m.prev.0),
-            "entries": entries(&m.entries), "oldest": long(m.oldest.0),
+            "entries": entries(&m.entries, &AnnotationMap::default()), "oldest": long(m.oldest.0),
         }),
         Message::ClientAck(m) => with_position(json!({"channel": long(m.channel.0)}), m.position),
         _ => return None,
@@ -221,8 +227,8 @@ fn reading(message: &Message) -> Option<Value> {
         }),
         Message::Page(m) => json!({
             "request": long(m.request), "channel": long(m.channel.0), "epoch": m.epoch.0,
-            "prev": long(m.prev.0), "head": long(m.head.0), "entries": entries(&m.entries),
-            "oldest": long(m.oldest.0),
+            "prev": long(m.prev.0), "head": long(m.head.0), "oldest": long(m.oldest.0),
+            "entries": entries(&m.entries, &AnnotationMap::default()),
         }),
         _ => return None,
     })

@@ -67,6 +67,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("hot_channels", super::hot_channels::malformed()),
         ("inbox", super::inbox::malformed()),
         ("moderation", super::moderation::malformed()),
+        ("reactions", super::reactions::malformed()),
         ("unread", super::unread::malformed()),
         ("listing", super::listing::malformed()),
         (

@@ -17,6 +17,11 @@ pub fn samples() -> Vec<Sample> {
             .map(|role| RoleId::new(role).expect("valid"))
             .collect(),
         muted_until_ms,
+        reactions: None,
+    };
+    let allowing = |names: &[&str]| Rights {
+        reactions: Some(names.iter().copied().map(super::reactions::name).collect()),
+        ..rights(&["expand"], &[], 0)
     };
     let read = |group| ReadRights { request: 23, group };
     let other = GroupId::new("général ☕").expect("valid");
@@ -28,6 +33,8 @@ pub fn samples() -> Vec<Sample> {
             rights(&["send", "kick"], &["moderator"], 1_795_478_400_000).into(),
         ),
         ("no_rights", rights(&[], &[], 0).into()),
+        ("rights_with_two_reactions", allowing(&["👍", ":party:"]).into()),
+        ("rights_without_reactions", allowing(&[]).into()),
     ]
 }
 
@@ -37,7 +44,8 @@ pub fn fields(message: &Message) -> Option<Json> {
         Message::Rights(m) => json!({
             "request": m.request.to_string(), "permissions": m.permissions,
             "roles": m.roles.iter().map(RoleId::as_str).collect::<Vec<_>>(),
-            "muted_until_ms": m.muted_until_ms.to_string(),
+            "muted_until_ms": m.muted_until_ms.to_string(), "restricts_reactions": m.reactions.is_some(),
+            "reactions": m.reactions.clone().unwrap_or_default(),
         }),
         _ => return None,
     })

@@ -99,6 +99,7 @@ pub fn all() -> Vec<Sample> {
         super::hot_channels::samples(),
         super::inbox::samples(),
         super::moderation::samples(),
+        super::reactions::samples(),
         rest(),
     ]
     .concat()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use proptest::prelude::{ProptestConfig, any, proptest};
 use proptest::sample::Index;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use super::json::{fields, hex, unhex};
 use super::malformed::{self, Layer, Malformed};
 use super::raw::{Table, Value as Raw, framed, text};
 use super::support::frame_of;
-use super::{decisions, listing, lists, originals, personal_lists, receiving, samples, timelines};
+use super::{decisions, listing, lists, originals, personal_lists, reactions, receiving, samples, timelines};
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors")
@@ -27,10 +27,22 @@ fn kind_name(kind: u8) -> &'static str {
     Message::kind_name(kind).expect("samples have known types")
 }
 
+/// The fields of a valid frame, and its bytes as this build encodes it. Both include annotations.
+fn describe(message: &Message, bytes: &[u8]) -> (Value, Bytes) {
+    let frame = frame::decode(&mut BytesMut::from(bytes))
+        .expect("a frame")
+        .expect("whole");
+    let (mut fields, mut again) = (Value::Object(fields(message)), message.encode());
+    if let Some(annotated) = reactions::annotated(&frame).expect("sound") {
+        (fields["entries"], again) = annotated;
+    }
+    (fields, again)
+}
+
 fn positive(name: &str, message: &Message, bytes: &[u8], canonical: bool) -> Value {
     json!({
         "name": name, "kind": message.kind(), "type": kind_name(message.kind()),
-        "canonical": canonical, "hex": hex(bytes), "fields": fields(message),
+        "canonical": canonical, "hex": hex(bytes), "fields": describe(message, bytes).0,
     })
 }
 
@@ -87,13 +99,17 @@ fn malformed_json(vector: &Malformed) -> Value {
 /// The generated vector files, by path.
 fn files() -> BTreeMap<String, Value> {
     let mut files: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    for (name, message) in samples::all() {
+    let plain = samples::all()
+        .into_iter()
+        .map(|(name, message)| (name, message.encode()));
+    for (name, bytes) in plain.chain(reactions::annotated_samples()) {
+        let message = decode(&bytes).expect("sound").expect("known");
         let file = format!(
             "messages/{:02}-{}.json",
             message.kind(),
             kind_name(message.kind())
         );
-        let vector = positive(name, &message, &message.encode(), true);
+        let vector = positive(name, &message, &bytes, true);
         files.entry(file).or_default().push(vector);
     }
     for (name, kind, table) in foreign() {
@@ -166,7 +182,8 @@ fn decode(bytes: &[u8]) -> Result<Option<Message>, (Code, u64)> {
 }
 
 fn decode_frame(frame: &Frame) -> Result<Option<Message>, (Code, u64)> {
-    Message::decode(frame).map_err(|error| (error.code(), error.request()))
+    let decoded = reactions::annotated(frame).and_then(|_| Message::decode(frame));
+    decoded.map_err(|error| (error.code(), error.request()))
 }
 
 fn stored(part: &str) -> Vec<Value> {
@@ -264,9 +281,9 @@ fn a_positive_vector_decodes_to_its_fields_and_encodes_to_its_message() {
         let name = &vector["name"];
         let bytes = bytes_of(&vector);
         let message = decode(&bytes).expect("sound").expect("known");
-        assert_eq!(Value::Object(fields(&message)), vector["fields"], "{name}");
+        let (fields, again) = describe(&message, &bytes);
+        assert_eq!(fields, vector["fields"], "{name}");
         assert_eq!(json!(message.kind()), vector["kind"], "{name}");
-        let again = message.encode();
         assert_eq!(decode(&again), Ok(Some(message)), "{name}");
         if vector["canonical"] == json!(true) {
             assert_eq!(hex(&again), hex(&bytes), "{name}");

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use rustix::time::{ClockId, clock_gettime};
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::limits::FRAME_BYTES_MAX;
-use throng_protocol::message::Message;
+use throng_protocol::message::{Annotated, Deliver, Message, Page};
 
 /// The CPU time limit for decoding one frame: a thousand times that of a large frame, to allow for sanitizers. A payload that makes the
 /// FlatBuffers verifier traverse the same bytes repeatedly takes far longer.
@@ -26,8 +26,21 @@ pub fn run(data: &[u8]) {
     };
     let before = cpu_nanos();
     let decoded = Message::decode(&frame);
+    let (deliver, page) = (
+        Annotated::<Deliver>::decode(&frame),
+        Annotated::<Page>::decode(&frame),
+    );
     let took = cpu_nanos() - before;
     assert!(took < CPU_NANOS_MAX, "decoding took {took} ns");
+    if let Ok(deliver) = deliver {
+        assert_eq!(
+            Annotated::<Deliver>::decode(&framed(&deliver.encode())),
+            Ok(deliver)
+        );
+    }
+    if let Ok(page) = page {
+        assert_eq!(Annotated::<Page>::decode(&framed(&page.encode())), Ok(page));
+    }
     match decoded {
         Ok(Some(message)) => round_trip(&message),
         Ok(None) => assert!(
@@ -46,12 +59,14 @@ pub fn run(data: &[u8]) {
     }
 }
 
-fn round_trip(message: &Message) {
-    let bytes = message.encode();
-    let frame = frame::decode(&mut BytesMut::from(&bytes[..]))
+fn framed(bytes: &[u8]) -> Frame {
+    frame::decode(&mut BytesMut::from(bytes))
         .expect("an encoded message is a valid frame")
-        .expect("the frame is complete");
-    let read = Message::decode(&frame).expect("the frame decodes");
+        .expect("the frame is complete")
+}
+
+fn round_trip(message: &Message) {
+    let read = Message::decode(&framed(&message.encode())).expect("the frame decodes");
     assert_eq!(read.as_ref(), Some(message), "the message survives a round trip");
 }
 
