@@ -222,6 +222,9 @@ impl Log {
                 let seqs = self.hidden.iter().filter(|seq| **seq > request.u64("after"));
                 self.frame("Hidden").with("seqs", Vec::from_iter(seqs))
             }
+            "ReadOwnReactions" => frame!(OwnReactions {
+                through: request.list("seqs").last()
+            }),
             "QuerySend" => Frame::error_for(0, "unavailable"),
             "MarkRead" => frame!(ReadUpTo {
                 epoch: request["epoch"],

@@ -10,6 +10,7 @@ mod list_script;
 mod list_vectors;
 mod lists;
 mod notifications;
+mod reactions;
 mod signals;
 mod view;
 
@@ -22,6 +23,7 @@ pub fn cases(cases: &mut Cases) {
     list_vectors::cases(cases);
     lists::cases(cases);
     notifications::cases(cases);
+    reactions::cases(cases);
     signals::cases(cases);
 }
 

@@ -26,7 +26,8 @@ macro_rules! emit {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let features = "history changes drafts members chat list mentions inbox signals review".split(' ');
+    let features =
+        "history changes drafts members chat list mentions inbox signals review reactions".split(' ');
     let features: Value = features.collect();
     let transports = ["quic", "websocket"];
     let hello = json!({"adapter": 1, "name": "throng-rust", "transports": transports, "features": features});
@@ -131,7 +132,7 @@ async fn execute(app: &Rc<App>, c: &Value) -> Result<Value> {
 async fn in_channel(app: &App, op: &str, key: Key, c: &Value) -> Result<Value> {
     let (client, (group, channel), position) = (&app.client, &key, Position::deserialize(c));
     let string = |field: &str| c[field].as_str().unwrap_or("").to_owned();
-    let (text, content_type) = (string("text"), string("content_type"));
+    let [text, content_type, name] = ["text", "content_type", "reaction"].map(string);
     match op {
         "send" => {
             let mut message = OutgoingMessage::new(text).content_type(content_type);
@@ -187,6 +188,8 @@ async fn in_channel(app: &App, op: &str, key: Key, c: &Value) -> Result<Value> {
             client.signal(group, Some(channel), signal).await?;
         }
         "modify" => _ = client.modify(group, channel, position?, text).await?,
+        "add_reaction" => _ = client.add_reaction(group, channel, position?, &name).await?,
+        "remove_reaction" => _ = client.remove_reaction(group, channel, position?, &name).await?,
         "keep_draft" => client.keep_draft(group, channel, text).await?,
         "mark_read" => client.mark_read_to(group, channel, position?).await?,
         "mark_unread" => client.mark_unread_after(group, channel, position?).await?,
@@ -219,7 +222,7 @@ async fn follow_chat(chat: Rc<Chat>, key: Key) {
         let (version, now) = (chat.version(), audience.borrow_and_update().clone());
         emit!("audience", key, {"typists": now.typists, "typing": now.typing, "viewers": now.viewers});
         chat.show(|view| {
-            let messages: Value = view.messages().map(|one| message(view.epoch(), one)).collect();
+            let messages: Value = view.messages().map(|one| message(view, one)).collect();
             let gaps = view.not_loaded().into_iter();
             let gaps: Vec<_> = gaps.map(|gap| [gap.after.0 + 1, gap.before.0 - 1]).collect();
             emit!("chat", key, {"messages": messages, "not_loaded": gaps});
@@ -232,12 +235,15 @@ async fn follow_chat(chat: Rc<Chat>, key: Key) {
     }
 }
 
-fn message(epoch: Epoch, entry: &Entry) -> Value {
+fn message(view: &Timeline, entry: &Entry) -> Value {
+    let shown = |one: &ShownReaction| json!({"reaction": one.name, "count": one.count, "own": one.is_own});
     let options = entry.qualities.clone().unwrap_or_default();
     json!({
-        "epoch": epoch, "seq": entry.seq, "text": utf8(&entry.body), "version": entry.version,
+        "epoch": view.epoch(), "seq": entry.seq, "text": utf8(&entry.body), "version": entry.version,
         "gone": entry.hole != 0, "content_type": options.content_type, "mentions": options.mentions.users,
         "expansion": Value::from_iter(entry.expansion.clone()),
+        "edited_ms": view.annotations(entry.seq).map_or(0, |annotations| annotations.edited_ms),
+        "reactions": view.reactions(entry.seq).iter().map(shown).collect::<Value>(),
     })
 }
 

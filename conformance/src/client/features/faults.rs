@@ -47,6 +47,12 @@ pub const FAULTS: &[Rewrite] = &[
             }
         },
     ),
+    Rewrite::fault("AN-5.15-M5/", "ignores the edit time", |frame, _| {
+        set_each(frame, "Deliver", "entries", "edited_ms", 0)
+    }),
+    Rewrite::fault("RE-5.16-M9/", "lets the first call win", |frame, _| {
+        set(frame, "React", "action", 1)
+    }),
     Rewrite::fault(
         "CH-5.3-M7/continues-after-through",
         "ignores through",

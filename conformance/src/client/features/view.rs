@@ -146,8 +146,8 @@ pub fn converges(e: &Edge) -> Check<Value> {
 /// Asserts that a message is shown without content, or not at all.
 pub fn assert_gone(e: &Edge, view: &Value, seq: u64) -> Check {
     let shown = message(view, seq);
-    let is_empty = ["text", "content_type", "mentions", "expansion.k"]
-        .iter()
+    let is_empty = "text content_type mentions expansion.k reactions edited_ms"
+        .split(' ')
         .all(|field| shown.get(field).is_default());
     e.check(
         THIS,

@@ -44,7 +44,7 @@ pub fn cases(cases: &mut Cases) {
 }
 
 /// Selects a list that rejects and one that masks.
-fn select_lists(t: &Server) -> Check {
+pub fn select_lists(t: &Server) -> Check {
     for (action, words) in [
         ("reject", ["heck", "дурак", "傻瓜"]),
         ("mask", ["darn", "блин", "笨蛋"]),

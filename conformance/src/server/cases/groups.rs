@@ -166,6 +166,9 @@ pub fn channel_requests() -> Vec<(&'static str, Frame)> {
         ("set-notifications", frame!(SetNotifications { level: 1 })),
         ("report", frame!(Report { epoch: 1, seq: 1 })),
         ("close-report", frame!(CloseReport { epoch: 1, seq: 1 })),
+        ("react", frame!(React { reaction: "a" }).with("action", 1)),
+        ("read-reactors", frame!(ReadReactors { reaction: "a" })),
+        ("read-own-reactions", frame!(ReadOwnReactions { seqs: [1] })),
     ]
 }
 

@@ -3,6 +3,7 @@ use serde_json::Value as Json;
 
 use super::groups::{on_channel, on_group, pair, solo};
 use super::handshake::authenticate;
+use super::messaging::reactions::{ADD, react};
 use crate::prelude::*;
 
 /// A period in which no bucket refills while a case runs.
@@ -85,10 +86,13 @@ fn earlier_data_remains(t: &Server) -> Check {
 
 fn rate_limits(cases: &mut Cases) {
     type Request = fn(&Room, &Value) -> Frame;
-    let rows: [(&str, &str, Request); 7] = [
+    let rows: [(&str, &str, Request); 8] = [
         ("channel", "message", |room, _| room.message("x")),
         ("channel", "slow_mode", |room, _| room.message("x")),
         ("group", "change", |room, ack| room.change(2, ack)),
+        ("user", "change", |room, ack| {
+            room.at(react(ack, &message_id().to_string(), ADD))
+        }),
         ("group", "mass_mention", |room, _| {
             room.message("x").with("qualities.mention_all", true)
         }),

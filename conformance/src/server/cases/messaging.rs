@@ -22,6 +22,7 @@ mod outage;
 mod pages;
 mod precedence;
 mod quotes;
+pub mod reactions;
 mod retention;
 mod sending;
 mod signals;
@@ -56,6 +57,7 @@ pub fn cases(cases: &mut Cases) {
     pages::cases(cases);
     precedence::cases(cases);
     quotes::cases(cases);
+    reactions::cases(cases);
     retention::cases(cases);
     sending::cases(cases);
     signals::cases(cases);

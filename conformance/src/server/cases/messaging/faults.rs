@@ -108,13 +108,13 @@ pub const FAULTS: &[Rewrite] = &[
     ),
 ];
 
-fn set(frame: &mut Frame, name: &str, field: &str, value: impl ToValue) {
+pub(super) fn set(frame: &mut Frame, name: &str, field: &str, value: impl ToValue) {
     if frame.is(name) {
         frame.set(field, value);
     }
 }
 
-fn set_in_entries(frame: &mut Frame, field: &str, value: impl ToValue) {
+pub(super) fn set_in_entries(frame: &mut Frame, field: &str, value: impl ToValue) {
     for index in 0..frame.list("entries").len() {
         frame.set(&format!("entries.{index}.{field}"), &value);
     }
