@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::encoding::{self, As};
 use super::{ClusterIdentity, Entry, Reply, Request};
 use crate::model::ids::{AppId, ChannelId, Epoch, GroupId, RoleId, Seq, ShardId, UserId, UserNumber};
-use crate::model::{Level, ReportReason};
+use crate::model::{Level, ReactionName, ReportReason};
 
 pub use webhook::{
     ActiveWebhook, WEBHOOKS_PER_APP_MAX, Webhook, WebhookChange, WebhookError, WebhookProgress, WebhookState,
@@ -64,6 +64,9 @@ event_types! {
     MemberUnbanned = "member.unbanned",
     MessageReported = "message.reported",
     ReportClosed = "report.closed",
+    ReactionAdded = "reaction.added",
+    ReactionRemoved = "reaction.removed",
+    ReactionCleared = "reaction.cleared",
 }
 
 impl EventType {
@@ -171,6 +174,17 @@ pub enum EventSubject {
         /// `None` for a close.
         #[serde(with = "As::<Option<encoding::ReportReason>>")]
         reason: Option<ReportReason>,
+    },
+    /// A change of a reaction. From cluster version 4.
+    #[doc(hidden)]
+    Reaction {
+        /// Its `by` is the reactor or the clearing moderator.
+        message: Box<MessageEvent>,
+        reaction: ReactionName,
+        /// The revision of the message's reactions after the change.
+        revision: u64,
+        /// The reaction's number of reactors at that revision.
+        count: u64,
     },
 }
 
