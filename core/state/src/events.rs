@@ -85,7 +85,11 @@ fn record(at: &At<'_>, plane: Plane, command: &RecordEvents, effects: &mut Effec
         (Cause::Erase(_), _) if at.level.records_scrubbed_messages() => {
             let mut captured = new_entries(at.view, effects.as_slice())?;
             add_scrubbed(at.view, effects.as_slice(), &mut captured)?;
+            captured.extend(message::reaction::events(at.view, None, effects.as_slice())?);
             captured
+        }
+        (Cause::Message(MessageCommand::React(reaction)), _) => {
+            message::reaction::events(at.view, Some(reaction), effects.as_slice())?
         }
         (Cause::Message(MessageCommand::Report(report)), _) if !effects.as_slice().is_empty() => {
             vec![message::report::event(report)]
@@ -227,6 +231,13 @@ pub(crate) fn scrub(
             && let Some(by) = report.by.as_mut().filter(|by| is_among(subjects, by.1))
         {
             (*by, has_changed) = ((erased_user(), UserNumber(0)), true);
+        }
+        if let EventReference::Reaction(reaction) = reference
+            && let Some((user, number)) = &mut reaction.by
+            && is_among(subjects, *number)
+            && *user != erased_user()
+        {
+            (*user, has_changed) = (erased_user(), true);
         }
         let EventReference::Members { members, .. } = reference else {
             continue;

@@ -69,7 +69,7 @@
 //! | 0x4b | message    | channel u64                  | `RetainedRecord`        | channels with a retention policy |
 //! | 0x4e | message    | app, group, log index u64    | `MentionRecord`         | wide mentions |
 //! | 0x4c | message    | channel u64, user number u64 | `ListedRecord`          | members on access lists |
-//! | 0x4d | message    | channel u64                  | `DoomedRecord`          | key ranges queued for purging |
+//! | 0x4d | message    | channel u64; for reactors also seq u64, generation u64 | `DoomedRecord` | key ranges queued for purging |
 //! | 0x4f | message    | channel u64, block u64       | `BlockRecord`           | blocks in which messages have changed |
 //! | 0x50 | message    |                              | `ClockRecord`           | the monotonic shard clock |
 //! | 0x51 | message    | channel u64, user number u64, seq u64 | `ExceptionRecord` | per-user corrections of unread counts |
@@ -128,6 +128,10 @@
 //! | 0xd0 | message    | channel u64, seq u64         | `ReportRecord`          | open reports of messages |
 //! | 0xd1 | message    | app, group, ts u64, channel u64, seq u64 | `QueuedReportRecord` | their queue per group |
 //! | 0xd2 | message    | app, ts u64, channel u64, seq u64 | `QueuedReportRecord` | their queue per app |
+//! | 0xd3 | message    | channel u64, seq u64         | `ReactionsRecord`       | live counts of reactions |
+//! | 0xd4 | message    | channel u64, seq u64, generation u64, user number u64 | `ReactorRecord` | reactors |
+//! | 0xd5 | message    | user number u64, channel u64, seq u64, generation u64 | `ReactionIndexRecord` | their index by user |
+//! | 0xd6 | message    | channel u64, log index u64, seq u64 | `ReactionIndexRecord` | messages with unpublished counts |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
@@ -147,6 +151,7 @@ mod notifications;
 mod profile;
 mod push;
 mod rate_limits;
+mod reactions;
 mod recovery;
 mod reports;
 mod session;
@@ -176,6 +181,7 @@ pub use notifications::*;
 pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
+pub(crate) use reactions::*;
 pub use recovery::*;
 pub use reports::*;
 pub use session::*;

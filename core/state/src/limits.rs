@@ -349,3 +349,18 @@ pub const EVENT_TRIM_WRITES_MAX: usize = 2_000;
 
 /// The number of decoded bytes after which one trim of events ends.
 pub const EVENT_TRIM_BYTES_MAX: usize = 256 * 1024;
+
+/// The minimum time between two publications of a message's reactions, which bounds the fan-out of a crowd.
+pub const PUBLICATION_INTERVAL_MS: u64 = 1_000;
+
+/// The maximum number of publications per second and channel, which bounds what a subscriber receives. The leader enforces it.
+pub const PUBLICATIONS_PER_SECOND_MAX: usize = 20;
+
+/// The maximum number of messages in one `Publish`: as many entries as a step of an erasure appends.
+pub const PUBLISHED_MAX: usize = ERASURE_WRITES_MAX;
+
+/// The maximum number of channels that one search for due publications examines. `apply` waits meanwhile.
+pub(crate) const MARKED_CHANNELS_LOOKED_MAX: usize = 64;
+
+/// The number of a channel's oldest marks that such a search examines. Only the messages published within a second of now are not due.
+pub(crate) const MARKS_LOOKED_MAX: usize = 3 * PUBLICATIONS_PER_SECOND_MAX;

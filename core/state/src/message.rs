@@ -18,7 +18,9 @@ pub(crate) mod mention;
 pub(crate) mod mention_history;
 pub(crate) mod open;
 pub(crate) mod page;
+pub(crate) mod publication;
 mod quote;
+pub(crate) mod reaction;
 pub(crate) mod recovery;
 pub(crate) mod report;
 pub(crate) mod retention;
@@ -42,7 +44,7 @@ use crate::command::MessageCommand;
 use crate::effect::Effects;
 use crate::limits::Bounds;
 use crate::outcome::Outcome;
-use crate::{View, outbox, purge};
+use crate::{Reply, View, outbox, purge};
 
 /// The context in which a command is applied.
 #[derive(Clone, Copy)]
@@ -67,6 +69,15 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
         MessageCommand::Append(message) => append::append(at, message, effects),
         MessageCommand::Change(change) => change::change(at, change, effects),
         MessageCommand::Report(command) => report::apply(at.view, command, effects),
+        MessageCommand::React(command) => {
+            let reaction::ReactionForecast { state, changed, .. } =
+                reaction::react(at.view, at.index, command, effects)?;
+            Ok(Reply::Reacted { state, changed })
+        }
+        MessageCommand::Publish {
+            messages,
+            proposed_ms,
+        } => publication::publish(at, messages, *proposed_ms, effects),
         MessageCommand::Rewritten(write) => rewritten::apply(at, write, effects),
         MessageCommand::TrimJournal { through } => journal::trim(at.view, *through, effects),
         MessageCommand::Purge => purge::purge(at, effects),

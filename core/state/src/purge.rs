@@ -8,7 +8,7 @@ use crate::effect::Effects;
 use crate::keys::Key;
 use crate::limits::{PURGED_BYTES_MAX, PURGED_LOGS_MAX, PURGED_MAX, PURGED_SCANS_MAX, PURGED_SMALL_MAX};
 use crate::management::{ban, membership};
-use crate::message::{At, fence, mention, report, unquote, unread_backfill};
+use crate::message::{At, fence, mention, reaction, report, unquote, unread_backfill};
 use crate::outcome::Outcome;
 use crate::record::{DoomedRecord, EntryRecord, FenceRecord, Record};
 use crate::{ApplyError, Reply, View, keys};
@@ -172,6 +172,7 @@ fn remove_of_log(
             }
             unquoted.add(&key, &value)?;
             report::dequeue(&key, &value, effects)?;
+            reaction::unindex(&key, effects);
             effects.delete(key);
         }
     }

@@ -30,6 +30,7 @@ mod push;
 mod push_audience;
 mod push_state;
 mod rate_limits;
+mod reactions;
 mod reads;
 mod references;
 mod reports;
@@ -51,6 +52,8 @@ pub use crate::management::presence::visible_members;
 pub use crate::message::ban_scan::next_message_scan;
 pub use crate::message::changes::ChangesWanted;
 pub use crate::message::page::PageWanted;
+#[doc(hidden)]
+pub use crate::message::reaction::ReactionForecast;
 pub use crate::message::rewritten::idempotency_hash;
 pub use crate::message::rights::Right;
 pub use access::{
@@ -96,6 +99,10 @@ pub use push_state::{app_push, group_push, has_push_progress, push_rounds};
 pub(crate) use rate_limits::rules_in;
 pub use rate_limits::{
     edge_rate_limits, rate_limit_rules, rate_limit_versions, rate_limits_changed, rate_limits_of,
+};
+#[doc(hidden)]
+pub use reactions::{
+    DuePublications, ReactorsWanted, forecast_reaction, own_reactions, publications_due, reactors,
 };
 pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};

@@ -19,6 +19,7 @@ mod notifications;
 mod profile;
 mod push;
 mod rate_limits;
+mod reactions;
 mod recovery;
 mod reports;
 mod session;
@@ -32,8 +33,8 @@ use throng_protocol::ids::{
 };
 use throng_protocol::model::Level;
 use throng_protocol::model::{
-    ApiKey, AppKey, ChannelInfo, EntryKind, FenceKind, GroupLimits, Hole, KeptMentions, KeptQualities,
-    Permissions, Retention,
+    Annotations, ApiKey, AppKey, ChannelInfo, EntryKind, FenceKind, GroupLimits, Hole, KeptMentions,
+    KeptQualities, Permissions, Retention,
 };
 use throng_protocol::placement::ClusterMap;
 
@@ -53,6 +54,7 @@ pub use notifications::*;
 pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
+pub use reactions::*;
 pub use recovery::*;
 pub use reports::*;
 pub use session::*;

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::ReadUpTo;
+use throng_protocol::cluster::reactions::ReactionState;
 use throng_protocol::code::Code;
 use throng_protocol::encoding;
 use throng_protocol::ids::{Epoch, Seq, Ts, UserNumber};
@@ -155,6 +156,19 @@ pub enum Reply {
     /// To the commands about bans.
     #[doc(hidden)]
     Bans(crate::command::BanOutcome),
+    /// To `React`.
+    #[doc(hidden)]
+    Reacted {
+        state: ReactionState,
+        /// `false` for a repeat, which writes nothing.
+        changed: bool,
+    },
+    /// To `Publish`.
+    #[doc(hidden)]
+    Published {
+        /// The number of entries that it appended.
+        count: u32,
+    },
 }
 
 impl Reply {

@@ -94,6 +94,7 @@ impl Command {
                     MessageCommand::Append(message) => &message.claims,
                     MessageCommand::Change(change) => &change.claims,
                     MessageCommand::Report(report) => &report.claims,
+                    MessageCommand::React(reaction) => &reaction.claims,
                     MessageCommand::Rewritten(rewritten) => rewritten.claims(),
                     _ => return None,
                 };

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::encoding::{self, As};
 use throng_protocol::fair::Priority;
-use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position, ShardId};
+use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position, Seq, ShardId};
 use throng_protocol::model::{GrantClaims, KeptChange, KeptQualities, Level};
 
 use super::spec::Spec;
@@ -62,6 +62,17 @@ pub enum MessageCommand {
     /// An `Append` or a `Change` whose content a word list or a pre-send hook has replaced. Reply: as for those.
     #[doc(hidden)]
     Rewritten(Box<Rewritten>),
+    /// Adds, removes or clears a reaction. Reply: [`Reply::Reacted`].
+    #[doc(hidden)]
+    React(super::ReactCommand),
+    /// Publishes the reaction counts of those messages that are marked and due. Reply: [`Reply::Published`].
+    #[doc(hidden)]
+    Publish {
+        /// At most [`PUBLISHED_MAX`](crate::limits::PUBLISHED_MAX).
+        messages: Vec<(ChannelNumber, Seq)>,
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
+    },
 }
 
 impl MessageCommand {
@@ -78,8 +89,9 @@ impl MessageCommand {
             Self::Change(change) => Spec::group(Level::FIRST, &change.claims.app, &change.claims.group),
             Self::OutboxAcked { .. } | Self::Sweep { .. } | Self::Purge => Spec::internal(Level::FIRST),
             Self::TrimJournal { .. } => Spec::internal(Level::THIRD),
-            Self::ScanMessages { .. } => Spec::internal(Level::FOURTH),
+            Self::ScanMessages { .. } | Self::Publish { .. } => Spec::internal(Level::FOURTH),
             Self::Report(command) => command.spec(),
+            Self::React(command) => command.spec(),
         }
     }
 }

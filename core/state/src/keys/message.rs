@@ -205,7 +205,15 @@ pub fn of_channel(channel: ChannelNumber, level: Level) -> Vec<(Bytes, Bytes)> {
         )
     };
     let reports = level.stores_reports().then_some(&REPORT);
-    first.iter().chain(later).chain(reports).map(range).collect()
+    let reactions = [REACTIONS, REACTOR, UNPUBLISHED];
+    let reactions = reactions.iter().filter(|_| level.stores_annotations());
+    first
+        .iter()
+        .chain(later)
+        .chain(reports)
+        .chain(reactions)
+        .map(range)
+        .collect()
 }
 
 /// The fences of a group up to a version, as a range.

@@ -6,7 +6,7 @@ pub(crate) const RECOVERIES: u8 = 0x1e;
 pub(crate) const RECOVERY: u8 = 0xe1;
 
 /// The tables that hold the names of users, of all planes, ascending.
-pub(crate) const NAMING: [u8; 16] = [
+pub(crate) const NAMING: [u8; 17] = [
     USER,
     MEMBER,
     LEDGER,
@@ -23,6 +23,7 @@ pub(crate) const NAMING: [u8; 16] = [
     KEPT_CHANNEL,
     BAN,
     REPORT,
+    REACTOR,
 ];
 
 /// The last recovery of each shard.

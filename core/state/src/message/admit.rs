@@ -290,8 +290,10 @@ impl TailRecord {
         self.counted += u64::from(entry.counts());
         entry.counted = self.counted;
         self.bytes = self.bytes.saturating_add(entry.size());
-        self.news += u64::from(entry.is_quote_notice());
-        self.changed = entry.index;
+        self.news += u64::from(entry.is_notice());
+        if entry.publication().is_none() {
+            self.changed = entry.index;
+        }
         if entry.kind == EntryKind::Message && !entry.is_targeted() {
             self.spoken = seq;
         }
@@ -320,9 +322,9 @@ impl EntryRecord {
         reader.is_none_or(|reader| self.is_for(reader))
     }
 
-    /// Whether the entry is a notice that a quoted message in another channel has changed. That change needs no rights in this channel.
-    pub(super) fn is_quote_notice(&self) -> bool {
-        self.kind == EntryKind::Quoted
+    /// Whether the entry is a publication, or a notice that a quoted message in another channel has changed.
+    pub(super) fn is_notice(&self) -> bool {
+        self.kind == EntryKind::Quoted || self.publication().is_some()
     }
 
     /// The bytes that count towards retention by size: the body of a message, and 0 for other entries.

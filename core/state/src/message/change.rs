@@ -17,7 +17,7 @@ use throng_protocol::model::{
 use super::admit::{Admitted, EntryRequest, NextEntry};
 use super::sums::Sums;
 use super::unread::Removed;
-use super::{At, dedupe, mention, mention_history, quote, unread_mentions, versions};
+use super::{At, dedupe, mention, mention_history, quote, reaction, unread_mentions, versions};
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
 use crate::limits::MENTIONED_BEFORE_MAX;
@@ -75,7 +75,7 @@ pub(super) fn change_as(
         sender: message.claims.user.clone(),
         client_message_id: message.client_message_id,
         counted: 0,
-        qualities: changing.readers(),
+        qualities: changing.entry.readers_of_changes(),
         body: touched,
     };
     let log = place.log.clone();
@@ -83,6 +83,9 @@ pub(super) fn change_as(
     quote::notify_all(quoted, &log, target.seq, seq, ts.millis(), effects);
     if !planted!("change_without_version") {
         changing.changed.version = seq;
+    }
+    if kind == EntryKind::Modify && at.level.stores_annotations() {
+        changing.changed.annotations.get_or_insert_default().edited_ms = ts.millis();
     }
     if let Some(before) = mentioned_before {
         changing.changed.mentions = seq;
@@ -255,6 +258,26 @@ impl ChangedRecord {
     }
 }
 
+impl EntryRecord {
+    /// The options that restrict a change entry to the readers of a targeted message: its targets and its sender. `None` if untargeted.
+    pub(super) fn readers_of_changes(&self) -> Option<Box<KeptQualities>> {
+        let of_message = self.qualities.as_deref();
+        let mut readers = of_message
+            .filter(|qualities| !qualities.said.targets.is_empty() && !planted!("change_told_to_all"))?
+            .clone();
+        // Add only the sender's number: numbers decide visibility, and the list of names may already be at its limit.
+        readers.target_numbers.push(self.sender_number);
+        let said = Qualities {
+            targets: readers.said.targets,
+            ..Qualities::default()
+        };
+        Some(Box::new(KeptQualities {
+            target_numbers: readers.target_numbers,
+            ..said.into()
+        }))
+    }
+}
+
 /// A message that is being changed.
 struct Changing<'a> {
     view: &'a dyn View,
@@ -267,24 +290,6 @@ struct Changing<'a> {
 }
 
 impl Changing<'_> {
-    /// The options that restrict a change entry to the readers of a targeted message: its targets and its sender. `None` if untargeted.
-    fn readers(&self) -> Option<Box<KeptQualities>> {
-        let of_message = self.entry.qualities.as_deref();
-        let mut readers = of_message
-            .filter(|qualities| !qualities.said.targets.is_empty() && !planted!("change_told_to_all"))?
-            .clone();
-        // Add only the sender's number: numbers decide visibility, and the list of names may already be at its limit.
-        readers.target_numbers.push(self.entry.sender_number);
-        let said = Qualities {
-            targets: readers.said.targets,
-            ..Qualities::default()
-        };
-        Some(Box::new(KeptQualities {
-            target_numbers: readers.target_numbers,
-            ..said.into()
-        }))
-    }
-
     /// Checks that the author of the change may make it, and that the message is not already removed.
     fn authorize(&self, change: &Change, claims: &GrantClaims) -> Outcome<()> {
         // A recalled message may still be deleted, which replaces the reason of its hole.
@@ -355,6 +360,7 @@ impl Changing<'_> {
                     _ => Hole::Deleted,
                 };
                 super::report::close(self.view, self.channel, self.seq, effects)?;
+                reaction::forget(self.view, self.channel, self.seq, self.seq.next(), effects)?;
                 self.empty(hole, effects)?;
             }
             Change::Expand { set, remove } => {
@@ -374,7 +380,7 @@ impl Changing<'_> {
 
     /// Turns the message into a hole: removes its body, its extensions, and the options that a recalled or deleted message does not keep.
     fn empty(&mut self, hole: Hole, effects: &mut Effects) -> Result<(), ApplyError> {
-        self.changed.hole = hole;
+        (self.changed.hole, self.changed.annotations) = (hole, None);
         if planted!("recall_keeps_body") {
             return Ok(());
         }

@@ -10,6 +10,7 @@ use throng_protocol::limits::{
 use throng_protocol::model::{EntryKind, Hole, KeptQualities};
 
 use super::fence;
+use super::publication::Publication;
 use crate::limits::PAGE_SCAN_ENTRIES;
 use crate::record::{
     ChangedRecord, EntryRecord, ExpansionRecord, LogRecord, Record, TailRecord, Touched, corrupt, read,
@@ -165,11 +166,13 @@ pub(crate) fn shown(
         keys_elsewhere: false,
         counted: record.counted,
         qualities: record.qualities.and_then(KeptQualities::without_push_options),
+        annotations: None,
     };
     if entry.target != Seq(0) {
         show_target(view, channel, &mut entry)?;
     } else if let Some(changed) = changed.filter(|_| entry.kind == EntryKind::Message) {
         (entry.version, entry.hole) = (changed.version, changed.hole);
+        entry.annotations.clone_from(&changed.annotations);
         if entry.hole != Hole::None {
             entry.qualities = entry.qualities.and_then(|qualities| qualities.of_hole());
         }
@@ -201,6 +204,7 @@ pub(super) fn withheld(seq: Seq, record: &EntryRecord) -> Entry {
         keys_elsewhere: false,
         counted: record.counted,
         qualities: None,
+        annotations: None,
     }
 }
 
@@ -210,16 +214,20 @@ fn show_target(view: &dyn View, channel: ChannelNumber, entry: &mut Entry) -> Re
     // Every change writes this record, and only retention removes it, together with the target.
     entry.hole = target.as_ref().map_or(Hole::Retention, |target| target.hole);
     let touched = std::mem::take(&mut entry.body);
-    if target.is_none_or(|target| target.hole != Hole::None && !planted!("recall_keeps_body")) {
+    let Some(target) = target.filter(|target| target.hole == Hole::None || planted!("recall_keeps_body"))
+    else {
         return Ok(());
-    }
+    };
     match entry.kind {
         EntryKind::Modify => {
             let message: EntryRecord = read_present(view, &keys::entry(channel, entry.target))?;
-            entry.body = message.body;
+            (entry.body, entry.annotations) = (message.body, target.annotations);
             if let Some(kept) = message.qualities.filter(|kept| !kept.said.mentions.is_empty()) {
                 entry.qualities.get_or_insert_default().mention(kept.mentions());
             }
+        }
+        EntryKind::Expand if Publication::decode(&touched).is_some() => {
+            entry.annotations = target.annotations
         }
         EntryKind::Expand => {
             for name in Touched::decode(&keys::entry(channel, entry.seq), &touched)?.keys {

@@ -10,7 +10,7 @@ use throng_protocol::cluster::{Whom, erased_user};
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, Position, Seq, UserId, UserNumber};
 use throng_protocol::model::{Change, EntryKind, GrantClaims, Hole, KeptQualities, Permissions};
 
-use super::{At, change, report, unread};
+use super::{At, change, reaction, report, unread};
 use crate::command::ChangeMessage;
 use crate::effect::{Effects, ListChange};
 use crate::erasure::{Batch, Marked, is_among};
@@ -36,7 +36,7 @@ pub(crate) struct Scrub<'a> {
 impl Scrub<'_> {
     /// Scans from `cursor` on. Returns the next cursor, or `None` at the end.
     pub(crate) fn step(&self, batch: &mut Batch<'_>, cursor: &[u8]) -> Outcome<Option<Bytes>> {
-        batch.visit_tables(&keys::SCRUBBED_MESSAGE, cursor, |batch, key, value| {
+        let next = batch.visit_tables(&keys::SCRUBBED_MESSAGE, cursor, |batch, key, value| {
             if let Some((channel, seq)) = keys::entry_place(key) {
                 self.entry(batch, channel, seq, &EntryRecord::decode(key, value)?)
             } else if keys::fence_version(key).is_some() {
@@ -58,7 +58,12 @@ impl Scrub<'_> {
             } else {
                 Ok(())
             }
-        })
+        })?;
+        // The index of reactions follows those tables, so a cursor within it skips them.
+        match next {
+            None => reaction::erase(batch, self.subjects, self.index),
+            next => Ok(next),
+        }
     }
 
     fn fence(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Outcome<()> {

@@ -128,6 +128,7 @@ pub(super) fn register(
     // The quoting channel has missed the changes before its registration, so notify it of the last one.
     let changed = read::<ChangedRecord>(at.view, &keys::changed(channel, position.seq))?;
     if let Some(changed) = changed.filter(|changed| changed.version != Seq(0))
+        && super::publication::last_change(at.view, channel, changed.version)? != Seq(0)
         && !planted!("quote_misses_earlier_change")
     {
         // No bound is needed: that shard has just sent a record, and each of its records causes at most one in return.

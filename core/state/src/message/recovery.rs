@@ -6,7 +6,7 @@ use throng_protocol::placement::Slot;
 
 use super::{At, fence, journal, open};
 use crate::effect::Effects;
-use crate::record::{JournalRecord, LogRecord, RetainedRecord, TailRecord, read, read_present};
+use crate::record::{EntryStamp, JournalRecord, LogRecord, RetainedRecord, TailRecord, read, read_present};
 use crate::recovery::{self, Resync};
 use crate::{ApplyError, Effect, ListChange, View, keys};
 
@@ -77,7 +77,10 @@ pub(crate) fn journal_again(
     let members = audience.members.into_iter();
     let members = members.filter(|(_, slot)| Slot(*slot).shard_index(shards as usize) == place as usize);
     let users: Vec<_> = members.map(|(user, _)| user).collect();
-    if !users.is_empty() && (tail.changed >= since || !audiences.is_empty()) {
+    // A publication leaves `changed` as it is.
+    let has_entries =
+        tail.head >= tail.oldest && EntryStamp::read(view, &keys::entry(channel, tail.head))?.index >= since;
+    if !users.is_empty() && (tail.changed >= since || has_entries || !audiences.is_empty()) {
         JournalRecord::of_row(tail.head, Some(users)).write(view, index, channel, effects)?;
     }
     Ok(())

@@ -5,7 +5,7 @@
 use throng_protocol::cluster::direct_users;
 use throng_protocol::cluster::reports::{QueuePosition, ReportChange, Reporter};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Seq, Ts, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts, UserNumber};
 use throng_protocol::limits::REPORTERS_MAX;
 use throng_protocol::model::{EntryKind, GrantClaims, Hole, Permissions};
 
@@ -34,11 +34,7 @@ pub(crate) fn apply(view: &dyn View, command: &ReportCommand, effects: &mut Effe
         close(view, channel, seq, effects)?;
         return Ok(Reply::Done);
     };
-    let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
-    if changed.hole != Hole::None {
-        let text = format!("the message was {}", changed.hole.name());
-        return Err(Stop::refused(Code::TargetGone, text));
-    }
+    require_content(view, channel, seq)?;
     let reporter = Reporter {
         user: claims.user.clone(),
         number: claims.number,
@@ -161,26 +157,50 @@ pub(crate) fn authorize_moderator(
 /// Authorizes a command, and loads its message. The errors do not depend on whether the message is reported.
 fn readable_message(view: &dyn View, command: &ReportCommand) -> Outcome<EntryRecord> {
     let (channel, position, claims) = (command.channel, command.position, &command.claims);
+    let log = log_of_group(view, channel, claims)?;
+    match command.change {
+        ReportChange::Add(_) => authorize(view, Some(&log), claims, Permissions::NONE, false, 0)?,
+        ReportChange::Close => authorize_moderator(view, Some(&log), claims)?,
+    }
+    visible_message(view, &log, position, claims.number)
+}
+
+/// The log of a channel of a grant's group.
+pub(super) fn log_of_group(
+    view: &dyn View,
+    channel: ChannelNumber,
+    claims: &GrantClaims,
+) -> Outcome<LogRecord> {
     let log = read::<LogRecord>(view, &keys::log(channel))?;
     let Some(log) = log.filter(|log| log.info.group_ref() == claims.group_ref()) else {
         let text = format!("the group has no channel with the number {channel} here");
         return Err(Stop::refused(Code::ChannelUnknown, text));
     };
-    match command.change {
-        ReportChange::Add(_) => authorize(view, Some(&log), claims, Permissions::NONE, false, 0)?,
-        ReportChange::Close => authorize_moderator(view, Some(&log), claims)?,
+    Ok(log)
+}
+
+/// Loads a retained message that `reader` may see.
+pub(crate) fn visible_message(
+    view: &dyn View,
+    log: &LogRecord,
+    at: Position,
+    reader: UserNumber,
+) -> Outcome<EntryRecord> {
+    let tail: TailRecord = read_present(view, &keys::tail(log.info.number))?;
+    let is_retained = at.epoch == log.epoch && at.seq >= tail.oldest;
+    read::<EntryRecord>(view, &keys::entry(log.info.number, at.seq))?
+        .filter(|entry| is_retained && entry.kind == EntryKind::Message && entry.is_for(reader))
+        .ok_or_else(|| Stop::refused(Code::TargetUnknown, "the channel has no such message"))
+}
+
+/// Refuses a message that was recalled or deleted.
+pub(crate) fn require_content(view: &dyn View, channel: ChannelNumber, seq: Seq) -> Outcome<()> {
+    let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
+    if changed.hole != Hole::None {
+        let text = format!("the message was {}", changed.hole.name());
+        return Err(Stop::refused(Code::TargetGone, text));
     }
-    let tail: TailRecord = read_present(view, &keys::tail(channel))?;
-    let is_retained = position.epoch == log.epoch && position.seq >= tail.oldest;
-    match read::<EntryRecord>(view, &keys::entry(channel, position.seq))? {
-        Some(entry) if is_retained && entry.kind == EntryKind::Message && entry.is_for(claims.number) => {
-            Ok(entry)
-        }
-        _ => Err(Stop::refused(
-            Code::TargetUnknown,
-            "the channel has no such message",
-        )),
-    }
+    Ok(())
 }
 
 /// Checks the bounds of the group's queue, and returns the timestamp of a new report at its end.

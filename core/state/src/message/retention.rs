@@ -21,7 +21,7 @@ use throng_protocol::model::{KeptQualities, Retention};
 use super::At;
 use super::shard_clock::KeyTime;
 use super::unread::{Removed, exceptions};
-use super::{dedupe, mention, report, unquote, unread_mentions, versions};
+use super::{dedupe, mention, reaction, report, unquote, unread_mentions, versions};
 use crate::effect::Effects;
 use crate::limits::{SWEPT_CHANNELS_MAX, SWEPT_ENTRIES_MAX, SWEPT_RECORDS_MAX};
 use crate::outcome::{Outcome, Stop};
@@ -226,7 +226,7 @@ impl<'a> Log<'a> {
                 uncounted.forget(seq, &entry, effects)?;
             }
             self.tail.bytes = self.tail.bytes.saturating_sub(entry.size());
-            self.tail.news = self.tail.news.saturating_sub(u64::from(entry.is_quote_notice()));
+            self.tail.news = self.tail.news.saturating_sub(u64::from(entry.is_notice()));
             mention::delete_local_record(&self.record.info.app, &self.record.info.group, &entry, effects);
             if planted!("sweep_forgets_keys") {
                 let (sender, id) = (entry.sender_number, entry.client_message_id);
@@ -244,6 +244,7 @@ impl<'a> Log<'a> {
         uncounted.store(effects);
         versions::forget(self.channel, self.tail.oldest, until, effects);
         report::expire(self.view, self.channel, self.tail.oldest, until, effects)?;
+        reaction::forget(self.view, self.channel, self.tail.oldest, until, effects)?;
         self.tail.oldest = until;
         Ok(removed)
     }
@@ -298,7 +299,7 @@ impl<'a> Log<'a> {
 }
 
 /// The totals for retention by count and by size. `Quoted` notices do not count: otherwise a user could empty a channel that they cannot
-/// even read, by changing a message that it quotes.
+/// even read, by changing a message that it quotes. Neither do publications, so that reactions evict no message.
 struct Kept {
     entries: u64,
     bytes: u64,
@@ -306,7 +307,7 @@ struct Kept {
 
 impl Kept {
     fn without(&mut self, entry: &EntryRecord) {
-        self.entries = self.entries.saturating_sub(u64::from(!entry.is_quote_notice()));
+        self.entries = self.entries.saturating_sub(u64::from(!entry.is_notice()));
         self.bytes = self.bytes.saturating_sub(entry.size());
     }
 }

@@ -16,7 +16,7 @@ use crate::limits::{EVENT_PAGE_BYTES_TARGET, EVENTS_EXAMINED_MAX};
 use crate::message::changes;
 use crate::record::{
     AppSettingsRecord, ClosedLogRecord, EntryRecord, EventRecord, EventReference, EventsTrimmedRecord,
-    LogRecord, Record, ReportReference, TailRecord, WebhookRecord, read,
+    LogRecord, ReactionReference, Record, ReportReference, TailRecord, WebhookRecord, read,
 };
 use crate::{ApplyError, View, keys};
 
@@ -234,6 +234,7 @@ impl PageReader<'_> {
                 ))
             }
             EventReference::Report(report) => self.report(report)?,
+            EventReference::Reaction(reaction) => self.reaction(reaction)?,
             EventReference::Erased(number) if selects(&EventType::UserErased, None) => {
                 Some((EventType::UserErased, EventSubject::User(*number)))
             }
@@ -256,6 +257,23 @@ impl PageReader<'_> {
             by => by.clone(),
         };
         Ok(Some((kind, EventSubject::Report { message, reason })))
+    }
+
+    /// The event of a change of a reaction; `None` if the filter does not select it.
+    fn reaction(&self, change: &ReactionReference) -> Result<Option<(EventType, EventSubject)>, ApplyError> {
+        let Some(mut message) = self.message(change.kind, change.channel, None, change.seq)? else {
+            return Ok(None);
+        };
+        if let Some((user, number)) = change.by.clone() {
+            message.by = Some((unless_erased(self.view, user, number)?, number));
+        }
+        let subject = EventSubject::Reaction {
+            message: Box::new(message),
+            reaction: change.reaction.clone(),
+            revision: change.revision,
+            count: change.count,
+        };
+        Ok(Some((change.kind, subject)))
     }
 
     /// The event of the entry `cause`, or of a change to the message `target` that has no entry.
@@ -348,6 +366,11 @@ fn size(subject: &EventSubject) -> usize {
             EventSubject::Message(event) | EventSubject::Report { message: event, .. } => {
                 event.message.as_ref().map_or(0, |message| message.size())
             }
+            EventSubject::Reaction {
+                message: event,
+                reaction,
+                ..
+            } => reaction.as_str().len() + event.message.as_ref().map_or(0, |message| message.size()),
             EventSubject::Member { roles, .. } => roles.iter().map(|role| role.as_str().len() + 1).sum(),
             EventSubject::Group { .. } | EventSubject::User(_) => 0,
         }

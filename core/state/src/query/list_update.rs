@@ -8,6 +8,7 @@ use throng_protocol::model::{EntryKind, FenceKind, Hole};
 use super::unread::last_entry;
 use crate::limits::{CHANGES_LOOKED_MAX, FENCES_PER_SCAN};
 use crate::message::fence::ends;
+use crate::message::publication::Publication;
 use crate::message::{fence_order, unread, unread_mentions};
 use crate::record::{
     ANYBODY, ChangedRecord, EntryRecord, LogRecord, TailRecord, UpgradedRecord, read, read_present,
@@ -27,7 +28,7 @@ pub struct UpdateRange {
     pub limit: usize,
 }
 
-/// The activity of a channel in a range; `None` if its log is not on this shard.
+/// The activity of a channel in a range; `None` if its log is not on this shard, or if it has had only publications.
 pub fn channel_update(
     view: &dyn View,
     channel: ChannelNumber,
@@ -54,6 +55,19 @@ pub fn channel_update(
         update.from = Seq(update.from.0 - 1);
     }
     update.head = entries.first().map_or(update.from, |(seq, _)| *seq);
+    if tail.changed <= range.since
+        && entries
+            .first()
+            .is_some_and(|(_, entry)| entry.publication().is_some())
+    {
+        return Ok(None);
+    }
+    // Lists have not been told of the publications before the range, and would take them for a gap.
+    if !update.truncated
+        && let Some(skip) = Publication::at(view, channel, update.from)?
+    {
+        update.from = skip.last_entry;
+    }
     let mut builder = Builder {
         view,
         tail,
@@ -192,7 +206,7 @@ impl Builder<'_> {
             if matches!(earlier.kind, EntryKind::Recall | EntryKind::Delete) {
                 return Ok(Some(true));
             }
-            before = earlier.before;
+            before = earlier.earlier_change();
         }
         Ok(None)
     }

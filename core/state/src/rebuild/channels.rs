@@ -13,7 +13,7 @@ use super::{Rebuild, ShardPair};
 use crate::effect::Effects;
 use crate::limits::CHANNEL_COUNTER_BITS;
 use crate::message::open::empty_tail;
-use crate::message::report;
+use crate::message::{reaction, report};
 use crate::outbox::Delivery;
 use crate::record::{
     ChannelRecord, DeletedChannelsRecord, ListedRecord, LogRecord, OutboxRecord, OutgoingRecord, Record as _,
@@ -192,12 +192,13 @@ impl Channels {
             return Ok(());
         };
         let ranges = keys::of_channel(channel, effects.level());
-        if *key == keys::doomed_log(channel)[..]
+        if key.starts_with(&keys::doomed_log(channel))
             || ranges
                 .iter()
                 .any(|(from, to)| (&from[..]..&to[..]).contains(&key))
         {
             report::dequeue(key, value, effects)?;
+            reaction::unindex(key, effects);
             effects.delete(key);
         }
         Ok(())

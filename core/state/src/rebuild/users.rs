@@ -25,7 +25,8 @@ use crate::erasure::{Checkpoint, Subject};
 use crate::record::{
     BanRecord, BlockedUserRecord, ClusterKeyRecord, EntryRecord, ErasedRecord, ErasureJobRecord,
     ErasureNoticeRecord, ErasureRecord, ErasuresRecord, EventRecord, EventReference, LedgerRecord,
-    LevelRecord, LogRecord, MemberRecord, MentionRecord, Record as _, ReportRecord, UserRecord,
+    LevelRecord, LogRecord, MemberRecord, MentionRecord, ReactionReference, ReactorRecord, Record as _,
+    ReportRecord, ReportReference, UserRecord,
 };
 use crate::{ApplyError, keys, message, meta};
 
@@ -169,6 +170,13 @@ impl Users {
                     self.refer_by_name(shard, reporter.number, Some(&report.app), &reporter.user);
                 }
             }
+            keys::REACTOR => {
+                // The reactors of a deleted log await its purge.
+                let app = keys::Reactor::of_key(key).and_then(|at| self.apps.get(&at.channel).cloned());
+                if let Some(app) = app {
+                    self.refer(shard, last, Some((app, ReactorRecord::decode(key, value)?.user)));
+                }
+            }
             keys::LOG => {
                 let info = LogRecord::decode(key, value)?.info;
                 self.apps.insert(info.number, info.app);
@@ -274,8 +282,9 @@ impl Users {
 
     fn add_event(&mut self, shard: ShardId, event: EventRecord) {
         for reference in event.references {
-            if let EventReference::Report(report) = &reference
-                && let Some((user, number)) = &report.by
+            if let EventReference::Report(ReportReference { by, .. })
+            | EventReference::Reaction(ReactionReference { by, .. }) = &reference
+                && let Some((user, number)) = by
             {
                 self.refer_by_name(shard, *number, None, user);
             }

@@ -58,6 +58,9 @@ pub enum EventReference {
     /// A report of a message, or its close. From cluster version 4.
     #[doc(hidden)]
     Report(ReportReference),
+    /// A change of a reaction. From cluster version 4.
+    #[doc(hidden)]
+    Reaction(ReactionReference),
 }
 
 /// Management and message: the low watermark of a stream; absent until an event is trimmed.

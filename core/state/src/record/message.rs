@@ -50,7 +50,7 @@ pub struct TailRecord {
     pub counted: u64,
     /// The total size of the retained message bodies.
     pub bytes: u64,
-    /// The number of retained [`EntryKind::Quoted`] entries.
+    /// The number of retained [`EntryKind::Quoted`] entries and publications.
     pub news: u64,
     /// Replaces `due` from cluster version 2 on: the shard clock in the idempotency record of the entry after `expired`.
     #[serde(with = "Since::<2>")]
@@ -61,8 +61,8 @@ pub struct TailRecord {
     /// The part of `counted` that precedes the oldest retained entry. Not maintained at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub gone: u64,
-    /// The log index of the last append, removal by retention, rewrite by an erasure, or completion of the unread backfill. Not stored at
-    /// cluster version 1.
+    /// The log index of the last append other than a publication, removal by retention, rewrite by an erasure, or completion of the
+    /// unread backfill. Not stored at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub changed: u64,
     /// The last untargeted message; 0 for none, at cluster version 1, and after the upgrade until an append or the backfill sets it.
@@ -95,7 +95,7 @@ pub struct EntryRecord {
     /// The message options. For an [`EntryKind::Quoted`] they name the changed original; for a change of a targeted message, its readers.
     #[serde(with = "As::<encoding::MessageOptions>")]
     pub qualities: Option<Box<KeptQualities>>,
-    /// The opaque body of a message or, for a change of extensions, the encoded [`Touched`] keys.
+    /// The opaque body of a message or, for a change of extensions, the encoded [`Touched`] keys. A publication has skip pointers.
     pub body: Bytes,
 }
 
@@ -140,6 +140,9 @@ pub struct ChangedRecord {
     /// The mentions that edits have removed, as marks, each with the entry that first added it. Restoring one does not notify again.
     #[serde(with = "Since::<4>")]
     pub former_mentions: Vec<(u64, Seq)>,
+    /// The annotations as of `version`; `None` if they are empty, and for a hole.
+    #[serde(with = "Since::<4, Option<Box<encoding::Annotations>>>")]
+    pub annotations: Option<Box<Annotations>>,
 }
 
 /// The mark that matches every user. Other marks are hashes of a mentioned user, role or user group.
@@ -231,6 +234,7 @@ impl Default for ChangedRecord {
             mentions_added: Vec::new(),
             former_mentions: Vec::new(),
             removed_mentions: Mentioned::default(),
+            annotations: None,
         }
     }
 }

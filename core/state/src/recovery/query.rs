@@ -16,7 +16,7 @@ use crate::erasure::Batch;
 use crate::outcome::verdict;
 use crate::record::{
     ClockRecord, DeletedChannelsRecord, EntryRecord, ErasureRecord, ErasuresRecord, LogRecord, MentionRecord,
-    Record as _, ReportRecord, read,
+    ReactorRecord, Record as _, ReportRecord, read,
 };
 use crate::{ApplyError, View, keys};
 
@@ -116,6 +116,9 @@ pub fn names(view: &dyn View, cursor: &[u8]) -> Result<Page<Name>, ApplyError> {
             let report = ReportRecord::decode(key, value)?;
             app = Some(report.app);
             users.extend(report.reporters.into_iter().map(|by| (by.user, Some(by.number))));
+        } else if let Some(reactor) = keys::Reactor::of_key(key) {
+            app = app_of(view, reactor.channel)?;
+            users.push((ReactorRecord::decode(key, value)?.user, Some(reactor.user)));
         } else if keys::mention_index(key).is_some() {
             let mention = MentionRecord::decode(key, value)?;
             users.push((mention.sender, Some(mention.sender_number)));

@@ -42,7 +42,7 @@ fn page(shard: &MapView, start: EventStart, filter: &EventFilter, limit: u32) ->
 }
 
 /// All events from a start on, read in pages.
-fn all(shard: &MapView, mut start: EventStart, filter: &EventFilter, limit: u32) -> Vec<Event> {
+pub fn all(shard: &MapView, mut start: EventStart, filter: &EventFilter, limit: u32) -> Vec<Event> {
     let mut events = Vec::new();
     loop {
         let page = page(shard, start, filter, limit);
@@ -66,7 +66,9 @@ fn describe(event: &Event) -> String {
             channel.as_ref().map_or(group.to_string(), ToString::to_string)
         }
         EventSubject::User(number) => number.to_string(),
-        EventSubject::Report { message, .. } => format!("{} {}", message.channel, message.target),
+        EventSubject::Report { message, .. } | EventSubject::Reaction { message, .. } => {
+            format!("{} {}", message.channel, message.target)
+        }
     };
     format!("{} {subject}", event.kind.name())
 }

@@ -17,6 +17,7 @@ mod notifications;
 mod profiles;
 mod push;
 mod rate_limits;
+mod reactions;
 mod records;
 mod recovery;
 mod reports;

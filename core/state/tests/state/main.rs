@@ -58,6 +58,7 @@ mod push_state;
 mod qualities;
 mod quotes;
 mod rate_limits;
+mod reactions;
 mod rebuild;
 mod recovery;
 mod removals;

@@ -81,6 +81,7 @@ fn is_placeholder(entry: &Entry) -> bool {
         removed,
         keys_elsewhere,
         qualities,
+        annotations,
         ..
     } = entry;
     let names = (sender.as_str(), *sender_number, client_message_id.0);
@@ -90,6 +91,7 @@ fn is_placeholder(entry: &Entry) -> bool {
         && (*target, *version) == (Seq(0), Seq(0))
         && content
         && qualities.is_none()
+        && annotations.is_none()
 }
 
 #[test]

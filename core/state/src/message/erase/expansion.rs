@@ -89,9 +89,9 @@ fn uncount(changed: &mut ChangedRecord, key: &str, value: &str) {
     changed.keys_bytes = changed.keys_bytes.saturating_sub(bytes);
 }
 
-/// The keys that an entry touched; none for other kinds, and for a tombstone of retention.
+/// The keys that an entry touched; none for other kinds, for a publication, and for a tombstone of retention.
 fn touched_keys(channel: ChannelNumber, entry: &EntryRecord) -> Result<Vec<String>, ApplyError> {
-    if entry.kind != EntryKind::Expand || entry.body.is_empty() {
+    if entry.kind != EntryKind::Expand || entry.body.is_empty() || entry.publication().is_some() {
         return Ok(Vec::new());
     }
     Ok(Touched::decode(&keys::entry(channel, entry.target), &entry.body)?.keys)
@@ -111,7 +111,7 @@ fn touched_since(
             break;
         };
         touched.extend(touched_keys(channel, &entry)?);
-        seq = entry.before;
+        seq = entry.earlier_change();
     }
     Ok(touched)
 }

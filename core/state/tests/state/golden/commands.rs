@@ -156,6 +156,8 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::Purge => "purge",
         MessageCommand::TrimJournal { .. } => "trim journal",
         MessageCommand::Report(command) => super::reports::name(command),
+        MessageCommand::React(command) => super::reactions::name(command),
+        MessageCommand::Publish { .. } => "publish",
     }
 }
 
@@ -183,6 +185,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::events::commands());
     let commands = commands.chain(super::recovery::commands());
     let commands = commands.chain(super::reports::commands());
+    let commands = commands.chain(super::reactions::commands());
     let commands = commands.chain([super::rate_limits::command()]);
     commands.map(|command| (name(&command), command)).collect()
 }

@@ -81,6 +81,7 @@ fn samples() -> Vec<Sample> {
     all.extend(super::erasure::records());
     all.extend(super::recovery::records());
     all.extend(super::reports::records());
+    all.extend(super::reactions::records());
     all.extend(super::notifications::records());
     all.extend(super::inbox::records());
     all.extend(super::profiles::records());
@@ -367,6 +368,7 @@ fn of_messages() -> Vec<Sample> {
         mentioned_before: vec![300],
         mentions_added: vec![Seq(298), Seq(299)],
         former_mentions: vec![(303, Seq(297))],
+        annotations: super::reactions::annotations(),
         removed_mentions: throng_protocol::cluster::Mentioned {
             as_of: 300,
             everybody: false,

@@ -1,0 +1,103 @@
+//! Record keys of reactions.
+
+use super::*;
+
+pub(crate) const REACTIONS: u8 = 0xd3;
+pub(crate) const REACTOR: u8 = 0xd4;
+const REACTED: u8 = 0xd5;
+pub(crate) const UNPUBLISHED: u8 = 0xd6;
+
+/// The live counts of a message's reactions.
+pub(crate) fn reactions(channel: ChannelNumber, seq: Seq) -> Key {
+    Parts::new(REACTIONS).u64(channel.0).u64(seq.0).done()
+}
+
+/// The message of a key of [`reactions`]; `None` for any other key.
+pub(crate) fn reactions_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
+    numbers::<2>(REACTIONS, key).map(|[channel, seq]| (ChannelNumber(channel), Seq(seq)))
+}
+
+/// One user's reaction to a message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Reactor {
+    pub channel: ChannelNumber,
+    pub seq: Seq,
+    /// The [generation](crate::record::LiveCount::generation) that identifies the reaction.
+    pub generation: u64,
+    pub user: UserNumber,
+}
+
+impl Reactor {
+    pub(crate) fn new(channel: ChannelNumber, seq: Seq, generation: u64, user: UserNumber) -> Self {
+        Self {
+            channel,
+            seq,
+            generation,
+            user,
+        }
+    }
+
+    /// The inverse of [`Self::key`] and of [`Self::index_key`]; `None` for any other key.
+    pub(crate) fn of_key(key: &[u8]) -> Option<Self> {
+        let indexed = numbers::<4>(REACTED, key).map(|[user, a, b, c]| [a, b, c, user]);
+        let [channel, seq, generation, user] = indexed.or_else(|| numbers(REACTOR, key))?;
+        let (channel, user) = (ChannelNumber(channel), UserNumber(user));
+        Some(Self::new(channel, Seq(seq), generation, user))
+    }
+
+    fn reaction(self, start: Parts) -> Parts {
+        start.u64(self.channel.0).u64(self.seq.0).u64(self.generation)
+    }
+
+    pub(crate) fn key(self) -> Key {
+        self.reaction(Parts::new(REACTOR)).u64(self.user.0).done()
+    }
+
+    /// The entry in the index by user.
+    pub(crate) fn index_key(self) -> Key {
+        self.reaction(Parts::new(REACTED).u64(self.user.0)).done()
+    }
+
+    /// The later reactors of the same reaction, as a range.
+    pub(crate) fn later(self) -> (Bytes, Bytes) {
+        let user = UserNumber(u64::MAX);
+        behind(&self.key(), &Self { user, ..self }.key())
+    }
+
+    /// The record of the purge queue for a range that starts at this reaction.
+    pub(crate) fn doomed_key(self) -> Key {
+        self.reaction(Parts::new(DOOMED_LOG)).done()
+    }
+}
+
+/// A user's entries in the index of reactions, as a range.
+pub(crate) fn reacted_by(user: UserNumber) -> (Bytes, Bytes) {
+    let start = |user: u64| Parts::new(REACTED).u64(user).bytes();
+    (start(user.0), start(user.0.saturating_add(1)))
+}
+
+/// The mark of a message whose reactions have had unpublished changes since a log index.
+pub(crate) fn unpublished(channel: ChannelNumber, index: u64, seq: Seq) -> Key {
+    Parts::new(UNPUBLISHED)
+        .u64(channel.0)
+        .u64(index)
+        .u64(seq.0)
+        .done()
+}
+
+/// The marks of the channels with a greater number, as a range.
+pub(crate) fn unpublished_after(channel: ChannelNumber) -> (Bytes, Bytes) {
+    let last = |channel| unpublished(channel, u64::MAX, Seq(u64::MAX));
+    behind(&last(channel), &last(ChannelNumber(u64::MAX)))
+}
+
+/// The message of a key of [`unpublished`]; `None` for any other key.
+pub(crate) fn unpublished_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
+    numbers::<3>(UNPUBLISHED, key).map(|[channel, _, seq]| (ChannelNumber(channel), Seq(seq)))
+}
+
+/// The parts of a key in a table whose keys are `N` numbers.
+fn numbers<const N: usize>(table: u8, key: &[u8]) -> Option<[u64; N]> {
+    let (parts, _) = key.strip_prefix(&[table])?.as_chunks::<8>();
+    Some(<[[u8; 8]; N]>::try_from(parts).ok()?.map(u64::from_be_bytes))
+}

@@ -1,0 +1,151 @@
+//! Publications: the entries that coalesce the changes of a message's reactions.
+//!
+//! A publication copies the live counts into the message's annotations, and advances its version. Readers get it as a change of
+//! extensions without keys. Unread counts, lists, push, quotes, events and retention by count ignore it.
+
+use bytes::Bytes;
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq, Ts, UserNumber};
+use throng_protocol::model::EntryKind;
+
+use super::shard_clock::KeyTime;
+use super::{At, dedupe, versions};
+use crate::effect::Effects;
+use crate::erasure::Batch;
+use crate::limits::{EXPIRED_PER_APPEND_MAX, PUBLICATION_INTERVAL_MS, PUBLISHED_MAX};
+use crate::outbox::everybody;
+use crate::outcome::Outcome;
+use crate::record::{
+    ChangedRecord, EntryRecord, JournalRecord, LogRecord, ReactionsRecord, TailRecord, read, read_present,
+};
+use crate::{ApplyError, Reply, View, keys};
+
+/// The stored body of a publication: skip pointers, so that no reader walks a long run of publications.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Publication {
+    /// The last entry of the log that is not a publication.
+    pub last_entry: Seq,
+    /// The last change of the message that is not a publication; 0 for none.
+    pub last_change: Seq,
+}
+
+impl Publication {
+    /// The first byte of the body. That of any other change of extensions is a version, which is never 0.
+    const TAG: u8 = 0;
+
+    fn encode(self) -> Bytes {
+        let [entry, change] = [self.last_entry, self.last_change].map(|seq| seq.0.to_be_bytes());
+        Bytes::from([&[Self::TAG][..], &entry[..], &change[..]].concat())
+    }
+
+    /// Decodes the body of a change of extensions; `None` if that is not a publication.
+    pub(super) fn decode(body: &[u8]) -> Option<Self> {
+        let (entry, change) = body.strip_prefix(&[Self::TAG])?.split_first_chunk::<8>()?;
+        Some(Self {
+            last_entry: Seq(u64::from_be_bytes(*entry)),
+            last_change: Seq(u64::from_be_bytes(*change.first_chunk::<8>()?)),
+        })
+    }
+
+    /// The entry at a seq, if there is one and it is a publication.
+    pub(crate) fn at(view: &dyn View, channel: ChannelNumber, seq: Seq) -> Result<Option<Self>, ApplyError> {
+        let entry = read::<EntryRecord>(view, &keys::entry(channel, seq))?;
+        Ok(entry.and_then(|entry| entry.publication()))
+    }
+}
+
+impl EntryRecord {
+    pub(crate) fn publication(&self) -> Option<Publication> {
+        match self.kind {
+            EntryKind::Expand => Publication::decode(&self.body),
+            _ => None,
+        }
+    }
+
+    /// The previous change of its target. A publication skips those that directly precede it.
+    pub(crate) fn earlier_change(&self) -> Seq {
+        self.publication().map_or(self.before, |skip| skip.last_change)
+    }
+}
+
+impl ReactionsRecord {
+    /// Whether the last publication is long enough ago. One far in the future was by a wrong clock, which must not delay the next.
+    pub(crate) fn is_due(&self, now_ms: u64) -> bool {
+        now_ms.abs_diff(self.published_ms) >= PUBLICATION_INTERVAL_MS
+    }
+}
+
+/// The last change up to a message's `version` that is not a publication; 0 for none.
+pub(super) fn last_change(view: &dyn View, channel: ChannelNumber, version: Seq) -> Result<Seq, ApplyError> {
+    Ok(Publication::at(view, channel, version)?.map_or(version, |skip| skip.last_change))
+}
+
+/// Publishes those of the messages that are marked and due.
+pub(super) fn publish(
+    at: &At<'_>,
+    messages: &[(ChannelNumber, Seq)],
+    now_ms: u64,
+    effects: &mut Effects,
+) -> Outcome {
+    let (mut batch, mut count) = (Batch::new(at.view, effects), 0);
+    for &message in messages.iter().take(PUBLISHED_MAX) {
+        let is_appended = batch.run(|view, effects| append(view, at.index, message, now_ms, effects))?;
+        count += u32::from(is_appended);
+    }
+    Ok(Reply::Published { count })
+}
+
+/// Appends the publication of a message. Returns `false` if it needs none yet.
+fn append(
+    view: &dyn View,
+    index: u64,
+    (channel, target): (ChannelNumber, Seq),
+    now_ms: u64,
+    effects: &mut Effects,
+) -> Outcome<bool> {
+    let mut live: ReactionsRecord = read(view, &keys::reactions(channel, target))?.unwrap_or_default();
+    let mark = live.unpublished.take().filter(|_| live.is_due(now_ms));
+    let (Some(mark), Some(log)) = (mark, read::<LogRecord>(view, &keys::log(channel))?) else {
+        return Ok(false);
+    };
+    let mut tail: TailRecord = read_present(view, &keys::tail(channel))?;
+    let message: EntryRecord = read_present(view, &keys::entry(channel, target))?;
+    let mut changed: ChangedRecord = read(view, &keys::changed(channel, target))?.unwrap_or_default();
+    let publication = Publication {
+        last_entry: Publication::at(view, channel, tail.head)?.map_or(tail.head, |skip| skip.last_entry),
+        last_change: last_change(view, channel, changed.version)?,
+    };
+    let entry = EntryRecord {
+        ts: tail.last_ts.advance(Ts::from_millis(now_ms)),
+        index,
+        kind: EntryKind::Expand,
+        target,
+        before: changed.version,
+        sender_number: UserNumber(0),
+        sender: everybody(&log.info.app)?,
+        client_message_id: ClientMessageId(0),
+        counted: 0,
+        qualities: message.readers_of_changes(),
+        body: publication.encode(),
+    };
+    // A publication has no idempotency record, but the expiry cursor must pass it, and would fall behind if only messages moved it.
+    let time = KeyTime::at(view, effects.level(), now_ms, entry.ts)?;
+    for expired in dedupe::expire(view, channel, &mut tail, time, EXPIRED_PER_APPEND_MAX)? {
+        effects.delete(expired);
+    }
+    time.store(effects);
+    if log.capped {
+        JournalRecord::of_entry(tail.head, &entry).write(view, index, channel, effects)?;
+    }
+    tail.append(channel, entry, 0, effects);
+    changed.version = tail.head;
+    let published = &mut changed.annotations.get_or_insert_default().reactions;
+    let counts = live.counts.iter().map(|one| (one.reaction.clone(), one.count));
+    published.counts = counts.collect();
+    (published.revision, published.cleared) = (live.revision, live.cleared);
+    effects.put(keys::changed(channel, target), &changed);
+    versions::set_version(channel, target, tail.head, effects);
+    live.published_ms = now_ms;
+    effects.put(keys::reactions(channel, target), &live);
+    effects.delete(keys::unpublished(channel, mark, target));
+    Ok(true)
+}

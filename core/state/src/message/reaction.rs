@@ -1,0 +1,279 @@
+//! Reactions: one record per reactor, a secondary index by user, and materialized counts per message.
+//!
+//! A change appends no entry: it marks the message for a [publication](super::publication). Removing a reaction or a message drops only
+//! its counts, and leaves the unreachable reactors to the [purge](crate::purge).
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use throng_planted::planted;
+use throng_protocol::cluster::erased_user;
+use throng_protocol::cluster::events::EventType;
+use throng_protocol::cluster::reactions::ReactionState;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, Seq, UserId, UserNumber};
+use throng_protocol::limits::REACTIONS_MAX;
+use throng_protocol::model::{Permissions, ReactionAction, ReactionName};
+
+use super::admit::authorize;
+use super::report;
+use crate::command::ReactCommand;
+use crate::effect::Effects;
+use crate::erasure::{Batch, Marked};
+use crate::events::Stream;
+use crate::keys::Reactor;
+use crate::limits::{ERASURE_WRITES_MAX, LEADERS_APART_MS, SWEPT_RECORDS_MAX};
+use crate::outcome::{Outcome, Stop};
+use crate::record::{
+    EventReference, LiveCount, LogRecord, ReactionIndexRecord, ReactionReference, ReactionsRecord,
+    ReactorRecord, Record as _, TailRecord, corrupt, read, read_present,
+};
+use crate::{ApplyError, Effect, View, keys, purge};
+
+/// The result of a [`ReactCommand`].
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReactionForecast {
+    pub state: ReactionState,
+    /// Whether the command writes anything.
+    pub changed: bool,
+    /// The sender of the message; `None` for the app.
+    pub sender: Option<(UserId, UserNumber)>,
+}
+
+/// Applies a change of a reaction at a log index. A repeat has no effects.
+pub(crate) fn react(
+    view: &dyn View,
+    index: u64,
+    command: &ReactCommand,
+    effects: &mut Effects,
+) -> Outcome<ReactionForecast> {
+    let (channel, seq, user) = (command.channel, command.position.seq, command.claims.number);
+    let entry = report::visible_message(view, &authorized_log(view, command)?, command.position, user)?;
+    report::require_content(view, channel, seq)?;
+    let mut record: ReactionsRecord = read(view, &keys::reactions(channel, seq))?.unwrap_or_default();
+    let known = record.find(&command.reaction).map(|live| live.generation);
+    let reactor = Reactor::new(channel, seq, known.unwrap_or(record.revision + 1), user);
+    let is_own = known.is_some() && view.get(&reactor.key())?.is_some();
+    let before = record.revision;
+    match command.action {
+        ReactionAction::Add if !is_own => record.add(reactor, command, effects)?,
+        ReactionAction::Remove if is_own => record.remove(reactor, effects),
+        ReactionAction::Clear if known.is_some() => record.clear(reactor, effects),
+        _ => {}
+    }
+    let changed = record.revision != before;
+    if changed {
+        if !planted!("last_change_unpublished") || record.is_due(command.proposed_ms) {
+            record.mark(reactor, index, effects);
+        }
+        effects.put(keys::reactions(channel, seq), &record);
+    }
+    Ok(ReactionForecast {
+        state: record.state(&command.reaction),
+        changed,
+        sender: (entry.sender_number != UserNumber(0)).then_some((entry.sender, entry.sender_number)),
+    })
+}
+
+/// The log of a command's channel, if the holder of the grant may act there.
+fn authorized_log(view: &dyn View, command: &ReactCommand) -> Outcome<LogRecord> {
+    let (channel, claims, now_ms) = (command.channel, &command.claims, command.proposed_ms);
+    let log = report::log_of_group(view, channel, claims)?;
+    let is_app = claims.number == UserNumber(0);
+    let permission = match command.action {
+        ReactionAction::Clear => Permissions::DELETE,
+        _ if is_app => return Err(Stop::refused(Code::Forbidden, "only members have reactions")),
+        ReactionAction::Add => Permissions::EXPAND,
+        ReactionAction::Remove => Permissions::NONE,
+    };
+    // Mutes expire by the log's time, as for messages.
+    let tail: TailRecord = read_present(view, &keys::tail(channel))?;
+    let latest_ms = now_ms.saturating_add(LEADERS_APART_MS);
+    let log_ms = tail.last_ts.millis().clamp(now_ms, latest_ms);
+    let mute_applies = command.action == ReactionAction::Add;
+    authorize(view, Some(&log), claims, permission, mute_applies, log_ms)?;
+    if log.archived && !is_app {
+        let text = format!("channel {} is archived", log.info.channel);
+        return Err(Stop::refused(Code::ChannelArchived, text));
+    }
+    Ok(log)
+}
+
+impl ReactionsRecord {
+    pub(crate) fn find(&self, reaction: &ReactionName) -> Option<&LiveCount> {
+        self.counts.iter().find(|live| live.reaction == *reaction)
+    }
+
+    fn state(&self, reaction: &ReactionName) -> ReactionState {
+        ReactionState {
+            revision: self.revision,
+            count: self.find(reaction).map_or(0, |live| live.count),
+        }
+    }
+
+    fn position(&self, reactor: Reactor) -> Option<usize> {
+        let mut counts = self.counts.iter();
+        counts.position(|live| live.generation == reactor.generation)
+    }
+
+    fn add(&mut self, reactor: Reactor, command: &ReactCommand, effects: &mut Effects) -> Outcome<()> {
+        match self.position(reactor) {
+            Some(known) => self.counts[known].count += 1,
+            None if self.counts.len() >= REACTIONS_MAX => {
+                let text = format!("the message already has {REACTIONS_MAX} different reactions");
+                return Err(Stop::refused(Code::ReactionsFull, text));
+            }
+            None => self.counts.push(LiveCount {
+                reaction: command.reaction.clone(),
+                generation: reactor.generation,
+                count: 1,
+            }),
+        }
+        self.revision += 1;
+        let user = command.claims.user.clone();
+        effects.put(reactor.key(), &ReactorRecord { user });
+        effects.put(reactor.index_key(), &ReactionIndexRecord {});
+        Ok(())
+    }
+
+    /// Deletes a reactor's records, and uncounts it unless it was unreachable.
+    fn remove(&mut self, reactor: Reactor, effects: &mut Effects) {
+        effects.delete(reactor.key());
+        effects.delete(reactor.index_key());
+        if let Some(known) = self.position(reactor) {
+            self.counts[known].count -= 1;
+            self.counts.retain(|live| live.count > 0);
+            self.revision += 1;
+        }
+    }
+
+    fn clear(&mut self, reactor: Reactor, effects: &mut Effects) {
+        self.counts.retain(|live| live.generation != reactor.generation);
+        self.revision += 1;
+        self.cleared = self.revision;
+        let user = UserNumber(0);
+        let all = Reactor { user, ..reactor }.later();
+        purge::enqueue(reactor.doomed_key(), vec![all], effects);
+    }
+
+    /// Queues the message for a publication, unless it is queued.
+    fn mark(&mut self, Reactor { channel, seq, .. }: Reactor, index: u64, effects: &mut Effects) {
+        if self.unpublished.is_none() {
+            self.unpublished = Some(index);
+            effects.put(keys::unpublished(channel, index, seq), &ReactionIndexRecord {});
+        }
+    }
+}
+
+/// Drops the counts and marks of the messages `from..to`, at most those of one retention pass, and queues their reactors for the purge.
+pub(super) fn forget(
+    view: &dyn View,
+    channel: ChannelNumber,
+    from: Seq,
+    to: Seq,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    if !effects.level().stores_annotations() || from >= to {
+        return Ok(());
+    }
+    let [low, high] = [from, to].map(|seq| keys::reactions(channel, seq));
+    let found = view.scan(&low, &high, SWEPT_RECORDS_MAX)?;
+    for (key, value) in &found {
+        if let Some(index) = ReactionsRecord::decode(key, value)?.unpublished {
+            let seq = Seq(keys::last_number(key).unwrap_or_default());
+            effects.delete(keys::unpublished(channel, index, seq));
+        }
+        effects.delete(key);
+    }
+    if !found.is_empty() {
+        let [from, to] = [from, to].map(|seq| Reactor::new(channel, seq, 0, UserNumber(0)));
+        purge::enqueue(from.doomed_key(), vec![(from.later().0, to.later().0)], effects);
+    }
+    Ok(())
+}
+
+/// Removes the index entry of a record that is being purged, if it is a reactor.
+pub(crate) fn unindex(key: &[u8], effects: &mut Effects) {
+    if let Some(reactor) = Reactor::of_key(key) {
+        effects.delete(reactor.index_key());
+    }
+}
+
+/// Removes the next reactions of erased users. Returns the key of the next one, or `None` if none is left.
+pub(super) fn erase(batch: &mut Batch<'_>, subjects: &[Marked<'_>], index: u64) -> Outcome<Option<Bytes>> {
+    let users: BTreeSet<UserNumber> = subjects.iter().map(|marked| marked.subject.number).collect();
+    for (from, to) in users.into_iter().map(keys::reacted_by) {
+        for (key, _) in batch.scan(&from, &to, ERASURE_WRITES_MAX + 1)? {
+            if batch.is_full() {
+                return Ok(Some(key));
+            }
+            let reactor = Reactor::of_key(&key);
+            let reactor = reactor.ok_or_else(|| corrupt(&key, "the key has no reactor".to_owned()))?;
+            batch.run(|view, effects| {
+                let key = keys::reactions(reactor.channel, reactor.seq);
+                let mut record: ReactionsRecord = read(view, &key)?.unwrap_or_default();
+                let before = record.revision;
+                record.remove(reactor, effects);
+                // The purge of a deleted channel may have passed these tables already.
+                if record.revision != before && view.get(&keys::log(reactor.channel))?.is_some() {
+                    record.mark(reactor, index, effects);
+                    effects.put(key, &record);
+                }
+                Ok(())
+            })?;
+        }
+    }
+    Ok(None)
+}
+
+/// The events of the counts that a `command`, or else a step of an erasure, has written.
+pub(crate) fn events(
+    view: &dyn View,
+    command: Option<&ReactCommand>,
+    effects: &[Effect],
+) -> Result<Vec<(Stream, EventReference)>, ApplyError> {
+    let (mut events, mut removed) = (Vec::new(), None);
+    for effect in effects {
+        if let Effect::Delete { key } = effect {
+            removed = Reactor::of_key(key).or(removed);
+        }
+        let Effect::Put { key, value } = effect else {
+            continue;
+        };
+        let Some((channel, seq)) = keys::reactions_place(key) else {
+            continue;
+        };
+        let before: ReactionsRecord = read(view, key)?.unwrap_or_default();
+        let (kind, by, reaction) = if let Some(command) = command {
+            let kind = match command.action {
+                ReactionAction::Add => EventType::ReactionAdded,
+                ReactionAction::Remove => EventType::ReactionRemoved,
+                ReactionAction::Clear => EventType::ReactionCleared,
+            };
+            let known = before.find(&command.reaction).map(|live| &live.reaction);
+            let by = (command.claims.user.clone(), command.claims.number);
+            (kind, by, known.unwrap_or(&command.reaction))
+        } else if let Some(reactor) = removed
+            && let Some(known) = before.position(reactor)
+        {
+            let by = (erased_user(), reactor.user);
+            (EventType::ReactionRemoved, by, &before.counts[known].reaction)
+        } else {
+            continue;
+        };
+        let ReactionState { revision, count } = ReactionsRecord::decode(key, value)?.state(reaction);
+        let reference = ReactionReference {
+            kind,
+            channel,
+            seq,
+            by: (by.1 != UserNumber(0)).then_some(by),
+            reaction: reaction.clone(),
+            revision,
+            count,
+        };
+        let log: LogRecord = read_present(view, &keys::log(channel))?;
+        events.push((Stream::of(&log.info.app), EventReference::Reaction(reference)));
+    }
+    Ok(events)
+}
