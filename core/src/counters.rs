@@ -25,6 +25,10 @@ pub(crate) struct Counters {
     pub reports: Counter,
     /// The same for requests to close a report.
     pub report_closes: Counter,
+    /// Reactions added, removed or cleared by this node as the leader, without calls that had no effect.
+    pub reactions: Counter,
+    /// Publications of reaction counts appended by this node as the leader.
+    pub publications: Counter,
     /// Commands applied by this node's replicas.
     pub applied: Counter,
     /// Fences applied by this node's replicas of message shards.

@@ -9,7 +9,7 @@ mod allowed_reactions;
 mod apps;
 mod authorization;
 mod bans;
-mod blocks;
+pub(crate) mod blocks;
 mod capped;
 mod changes;
 mod channel;
@@ -49,6 +49,7 @@ mod preferences;
 mod profiles;
 pub(crate) mod push;
 mod rate_limits;
+mod reactions;
 pub(crate) mod recovery;
 mod reports;
 mod signal;
@@ -143,6 +144,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Push(request) => push::execute(ctx, *request).await,
         Request::Events(request) => events::execute(ctx, *request).await,
         Request::Reports(request) => reports::execute(ctx, *request).await,
+        Request::Reactions(request) => reactions::execute(ctx, peer, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

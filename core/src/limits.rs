@@ -192,6 +192,9 @@ pub const PREFETCH_TIMEOUT: Duration = Duration::from_millis(200);
 /// takes a node that has not answered within 900 ms for dead.
 pub const BLOCK_LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long the lookup of a reactor's block waits for others to join it. The reactor's screen does not wait for the ack.
+pub const BLOCK_BATCH_DELAY: Duration = Duration::from_millis(5);
+
 /// The pause between two attempts to find a leader: a tenth of the shortest default election timeout.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
 
@@ -266,6 +269,9 @@ pub const PURGE_PAUSE: Duration = Duration::from_millis(20);
 
 /// The wait before a scan for the messages of banned users starts, in which further bans can join it, and after a failed step.
 pub const BAN_SCAN_DELAY: Duration = Duration::from_millis(100);
+
+/// The pause between two searches for unpublished reaction counts, which would otherwise follow every apply of a busy shard.
+pub const PUBLICATION_PAUSE: Duration = Duration::from_millis(25);
 
 /// The maximum number of samples of the applied index, 24 bytes each, that a replica keeps to know the age of its log entries. An entry
 /// outlives the age limit by at most that limit divided by this number.

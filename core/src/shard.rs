@@ -15,6 +15,7 @@ pub(crate) mod inbox_updates;
 mod leader_task;
 mod observer;
 mod outbox;
+mod publications;
 mod purge;
 pub(crate) mod queues;
 pub(crate) mod replica;

@@ -3,6 +3,7 @@
 //! A pair's blocks are on the management shard of its direct chat, so a check is a scatter-gather with one request per shard. If a shard is
 //! down or does not answer in time, contact in private is `unavailable`. Group messages continue, since the planes fail separately.
 
+mod batch;
 mod messages;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,8 @@ use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::query;
 use tokio::time::timeout;
 
+pub(crate) use batch::BlockBatches;
+pub(super) use batch::is_blocked;
 pub(super) use messages::submit;
 
 use super::{Context, forward, outage};

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
 use super::admission::Attempts;
+use super::blocks::BlockBatches;
 use super::forward;
 use super::list_notifier::ListNotifier;
 use super::push::hosted::EngineSlot;
@@ -30,6 +31,7 @@ pub(crate) struct Context {
     pub presence: Presence,
     pub list_notifier: ListNotifier,
     pub attempts: Attempts,
+    pub block_batches: BlockBatches,
     pub push_engine: EngineSlot,
     /// Serialises the commands of a recovered cluster whose counters are close to the clock.
     pub counter_pacing: tokio::sync::Mutex<()>,

@@ -150,7 +150,7 @@ fn filter_text(rules: &Rules, text: &mut String) -> Option<WordAction> {
 }
 
 /// Counts a rejection by a word list, and returns its refusal.
-fn blocked_word(ctx: &Context) -> Refusal {
+pub(super) fn blocked_word(ctx: &Context) -> Refusal {
     ctx.cluster.counters().moderation.rejected.inc();
     refused(Code::Rejected, "the text contains a blocked word")
 }

@@ -192,6 +192,7 @@ impl Metrics {
         self.register_requests(&mut registry);
         self.register_rate_limits(&mut registry);
         self.register_reports(&mut registry);
+        self.register_reactions(&mut registry);
         self.register_moderation(&mut registry);
         self.register_diffusion(&mut registry);
         self.register_pages(&mut registry);
@@ -315,6 +316,19 @@ impl Metrics {
             "throng_core_report_closes",
             "Requests to close a report accepted as leader, including repeats",
             self.counters.report_closes.clone(),
+        );
+    }
+
+    fn register_reactions(&self, r: &mut Registry) {
+        r.register(
+            "throng_core_reactions",
+            "Reactions added, removed or cleared as leader, without calls that had no effect",
+            self.counters.reactions.clone(),
+        );
+        r.register(
+            "throng_core_publications",
+            "Publications of reaction counts appended as leader",
+            self.counters.publications.clone(),
         );
     }
 

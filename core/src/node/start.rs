@@ -37,6 +37,7 @@ use crate::cluster::{Cluster, bootstrap, leader_placement, membership, moderatio
 use crate::counters::Counters;
 use crate::dispatch::Context;
 use crate::dispatch::admission::Attempts;
+use crate::dispatch::blocks::BlockBatches;
 use crate::dispatch::erasure::coordinator;
 use crate::dispatch::list_notifier::{self, ListNotifier};
 use crate::dispatch::push::hosted::EngineSlot;
@@ -128,6 +129,7 @@ fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context 
         started: Instant::now(),
         backups: TaskTracker::new(),
         attempts: Attempts::default(),
+        block_batches: BlockBatches::default(),
         push_engine: EngineSlot::default(),
         counter_pacing: tokio::sync::Mutex::default(),
         uploads: Default::default(),

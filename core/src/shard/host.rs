@@ -19,7 +19,9 @@ use tokio_util::task::TaskTracker;
 
 use super::observer::{LogListener, Observed, ShardObserver};
 use super::replica::Replica;
-use super::{ShardContext, ShardEnv, ban_scan, compaction, diffusion, drafts, outbox, purge, retention};
+use super::{
+    ShardContext, ShardEnv, ban_scan, compaction, diffusion, drafts, outbox, publications, purge, retention,
+};
 use crate::raft::{GroupParts, LogHolds, RaftServer, ShardHandle, Transport};
 
 /// Why a replica did not start.
@@ -333,6 +335,7 @@ impl ShardHost {
         if plane == Plane::Message {
             hosted.spawn(retention::run(context(), replica()));
             hosted.spawn(ban_scan::run(context(), replica()));
+            hosted.spawn(publications::run(context(), replica()));
             hosted.spawn(diffusion::run(context(), Arc::clone(env), replica()));
         }
         if plane == Plane::Session {

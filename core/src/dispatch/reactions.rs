@@ -1,0 +1,195 @@
+//! Reactions on their message shard: changes, and the reads of reactors and of a member's own reactions.
+//!
+//! A change appends no entry to the channel: `shard::publications` publishes the counts.
+
+use throng_protocol::cluster::blocks::BlockPair;
+use throng_protocol::cluster::reactions::{
+    ReactionOperation, ReactionState, ReactionsReply, ReactionsRequest,
+};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Answer, By, PeerId, ReactionNotice, Refusal, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{GroupRef, UserNumber};
+use throng_protocol::limits::PAGE_ENTRIES_MAX;
+use throng_protocol::model::ReactionAction;
+use throng_protocol::placement::Plane;
+use throng_protocol::rate_limit::Kind;
+use throng_state::Reply as StateReply;
+use throng_state::command::{Command, MessageCommand, ReactCommand};
+use throng_state::query::{self, ReactorsWanted};
+
+use super::authorization::writer;
+use super::message::{self, ShardChannel};
+use super::moderation::{blocked_word, names};
+use super::{Context, allowed_reactions, blocks, list_notifier, upgrade};
+use crate::cluster::rate_limits::{Demand, Outcome};
+use crate::refusal::{denied, refused, unexpected};
+use crate::shard::replica::Replica;
+
+pub(super) async fn execute(ctx: &Context, peer: PeerId, request: ReactionsRequest) -> Answer {
+    let (shard, channel, by) = (request.shard, request.channel, request.by);
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
+    replica.must_lead()?;
+    upgrade::require(ctx, &replica, Feature::REACTIONS)?;
+    let log = ShardChannel { shard, channel };
+    let grant = match &by {
+        By::Member(grant) => Some(grant),
+        By::App { .. } => None,
+    };
+    let reply = match request.operation {
+        ReactionOperation::Change {
+            position,
+            reaction,
+            action,
+        } => {
+            let proposed_ms = ctx.cluster.now_ms();
+            let command = ReactCommand {
+                channel,
+                position,
+                claims: writer(ctx, by.clone(), proposed_ms)?,
+                proposed_ms,
+                reaction,
+                action,
+            };
+            ReactionsReply::Change(change(ctx, peer, &replica, &by, &command).await?)
+        }
+        ReactionOperation::Reactors {
+            position,
+            reaction,
+            after,
+            limit,
+        } => {
+            let page = message::read(ctx, log, grant, |view, reader| {
+                let wanted = ReactorsWanted {
+                    position,
+                    reaction: reaction.clone(),
+                    after,
+                    limit,
+                    reader,
+                };
+                query::reactors(view, channel, &wanted)
+            });
+            ReactionsReply::Reactors(page.await?.map_err(denied)?)
+        }
+        ReactionOperation::Own { epoch, seqs } => {
+            if seqs.len() > PAGE_ENTRIES_MAX as usize || !seqs.is_sorted() {
+                let text = format!("expected at most {PAGE_ENTRIES_MAX} messages, ascending");
+                return Err(refused(Code::InvalidField, text));
+            }
+            // The app, number 0, has no reactions.
+            let page = message::read(ctx, log, grant, |view, reader| {
+                query::own_reactions(view, channel, epoch, &seqs, reader.unwrap_or(UserNumber(0)))
+            });
+            ReactionsReply::Own(page.await?)
+        }
+    };
+    Ok(Reply::Reactions(reply))
+}
+
+/// Proposes a change only if a dry run has an effect, so that retries and refusals cost neither a log entry nor a token.
+async fn change(
+    ctx: &Context,
+    peer: PeerId,
+    replica: &Replica,
+    by: &By,
+    command: &ReactCommand,
+) -> Result<ReactionState, Refusal> {
+    let dry_run = || replica.read(|view| query::forecast_reaction(view, command));
+    let forecast = match dry_run()? {
+        Ok(forecast) if forecast.changed => forecast,
+        // The applied state may lack an acknowledged call. A proposal is ordered after that one, but an answer needs a barrier.
+        _ => {
+            replica.linearize().await?;
+            dry_run()?.map_err(denied)?
+        }
+    };
+    if !forecast.changed {
+        return Ok(forecast.state);
+    }
+    if command.action == ReactionAction::Clear {
+        return commit(ctx, replica, command).await;
+    }
+    // The channel's bucket is left out. It bounds fan-out, which publications bound already, and a crowd would empty it for edits and recalls.
+    let demand = Demand::granted(&command.claims, None, Kind::Change);
+    let ticket = ctx.cluster.rate_limits.admit(&demand)?;
+    let committing = async {
+        if command.action == ReactionAction::Add {
+            check_name(ctx, peer, by, command)?;
+            let sender = forecast.sender.as_ref().map(|(_, number)| *number);
+            check_blocks(ctx, replica, command, sender).await?;
+        }
+        commit(ctx, replica, command).await
+    };
+    let result = committing.await;
+    ticket.settle(
+        result
+            .as_ref()
+            .map_or_else(Outcome::of_refusal, |_| Outcome::Done),
+    );
+    result
+}
+
+/// Applies the group's allowed set and, to clients, the word lists.
+fn check_name(ctx: &Context, peer: PeerId, by: &By, command: &ReactCommand) -> Result<(), Refusal> {
+    allowed_reactions::check(by, &command.reaction)?;
+    let of = GroupRef {
+        app: &command.claims.app,
+        group: &command.claims.group,
+    };
+    match matches!(peer, PeerId::Edge(_)) && names::is_blocked(ctx, of, command.reaction.as_str()) {
+        true => Err(blocked_word(ctx)),
+        false => Ok(()),
+    }
+}
+
+/// Refuses a reactor whom the message's sender has blocked or, if the message is targeted, any of its readers.
+async fn check_blocks(
+    ctx: &Context,
+    replica: &Replica,
+    command: &ReactCommand,
+    sender: Option<UserNumber>,
+) -> Result<(), Refusal> {
+    let (app, blocked) = (&command.claims.app, command.claims.number);
+    let readers =
+        replica.read(|view| query::targeted_readers(view, command.channel, command.position.seq, blocked))?;
+    if !readers.is_empty() {
+        return blocks::refuse_blocked(ctx, app, blocked, &readers).await;
+    }
+    let Some(blocker) = sender.filter(|sender| *sender != blocked) else {
+        return Ok(());
+    };
+    match blocks::is_blocked(ctx, app, BlockPair { blocker, blocked }).await? {
+        true => Err(refused(
+            Code::Forbidden,
+            "the message's sender has blocked the user",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Commits a change, and notifies the devices of a reactor.
+async fn commit(ctx: &Context, replica: &Replica, command: &ReactCommand) -> Result<ReactionState, Refusal> {
+    let proposal = Command::Message(MessageCommand::React(command.clone()));
+    let (state, changed) = match replica.propose(proposal).await? {
+        StateReply::Reacted { state, changed } => (state, changed),
+        other => return Err(unexpected(&other)),
+    };
+    ctx.cluster.counters().reactions.inc_by(u64::from(changed));
+    if changed
+        && command.action != ReactionAction::Clear
+        && let Ok(Some(info)) = replica.read(|view| query::channel(view, command.channel))
+    {
+        let notice = ReactionNotice {
+            user: command.claims.number,
+            group: info.group,
+            channel: info.channel,
+            position: command.position,
+            reaction: command.reaction.clone(),
+            own: command.action == ReactionAction::Add,
+            revision: state.revision,
+            count: state.count,
+        };
+        list_notifier::notify_reaction(ctx, &command.claims.app, &command.claims.user, notice);
+    }
+    Ok(state)
+}
