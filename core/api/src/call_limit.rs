@@ -18,6 +18,7 @@ pub fn is_exempt(method: &Method, route: &str) -> bool {
         "/v1/groups/{group}/members/{user}/mute"
         | "/v1/groups/{group}/policy"
         | "/v1/groups/{group}/removals"
+        | "/v1/groups/{group}/channels/{channel}/messages/{message}/reactions/{reaction}"
         | "/v1/groups/{group}/channels/{channel}/messages/{message}/recall" => true,
         _ => route.split('/').any(|segment| segment == "rate-limits"),
     }

@@ -167,9 +167,11 @@ fn status(code: Code) -> StatusCode {
         Code::Forbidden | Code::Muted | Code::GroupLimit | Code::NotSupported | Code::Rejected => {
             StatusCode::FORBIDDEN
         }
-        Code::AlreadyExists | Code::IdempotencyConflict | Code::ExpansionFull | Code::ChannelArchived => {
-            StatusCode::CONFLICT
-        }
+        Code::AlreadyExists
+        | Code::IdempotencyConflict
+        | Code::ExpansionFull
+        | Code::ReactionsFull
+        | Code::ChannelArchived => StatusCode::CONFLICT,
         Code::RetryTooOld | Code::TargetGone => StatusCode::GONE,
         Code::MessageTooLarge | Code::FrameTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::TooManyRequests | Code::RateLimited => StatusCode::TOO_MANY_REQUESTS,

@@ -14,6 +14,7 @@
 mod access;
 mod access_requests;
 mod allowed_reactions;
+mod annotations;
 mod badges;
 mod bans;
 mod body;
@@ -57,6 +58,7 @@ mod profiles;
 pub mod push;
 mod qualities;
 mod rate_limits;
+mod reactions;
 mod reading;
 mod removals;
 mod replies;
@@ -85,6 +87,8 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, ShardId};
 use throng_protocol::placement::ClusterMap;
 
+#[doc(hidden)]
+pub use annotations::Annotations as AnnotationsJson;
 pub use key::Key;
 pub use limits::UNIX_MS_MIN;
 pub use serve::serve;

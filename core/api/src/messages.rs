@@ -17,6 +17,7 @@ use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq,
 use throng_protocol::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
+use crate::annotations::Annotations;
 use crate::caller::Caller;
 use crate::changes;
 use crate::channel_lookup::{self, channel_for_write, find_channel};
@@ -100,6 +101,12 @@ pub struct Message {
     removed: Vec<String>,
     /// Whether the extensions are too large to include and must be fetched separately.
     expansion_elsewhere: bool,
+    /// For a message, its reaction counts and the time of its last edit; for an edit or a publication, those of its message. Omitted if empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    annotations: Option<Annotations>,
+    /// True for an `expand` entry that changes no key and only publishes its message's `annotations`; otherwise omitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    publication: Option<bool>,
     /// Message options; null for a plain message. For a `quoted` entry, `quote` is the changed message in
     /// another channel.
     qualities: Option<MessageQualities>,
@@ -131,6 +138,8 @@ impl Message {
             target: (entry.target != Seq(0)).then_some(entry.target.0),
             version: entry.version.0,
             hole: (entry.hole != Hole::None).then_some(entry.hole.name()),
+            annotations: Annotations::of(&entry),
+            publication: entry.is_publication().then_some(true),
             expansion: entry.expansion.into_iter().collect(),
             removed: entry.removed,
             expansion_elsewhere: entry.keys_elsewhere,

@@ -210,6 +210,7 @@ pub const ALL: &[Routes] = &[
     delivery::ROUTES,
     presence::ROUTES,
     push::ROUTES,
+    crate::reactions::ROUTES,
     crate::reports::ROUTES,
     events::ROUTES,
     webhooks::ROUTES,

@@ -58,7 +58,7 @@ enum EventData {
     Gap(GapEventData),
 }
 
-/// The data of `message.*` and `report.closed`.
+/// The data of `message.*`, `reaction.*` and `report.closed`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 struct MessageEventData {
@@ -71,15 +71,24 @@ struct MessageEventData {
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
-    /// The seq of the entry that caused the event: the message itself, or the change. For an erasure or a report, that of the message.
+    /// The seq of the entry that caused the event: the message itself, or the change. For an erasure, a reaction or a report, that of the message.
     seq: u64,
-    /// The author of that entry, the reporter or the closing moderator; null for the app and an erasure, or if the entry is gone.
+    /// The author of that entry, the reactor, the reporter or the moderator; null for the app and an erasure, or if the entry is gone.
     by: Option<String>,
     /// That user's number; also null for an erased reporter or moderator.
     by_number: Option<u64>,
     /// With `message.reported`: the reporter's reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'static str>,
+    /// With `reaction.*`: the reaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reaction: Option<String>,
+    /// With `reaction.*`: the number of changes to the message's reactions, including this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u64>,
+    /// With `reaction.*`: the number of reactors of this reaction after the change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    count: Option<u64>,
     /// The message as it is now; null if retention or the deletion of its channel has removed it.
     message: Option<Message>,
 }
@@ -195,8 +204,22 @@ impl Event {
 impl EventData {
     fn new(kind: EventType, subject: EventSubject) -> Self {
         match subject {
-            EventSubject::Message(event) => Self::of_message(*event, None),
-            EventSubject::Report { message, reason } => Self::of_message(*message, reason),
+            EventSubject::Message(event) => Self::Message(Box::new(MessageEventData::new(*event))),
+            EventSubject::Report { message, reason } => Self::Message(Box::new(MessageEventData {
+                reason: reason.map(ReportReason::name),
+                ..MessageEventData::new(*message)
+            })),
+            EventSubject::Reaction {
+                message,
+                reaction,
+                revision,
+                count,
+            } => Self::Message(Box::new(MessageEventData {
+                reaction: Some(reaction.to_string()),
+                revision: Some(revision),
+                count: Some(count),
+                ..MessageEventData::new(*message)
+            })),
             EventSubject::Member {
                 group,
                 user,
@@ -228,9 +251,11 @@ impl EventData {
             }),
         }
     }
+}
 
-    fn of_message(event: wire::MessageEvent, reason: Option<ReportReason>) -> Self {
-        Self::Message(Box::new(MessageEventData {
+impl MessageEventData {
+    fn new(event: wire::MessageEvent) -> Self {
+        Self {
             group: event.group.to_string(),
             channel: event.channel.to_string(),
             place: place(event.epoch, event.target),
@@ -238,8 +263,11 @@ impl EventData {
             seq: event.seq.0,
             by: event.by.as_ref().map(|(user, _)| user.to_string()),
             by_number: event.by.map(|(_, number)| number.0).filter(|number| *number != 0),
-            reason: reason.map(ReportReason::name),
+            reason: None,
+            reaction: None,
+            revision: None,
+            count: None,
             message: event.message.map(|entry| Message::new(event.epoch, entry)),
-        }))
+        }
     }
 }

@@ -355,7 +355,7 @@ fn merge(
 fn has_message(event: &wire::Event) -> bool {
     matches!(
         event.subject,
-        EventSubject::Message(_) | EventSubject::Report { .. }
+        EventSubject::Message(_) | EventSubject::Report { .. } | EventSubject::Reaction { .. }
     )
 }
 

@@ -5,8 +5,8 @@ use throng_protocol::cluster::moderation::{LISTS_PER_APP_MAX, WORD_BYTES_MAX, WO
 use throng_protocol::limits::{
     AVATAR_URL_BYTES_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DISPLAY_NAME_BYTES_MAX,
     EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX,
-    NAME_BYTES_MAX, PROFILE_DATA_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TITLE_BYTES_MAX,
-    TOPIC_BYTES_MAX,
+    NAME_BYTES_MAX, PAGE_ENTRIES_MAX, PROFILE_DATA_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX,
+    TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
 };
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
@@ -100,7 +100,7 @@ fn refine_inputs(operation: &mut Value) {
             "scope" => json!({"pattern": "^(group|channel|user)$"}),
             "name" => ascii_name(),
             "message" => limits("", "place"),
-            "other" | "group" | "role" | "user_group" => name(),
+            "other" | "group" | "reaction" | "role" | "user_group" => name(),
             name @ ("user" | "channel" | "device" | "by") => limits("", name),
             _ => continue,
         };
@@ -156,6 +156,7 @@ fn limits(schema: &str, field: &str) -> Value {
     match (schema, field) {
         (_, "by" | "sender" | "creator" | "user" | "channel" | "device") => name(),
         (_, "place") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
+        (_, "places") => not_empty(list(PAGE_ENTRIES_MAX as usize, limits("", "place"))),
         ("Mentioned", "roles" | "user_groups" | "users") => list(MENTIONS_MAX, name()),
         ("Said", "targets") => list(TARGETS_MAX, name()),
         ("NewSignal", "users") => not_empty(list(TARGETS_MAX, name())),

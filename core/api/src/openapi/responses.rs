@@ -21,11 +21,13 @@ macro_rules! responses {
 
 responses! {
     Committed = 200: with_body(Response::new("Committed; see `done` and `pending`"), &Fenced::name());
+    MessageGone = 410: Response::new("The message was recalled or deleted");
     NeedsVersion3 = 403: Response::new("The cluster version is below 3");
     NeedsVersion4 = 403: Response::new("The cluster version is below 4");
     NoChannel = 404: Response::new("No such group or channel");
     NoGroup = 404: Response::new("No such group");
     NoMember = 404: Response::new("No such group or member");
+    NoMessage = 404: Response::new("No such message, group, channel or member");
     NoUser = 404: Response::new("The user never existed, or was erased");
     NoWebhook = 404: Response::new("No such webhook");
 }

@@ -18,7 +18,7 @@ pub struct RateLimitsPatch {
     /// New messages.
     #[serde(default, deserialize_with = "present")]
     message: Option<Option<NewRateLimit>>,
-    /// Edits, recalls, deletions and changes of expansions.
+    /// Edits, recalls, deletions, changes of expansions and, except for a channel, reactions.
     #[serde(default, deserialize_with = "present")]
     change: Option<Option<NewRateLimit>>,
     /// Signals.

@@ -22,6 +22,7 @@ mod push;
 mod push_engine;
 mod push_options;
 mod rate_limits;
+mod reactions;
 mod removals;
 mod reports;
 mod support;

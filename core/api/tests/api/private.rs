@@ -9,8 +9,9 @@ use crate::support::World;
 
 /// Every operation with an acting user and a channel, and its body with the placeholders `USER` and `CHANNEL`. Methods and paths come
 /// from the OpenAPI document.
-const OPERATIONS: [(&str, &str); 19] = [
+const OPERATIONS: [(&str, &str); 20] = [
     ("archive_channel", ""),
+    ("clear_reaction", ""),
     ("close_report", ""),
     ("delete_channel", ""),
     ("delete_message", ""),
@@ -96,6 +97,7 @@ async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
                     .replace("{group}", "town")
                     .replace("{channel}", channel);
                 let path = path.replace("{message}", "1-1").replace("{user}", "ann");
+                let path = path.replace("{reaction}", "like");
                 let path = if by { format!("{path}?by={user}") } else { path };
                 let body = body.replace("USER", user).replace("CHANNEL", channel);
                 let body = serde_json::from_str(&body).unwrap_or_default();
