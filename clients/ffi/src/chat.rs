@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use throng_client::{Direction, Epoch, Seq};
+use throng_client::{AnnotatedEntry, Direction, Epoch, Seq};
 use tokio::sync::watch;
 
 use crate::client::Session;
 use crate::failure::Failure;
 use crate::log::LogEntry;
 use crate::presence::Audience;
-use crate::types::{Entry, Place};
+use crate::types::{Entry, Place, convert};
 
 /// A snapshot of a channel view.
 #[derive(Debug, Clone, uniffi::Record)]
@@ -88,9 +88,15 @@ impl Chat {
         let version = chat.version();
         let rows = chat.show(|timeline| {
             let row = |row: throng_client::Row<'_>| match row {
-                throng_client::Row::Message(entry) => ChatRow::Loaded {
-                    entry: LogEntry::new(timeline.epoch(), entry.clone(), me.as_ref()),
-                },
+                throng_client::Row::Message(entry) => {
+                    let annotations = timeline.annotations(entry.seq).cloned().unwrap_or_default();
+                    let message = AnnotatedEntry::new(timeline.epoch(), entry.clone(), annotations);
+                    let entry = LogEntry {
+                        shown_reactions: convert(timeline.reactions(entry.seq)),
+                        ..LogEntry::new(message, me.as_ref())
+                    };
+                    ChatRow::Loaded { entry }
+                }
                 throng_client::Row::NotLoaded(gap) => ChatRow::Gap {
                     after: gap.after.0,
                     before: gap.before.0,

@@ -140,6 +140,8 @@ pub enum GroupCommand {
     ReadBans { limit: u32 },
     /// Lists up to `limit` open reports; with 0, all. Reply: `FoundReports`.
     ReadReports { limit: u32 },
+    /// Reads the only reactions that the group allows, if it restricts them. Reply: `FoundAllowedReactions`.
+    ReadAllowedReactions,
 }
 
 /// A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
@@ -195,6 +197,8 @@ pub enum ChannelCommand {
         title: Option<String>,
         topic: Option<String>,
     },
+    /// Reads the user's reactions to messages, and omits those without any. Reply: `FoundOwnReactions`.
+    ReadOwnReactions { epoch: u32, seqs: Vec<u64> },
 }
 
 /// A command for a message. The reply is `Stored` unless another is named.
@@ -215,9 +219,9 @@ pub enum MessageCommand {
         set: HashMap<String, String>,
         remove: Vec<String>,
     },
-    /// Adds the user's reaction.
+    /// Stores the user's reaction as an extension key. `AddReaction` supersedes it.
     React { reaction: String },
-    /// Removes the user's reaction.
+    /// Removes the key that `React` has set.
     Unreact { reaction: String },
     /// Reads all key-value extensions. Reply: `FoundExpansion`.
     ReadExpansion,
@@ -225,6 +229,18 @@ pub enum MessageCommand {
     Report { reason: String },
     /// Closes the message's report. Reply: `Done`.
     CloseReport,
+    /// Adds the user's reaction. Reply: `Done`.
+    AddReaction { reaction: String },
+    /// Removes the user's reaction. Reply: `Done`.
+    RemoveReaction { reaction: String },
+    /// Removes one reaction of all users. Reply: `Done`.
+    ClearReaction { reaction: String },
+    /// Reads a page of the users who have added a reaction. Reply: `FoundReactors`, whose `next` is the next cursor.
+    ReadReactors {
+        reaction: String,
+        cursor: Option<u64>,
+        limit: u32,
+    },
 }
 
 /// A point in a channel's log.
@@ -324,5 +340,16 @@ pub enum Reply {
     },
     FoundReports {
         reports: Vec<ReportedMessage>,
+    },
+    FoundReactors {
+        users: Vec<String>,
+        next: Option<u64>,
+        count: u64,
+    },
+    FoundOwnReactions {
+        reactions: HashMap<u64, Vec<String>>,
+    },
+    FoundAllowedReactions {
+        reactions: Option<Vec<String>>,
     },
 }

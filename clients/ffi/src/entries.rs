@@ -58,7 +58,7 @@ impl Entries {
             return Ok(None);
         };
         subscription.confirm();
-        while let Some(update) = subscription.recv_update().await {
+        while let Some(update) = subscription.recv_annotated().await {
             if let Some(event) = StreamEvent::of_subscription(update, self.session.user().as_ref()) {
                 return Ok(Some(latest.advance(event)));
             }

@@ -13,7 +13,7 @@ use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
 use crate::types::named;
 use crate::types::{Ack, convert, parse, texts};
-use crate::{devices, direct, members, moderation, presence, push};
+use crate::{devices, direct, members, moderation, presence, push, reactions};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -105,6 +105,7 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
         C::Unban { user } => done(client.unban(group, &named("user", &user)?).await),
         C::ReadBans { limit } => moderation::bans(client, group, limit).await,
         C::ReadReports { limit } => moderation::reports(client, group, limit).await,
+        C::ReadAllowedReactions => reactions::allowed(client, group).await,
         C::SendSignal {
             channel,
             content_type,
@@ -182,28 +183,30 @@ async fn in_channel(
         }
         C::History { anchor, after, limit } => {
             let (anchor, direction) = bound(anchor, after);
-            page(client.history(group, channel, anchor, direction, limit).await?)
+            let read = client.history_annotated(group, channel, anchor, direction, limit);
+            page(read.await?)
         }
         C::SyncAfter { place, limit } => {
             let from = Position::from(place);
-            page(client.sync(group, channel, from, limit).await?)
+            page(client.sync_annotated(group, channel, from, limit).await?)
         }
         C::SyncAfterTime { ts_ms, limit } => {
             let from = Ts::end_of_millis(ts_ms);
-            page(client.sync(group, channel, from, limit).await?)
+            page(client.sync_annotated(group, channel, from, limit).await?)
         }
         C::Messages { epoch, seqs } => {
-            let seqs = numbers(seqs);
-            page(client.messages(group, channel, Epoch(epoch), seqs).await?)
+            let read = client.messages_annotated(group, channel, Epoch(epoch), numbers(seqs));
+            page(read.await?)
         }
         C::Changes { first, last, since } => {
-            let read = client.changes(group, channel, first.into(), Seq(last), Seq(since));
+            let read = client.changes_annotated(group, channel, first.into(), Seq(last), Seq(since));
             page(read.await?)
         }
         C::Versions { first, last, since } => {
             let read = client.versions(group, channel, first.into(), Seq(last), Seq(since));
             Ok(read.await?.into())
         }
+        C::ReadOwnReactions { epoch, seqs } => reactions::own(client, group, channel, epoch, seqs).await,
         C::Typing => done(client.typing(group, channel).await),
         C::Hide { epoch, seqs } => done(client.hide(group, channel, Epoch(epoch), numbers(seqs)).await),
         C::Hidden => Ok(client.all_hidden(group, channel).await?.into()),
@@ -225,6 +228,7 @@ async fn in_channel(
     }
 }
 
+#[expect(deprecated, reason = "the released commands keep their behaviour")]
 async fn on_message(
     session: &Session,
     (group, channel): &(GroupId, ChannelId),
@@ -256,6 +260,23 @@ async fn on_message(
         },
         C::React { reaction } => return stored(client.react(group, channel, target, &reaction).await?),
         C::Unreact { reaction } => return stored(client.unreact(group, channel, target, &reaction).await?),
+        C::AddReaction { reaction } => {
+            return done(client.add_reaction(group, channel, target, &reaction).await);
+        }
+        C::RemoveReaction { reaction } => {
+            return done(client.remove_reaction(group, channel, target, &reaction).await);
+        }
+        C::ClearReaction { reaction } => {
+            return done(client.clear_reaction(group, channel, target, &reaction).await);
+        }
+        C::ReadReactors {
+            reaction,
+            cursor,
+            limit,
+        } => {
+            let read = client.reactors(group, channel, target, &reaction, cursor, limit);
+            return Ok(read.await?.into());
+        }
         C::Report { reason } => {
             let reason = moderation::reason(&reason)?;
             return done(client.report(group, channel, target, reason).await);
@@ -272,7 +293,7 @@ async fn on_message(
     stored(client.change(group, channel, target, change).await?)
 }
 
-pub(crate) fn done(outcome: Result<(), throng_client::RequestError>) -> Outcome {
+pub(crate) fn done<T>(outcome: Result<T, throng_client::RequestError>) -> Outcome {
     outcome?;
     Ok(Reply::Done)
 }

@@ -25,6 +25,7 @@ mod notifications;
 mod presence;
 mod push;
 mod rate_limits;
+mod reactions;
 mod records;
 mod requests;
 mod state;
@@ -53,6 +54,7 @@ pub use notifications::{EffectiveLevel, NotificationSettings, NotifyCommand, Not
 pub use presence::{Audience, OnlineState};
 pub use push::ShownMessage;
 pub use rate_limits::{RateLimit, rate_limit_of};
+pub use reactions::{ReactionCount, ShownReaction};
 pub use records::{ChannelUnread, Fence, GroupChannel, GroupUnread, Mention, MentionPage, Rights};
 pub use requests::{Answer, Request};
 pub use state::{SessionState, Transport};

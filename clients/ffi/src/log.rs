@@ -3,13 +3,15 @@
 use std::collections::HashMap;
 
 use throng_client::{
-    ClientMessageId, Epoch, Hole, OutgoingMessage, Position, RoleId, UserGroupId, UserId, reactions,
+    AnnotatedEntry, AnnotatedPage, ClientMessageId, Hole, OutgoingMessage, Position, RoleId, UserGroupId,
+    UserId, reactions,
 };
 
 use crate::command::Reply;
 use crate::failure::Failure;
+use crate::reactions::{ReactionCount, ShownReaction};
 use crate::types::named;
-use crate::types::{Place, parse, texts};
+use crate::types::{Place, convert, parse, texts};
 
 /// A message to send.
 #[derive(Debug, Clone, Default, uniffi::Record)]
@@ -198,7 +200,7 @@ pub struct Reaction {
 
 impl Reaction {
     pub(crate) fn all(expansion: &[(String, String)], me: Option<&UserId>) -> Vec<Self> {
-        let convert = |summary: reactions::Summary| Self {
+        let reaction = |summary: reactions::Summary| Self {
             reaction: summary.reaction,
             count: u32::try_from(summary.count).unwrap_or(u32::MAX),
             users: summary.users,
@@ -206,7 +208,7 @@ impl Reaction {
         };
         reactions::summaries(expansion, me)
             .into_iter()
-            .map(convert)
+            .map(reaction)
             .collect()
     }
 }
@@ -257,20 +259,27 @@ pub struct LogEntry {
     pub is_system: bool,
     /// The reactions among `expansion`.
     pub reactions: Vec<Reaction>,
+    /// The time of the message's last edit, in Unix milliseconds.
+    #[uniffi(default)]
+    pub edited_ms: Option<u64>,
+    /// The message's published reaction counts, in the order of first use.
+    #[uniffi(default)]
+    pub reaction_counts: Vec<ReactionCount>,
+    /// Only in a channel view: the reactions to display, which include the user's unpublished changes.
+    #[uniffi(default)]
+    pub shown_reactions: Vec<ShownReaction>,
 }
 
 impl LogEntry {
-    pub(crate) fn new(epoch: Epoch, entry: throng_client::Entry, me: Option<&UserId>) -> Self {
+    pub(crate) fn new(annotated: AnnotatedEntry, me: Option<&UserId>) -> Self {
+        let place = annotated.position().into();
+        let (entry, annotations) = (annotated.entry, annotated.annotations);
         let options = entry.qualities.map(|options| *options).unwrap_or_default();
         let gone = GoneReason::new(entry.hole);
         // Such a placeholder has no sender at all.
         let is_withheld = matches!(gone, Some(GoneReason::Targeted | GoneReason::NoPermission));
         Self {
-            place: Position {
-                epoch,
-                seq: entry.seq,
-            }
-            .into(),
+            place,
             ts_ms: entry.ts.millis(),
             kind: EntryKind::new(entry.kind),
             kind_number: entry.kind,
@@ -299,6 +308,9 @@ impl LogEntry {
             removed_keys: entry.removed,
             expansion_incomplete: entry.keys_elsewhere,
             is_system: entry.sender_number.0 == 0 && !is_withheld,
+            edited_ms: (annotations.edited_ms != 0).then_some(annotations.edited_ms),
+            reaction_counts: convert(annotations.reactions.counts),
+            shown_reactions: Vec::new(),
         }
     }
 }
@@ -316,16 +328,15 @@ pub struct EntryPage {
 }
 
 impl EntryPage {
-    pub(crate) fn new(page: throng_client::Page, me: Option<&UserId>) -> Self {
-        let (epoch, entries) = (page.epoch, page.entries.into_iter());
+    pub(crate) fn new(read: AnnotatedPage, me: Option<&UserId>) -> Self {
+        let (epoch, seq) = (read.page.epoch, read.page.head);
         Self {
-            entries: entries.map(|entry| LogEntry::new(epoch, entry, me)).collect(),
-            head: Position {
-                epoch,
-                seq: page.head,
-            }
-            .into(),
-            oldest: page.oldest.0,
+            head: Position { epoch, seq }.into(),
+            oldest: read.page.oldest.0,
+            entries: read
+                .into_entries()
+                .map(|entry| LogEntry::new(entry, me))
+                .collect(),
         }
     }
 }

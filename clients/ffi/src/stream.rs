@@ -3,7 +3,7 @@
 //! A language may drop the result of a call that has already completed here. So a caller passes the number of the last
 //! event that it has received, and gets the latest event again if it has missed that one.
 
-use throng_client::{Event, InboxEvent, Position, Update, UserId};
+use throng_client::{AnnotatedEntry, Event, InboxEvent, Position, Update, UserId};
 
 use crate::log::LogEntry;
 use crate::types::Place;
@@ -77,8 +77,8 @@ impl StreamEvent {
             skip,
         };
         Some(match update {
-            Update::Event(Event::Delivery(delivery)) => Self::Delivered {
-                entry: LogEntry::new(delivery.epoch, delivery.entry(), me),
+            Update::Entry { entry, .. } => Self::Delivered {
+                entry: LogEntry::new(*entry, me),
             },
             Update::Event(Event::Reset { from, to }) => skipped(from, to, false, None),
             Update::Event(Event::Gone { from, to }) => skipped(from, to, true, None),
@@ -95,11 +95,12 @@ impl StreamEvent {
                 channel,
                 epoch,
                 entry,
+                annotations,
                 ..
             } => Self::InboxEntry {
                 group: group.as_str().to_owned(),
                 channel: channel.as_str().to_owned(),
-                entry: LogEntry::new(epoch, entry, me),
+                entry: LogEntry::new(AnnotatedEntry::new(epoch, entry, annotations), me),
             },
             InboxEvent::Cursor(cursor) => Self::InboxCursor {
                 cursor: cursor.to_string(),
