@@ -24,7 +24,9 @@ from ._messages import (
     Place,
     Quote,
     Reaction,
+    ReactorPage,
     Row,
+    ShownReaction,
     Signal,
     Skip,
     SkipReason,
@@ -42,6 +44,7 @@ from ._notifications import (
 )
 from ._presence import Audience, OnlineState
 from ._rate_limits import RateLimit
+from ._reactions import ReactionMethods
 from ._session import State, Status, Token, Transport, Unsent
 from ._streams import Chat, Entries, Stream
 from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
@@ -96,10 +99,13 @@ __all__ = [
     "Quote",
     "RateLimit",
     "Reaction",
+    "ReactionMethods",
+    "ReactorPage",
     "ReportedMessage",
     "ReportReason",
     "Rights",
     "Row",
+    "ShownReaction",
     "Signal",
     "Skip",
     "SkipReason",

@@ -40,7 +40,6 @@ from ._arguments import (
     native_text,
     wrong_type,
 )
-from ._calls import Calls
 from ._convert import ffi
 from ._errors import Error, translated
 from ._fork import is_owned, owned
@@ -60,13 +59,14 @@ from ._notifications import (
 )
 from ._presence import OnlineState
 from ._rate_limits import RateLimit, rate_limit
+from ._reactions import ReactionMethods
 from ._session import State, Status, Token, TokenSource, Transport, Unsent
 from ._streams import Chat, Entries, Stream
 from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
 
 
-class Client(Calls):
+class Client(ReactionMethods):
     """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
     Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a
@@ -409,11 +409,11 @@ class Client(Calls):
         return Expansion(values=reply.expansion, reactions=_convert.reactions(reply.reactions))
 
     async def react(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
-        """Adds the user's reaction, usually an emoji, to a message."""
+        """Deprecated: use `add_reaction`. Stores the user's reaction as an extension key of the message."""
         return await self._change(group, channel, target, ffi.MessageCommand.REACT(native_text("reaction", reaction)))
 
     async def unreact(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
-        """Removes the user's reaction from a message."""
+        """Deprecated: use `remove_reaction`. Removes the extension key that `react` has set."""
         return await self._change(group, channel, target, ffi.MessageCommand.UNREACT(native_text("reaction", reaction)))
 
     # Reading

@@ -19,6 +19,7 @@ from ._messages import (
     Quote,
     Reaction,
     Row,
+    ShownReaction,
     Signal,
     Skip,
     SkipReason,
@@ -71,6 +72,11 @@ def entry(of: _native.LogEntry) -> Entry:
         is_system=of.is_system,
         expansion_incomplete=of.expansion_incomplete,
         reactions=reactions(of.reactions),
+        edited_at=None if of.edited_ms is None else from_millis(of.edited_ms),
+        reaction_counts={one.reaction: one.count for one in of.reaction_counts},
+        shown_reactions=[
+            ShownReaction(reaction=one.reaction, count=one.count, is_own=one.is_own) for one in of.shown_reactions
+        ],
     )
 
 

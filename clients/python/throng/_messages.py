@@ -87,13 +87,34 @@ class Mentions:
 
 @dataclass(frozen=True, kw_only=True)
 class Reaction:
-    """The members who reacted to a message with one emoji."""
+    """The members who reacted to a message with one emoji through the deprecated `Client.react`."""
 
     count: int
     users: list[str]
     """Omits names that are too long for an expansion key. Any member can write any key, so names are unverified."""
     is_mine: bool
     """Whether the user is among them."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShownReaction:
+    """A reaction as a chat view displays it."""
+
+    reaction: str
+    count: int
+    is_own: bool
+    """Whether the user has added it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReactorPage:
+    """A page of the users who have added a reaction."""
+
+    users: list[str]
+    next: int | None
+    """The cursor of the next page; `None` on the last."""
+    count: int
+    """The number of all reactors."""
 
 
 @dataclass(kw_only=True)
@@ -133,7 +154,13 @@ class Entry:
     is_system: bool = False
     """Whether the app itself wrote the entry. `sender` is then the app's name, not a user with a profile."""
     reactions: dict[str, Reaction] = field(default_factory=dict)
-    """The reactions in `expansion`, by emoji."""
+    """The reactions that the deprecated `Client.react` has stored in `expansion`, by emoji."""
+    edited_at: datetime | None = None
+    """The time of the message's last edit."""
+    reaction_counts: dict[str, int] = field(default_factory=dict)
+    """The published number of reactors of each reaction, in the order of first use."""
+    shown_reactions: list[ShownReaction] = field(default_factory=list)
+    """Only in a chat view: the reactions to display, which include the user's unpublished changes."""
 
     @property
     def text(self) -> str:

@@ -107,13 +107,15 @@ extension Client {
         return Expansion(values: values, reactions: reactions.map(Reaction.init))
     }
 
-    /// Adds the user's reaction, such as an emoji, to a message.
+    /// Stores the user's reaction as an extension key of the message.
+    @available(*, deprecated, message: "use addReaction(_:to:group:channel:)")
     @discardableResult
     public func react(_ reaction: String, to target: Place, group: String, channel: String) async throws -> Ack {
         try await Ack(submit(.react(reaction: reaction), group, channel, target))
     }
 
-    /// Removes the user's reaction from a message.
+    /// Removes the extension key that `react` has set.
+    @available(*, deprecated, message: "use removeReaction(_:from:group:channel:)")
     @discardableResult
     public func unreact(_ reaction: String, to target: Place, group: String, channel: String) async throws -> Ack {
         try await Ack(submit(.unreact(reaction: reaction), group, channel, target))

@@ -41,8 +41,14 @@ public struct Entry: Hashable, Sendable {
     public private(set) var isExpansionIncomplete = false
     /// Whether the app itself wrote the entry. `sender` is then the app's name, not a user with a profile.
     public private(set) var isSystem = false
-    /// The reactions to the message.
+    /// The reactions that the deprecated `react` has stored in ``expansion``.
     public private(set) var reactions: [Reaction] = []
+    /// The time of the message's last edit.
+    public private(set) var editedAt: Date?
+    /// The published reaction counts, in the order of first use.
+    public private(set) var reactionCounts: [ReactionCount] = []
+    /// Only in a chat view: the reactions to display, which include the user's unpublished changes.
+    public private(set) var shownReactions: [ShownReaction] = []
 
     /// Whether this is a message or a change, and which.
     public var entryKind: EntryKind { EntryKind(rawValue: kind) ?? .other }
@@ -85,6 +91,11 @@ public struct Entry: Hashable, Sendable {
         isExpansionIncomplete = native.expansionIncomplete
         isSystem = native.isSystem
         reactions = native.reactions.map(Reaction.init)
+        editedAt = native.editedMs.map(Date.init(unixMilliseconds:))
+        reactionCounts = native.reactionCounts.map { ReactionCount(reaction: $0.reaction, count: $0.count) }
+        shownReactions = native.shownReactions.map {
+            ShownReaction(reaction: $0.reaction, count: $0.count, isOwn: $0.isOwn)
+        }
     }
 }
 
@@ -179,7 +190,7 @@ public struct Mentions: Hashable, Sendable {
     var native: ThrongFFI.Mentions { ThrongFFI.Mentions(all: all, roles: roles, userGroups: userGroups, users: users) }
 }
 
-/// One reaction to a message, with the users who have added it.
+/// One reaction that the deprecated `react` has stored, with the users who have added it.
 public struct Reaction: Hashable, Sendable {
     /// The reaction, such as an emoji.
     public let reaction: String

@@ -309,11 +309,44 @@ class Client(
         return Expansion(reply.expansion, reply.reactions.translated())
     }
 
-    /** Adds the user's reaction, usually an emoji, to a message. */
+    // Reactions
+
+    /** Adds the user's reaction to a message: an emoji, or a name of up to 64 bytes. Idempotent. */
+    suspend fun addReaction(group: String, channel: String, target: Place, reaction: String): Unit =
+        perform(Command.OnMessage(group, channel, target.native("target"), MessageCommand.AddReaction(reaction)))
+
+    /** Removes the user's reaction from a message. Idempotent. */
+    suspend fun removeReaction(group: String, channel: String, target: Place, reaction: String): Unit =
+        perform(Command.OnMessage(group, channel, target.native("target"), MessageCommand.RemoveReaction(reaction)))
+
+    /** Removes one reaction of all users from a message. Needs the permission `delete_messages`. */
+    suspend fun clearReaction(group: String, channel: String, target: Place, reaction: String): Unit =
+        perform(Command.OnMessage(group, channel, target.native("target"), MessageCommand.ClearReaction(reaction)))
+
+    /** Reads a page of up to 100 users who have added a reaction. [cursor] is the `next` of the preceding page. */
+    suspend fun reactors(group: String, channel: String, target: Place, reaction: String, cursor: Long? = null, limit: Int = 0): ReactorPage {
+        val command = MessageCommand.ReadReactors(reaction, cursor?.toULong(), limit.unsigned("limit"))
+        val reply = request(Command.OnMessage(group, channel, target.native("target"), command)) as Reply.FoundReactors
+        return ReactorPage(reply.users, reply.next?.toLong(), reply.count.toLong())
+    }
+
+    /** Reads the user's reactions to messages, by sequence number. Omits messages without any. */
+    suspend fun ownReactions(group: String, channel: String, epoch: Int, seqs: List<Long>): Map<Long, List<String>> {
+        val command = ChannelCommand.ReadOwnReactions(epoch.toUInt(), seqs.map { it.unsigned("seqs") })
+        return (request(group, channel, command) as Reply.FoundOwnReactions).reactions.mapKeys { it.key.toLong() }
+    }
+
+    /** Returns the only reactions that a group allows, or null if it allows all. */
+    suspend fun allowedReactions(group: String): List<String>? =
+        (request(group, GroupCommand.ReadAllowedReactions) as Reply.FoundAllowedReactions).reactions
+
+    /** Stores the user's reaction as an extension key of the message. */
+    @Deprecated("Use addReaction, which has no limit of reactors")
     suspend fun react(group: String, channel: String, target: Place, reaction: String): Ack =
         change(group, channel, target, MessageCommand.React(reaction))
 
-    /** Removes the user's reaction from a message. */
+    /** Removes the extension key that [react] has set. */
+    @Deprecated("Use removeReaction for reactions that addReaction has added")
     suspend fun unreact(group: String, channel: String, target: Place, reaction: String): Ack =
         change(group, channel, target, MessageCommand.Unreact(reaction))
 

@@ -83,8 +83,17 @@ class Entry internal constructor(
     /** Whether the app itself wrote the entry. [sender] is then the app's name, not a user with a profile. */
     val isSystem: Boolean = native.isSystem
 
-    /** The reactions in [expansion], by emoji. */
+    /** The reactions that the deprecated [Client.react] has stored in [expansion], by emoji. */
     val reactions: Map<String, Reaction> = native.reactions.translated()
+
+    /** The time of the message's last edit. */
+    val editedAt: Instant? = native.editedMs?.let(::instant)
+
+    /** The published number of reactors of each reaction, in the order of first use. */
+    val reactionCounts: Map<String, Long> = native.reactionCounts.associate { it.reaction to it.count.toLong() }
+
+    /** Only in a chat view: the reactions to display, which include the user's unpublished changes. */
+    val shownReactions: List<ShownReaction> = native.shownReactions.map { ShownReaction(it.reaction, it.count.toLong(), it.isOwn) }
 
     override fun toString() = "Entry($place, $kind, $sender, ${if (isGone) "gone" else text})"
 }
@@ -178,7 +187,24 @@ data class Mentions(
     val all: Boolean = false,
 )
 
-/** The members who reacted to a message with one emoji. */
+/** A reaction as a chat view displays it. */
+data class ShownReaction(
+    val reaction: String,
+    val count: Long,
+    /** Whether the user has added it. */
+    val isOwn: Boolean,
+)
+
+/** A page of the users who have added a reaction. */
+data class ReactorPage(
+    val users: List<String>,
+    /** The cursor of the next page; null on the last. */
+    val next: Long?,
+    /** The number of all reactors. */
+    val count: Long,
+)
+
+/** The members who reacted to a message with one emoji through the deprecated [Client.react]. */
 data class Reaction(
     val count: Int,
     /** Omits names that are too long for an expansion key. Any member can write any key, so names are unverified. */
