@@ -89,6 +89,9 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
         "expansion": entry.expansion,
         "system": entry.is_system,
         "reactions": {emoji: reaction.count for emoji, reaction in entry.reactions.items()},
+        "edited_ms": millis(entry.edited_at),
+        "reaction_counts": entry.reaction_counts,
+        "shown_reactions": [{"reaction": r.reaction, "count": r.count, "own": r.is_own} for r in entry.shown_reactions],
     }
 
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use throng_client::{
     ChannelId, Client, ClientConfig, DeviceId, From, GroupId, OutgoingMessage, Position, ProfileUpdate,
-    StaticToken, Trust, UserId, reactions,
+    ReactionName, StaticToken, Trust, Update, UserId,
 };
 use throng_harness::process::Running;
 
@@ -93,9 +93,17 @@ async fn converse(stage: &Stage, una: &Client, mut bot: Command) {
     prints("Una Lee: hi");
 
     let mention = entries.recv().await.expect("the mention").position();
-    let reaction = entries.recv().await.expect("a reaction");
-    assert_eq!(reaction.expansion, [reactions::set("👍", "bot")]);
-    let reply = entries.recv().await.expect("a reply").qualities.expect("options");
+    let mut next = async || match entries.recv_annotated().await {
+        Some(Update::Entry { entry, .. }) => *entry,
+        other => panic!("no entry: {other:?}"),
+    };
+    // The counts are published in the background, so they may follow the reply.
+    let mut both = [next().await, next().await];
+    both.sort_by_key(|one| one.entry.kind);
+    let [reply, publication] = both;
+    let thumb = ReactionName::new("👍").expect("a name");
+    assert_eq!(publication.annotations.reactions.counts, [(thumb, 1)]);
+    let reply = reply.entry.qualities.expect("options");
     assert_eq!(reply.quote.map(|quote| quote.position), Some(mention));
     assert_eq!(reply.mentions.users, [UserId::new("una").expect("a name")]);
     let typing = signals.recv().await.expect("a signal");

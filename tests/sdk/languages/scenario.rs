@@ -14,6 +14,7 @@ mod peer;
 mod people;
 mod push;
 mod rate_limits;
+mod reactions;
 
 use std::collections::BTreeSet;
 use std::env;
@@ -204,6 +205,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         notifications::are_not_supported(&cast);
         direct::are_not_supported(&cast);
         moderation::are_not_supported(&cast);
+        reactions::are_not_supported(&cast);
     } else {
         people::list_members(&cast);
         people::set_profiles(&cast);
@@ -215,6 +217,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         notifications::lower(&cast);
         direct::chat(&cast);
         direct::uncap(&cast);
+        reactions::react_and_edit(&cast);
         moderation::ban_and_report(&cast);
         devices::register(&cast);
         devices::report_activity(&cast);

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use throng_client::{Client, InboxEvent, InboxStart, RequestError};
+use throng_client::{AnnotatedEntry, Client, InboxEvent, InboxStart, RequestError};
 
 use crate::json::{self, Arguments};
 
@@ -36,9 +36,10 @@ async fn follow(client: &Client, request: Arguments<'_>) -> Result<(), RequestEr
                     channel,
                     epoch,
                     entry,
+                    annotations,
                     ..
                 } => {
-                    let entry = json::entry(epoch, &entry);
+                    let entry = json::entry(&AnnotatedEntry::new(epoch, entry, annotations));
                     json!({"event": "inbox_entry", "group": group, "channel": channel, "entry": entry})
                 }
                 InboxEvent::Cursor(cursor) => json!({"event": "inbox_cursor", "cursor": cursor.to_string()}),

@@ -6,6 +6,7 @@ mod direct;
 mod json;
 mod moderation;
 mod notifications;
+mod reactions;
 mod requests;
 mod streams;
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use throng_client::{
-    ChannelId, ClientMessageId, Entry, EntryKind, Epoch, GroupId, Hole, Mentions, NameError, OutgoingMessage,
-    Page, Position, RoleId, Seq, UserGroupId, UserId, reactions,
+    AnnotatedEntry, AnnotatedPage, ChannelId, ClientMessageId, EntryKind, Epoch, GroupId, Hole, Mentions,
+    NameError, OutgoingMessage, Position, RoleId, Seq, UserGroupId, UserId, reactions,
 };
 
 /// A request, or an object within one. Absent texts, numbers and lists are empty.
@@ -158,11 +158,14 @@ pub fn pairs(pairs: &[(String, String)]) -> Value {
     json!(pairs.iter().cloned().collect::<BTreeMap<_, _>>())
 }
 
-pub fn page(page: &Page) -> Value {
-    page.entries.iter().map(|one| entry(page.epoch, one)).collect()
+pub fn page(page: AnnotatedPage) -> Value {
+    page.into_entries().map(|one| entry(&one)).collect()
 }
 
-pub fn entry(epoch: Epoch, entry: &Entry) -> Value {
+pub fn entry(annotated: &AnnotatedEntry) -> Value {
+    let (entry, annotations) = (&annotated.entry, &annotated.annotations);
+    let counts = annotations.reactions.counts.iter();
+    let counts: Value = counts.map(|(name, count)| (name.as_str(), *count)).collect();
     let options = entry.qualities.as_deref().cloned().unwrap_or_default();
     let kind = match EntryKind::from_number(entry.kind) {
         Some(EntryKind::Message) => "message",
@@ -182,7 +185,7 @@ pub fn entry(epoch: Epoch, entry: &Entry) -> Value {
         json!({"channel": quote.channel.as_ref().map(ChannelId::as_str), "position": position(quote.position)})
     });
     json!({
-        "position": position(Position { epoch, seq: entry.seq }),
+        "position": position(annotated.position()),
         "ts_ms": entry.ts.millis(),
         "kind": kind,
         "sender": entry.sender.as_str(),
@@ -204,6 +207,8 @@ pub fn entry(epoch: Epoch, entry: &Entry) -> Value {
         "system": entry.sender_number.0 == 0,
         "expansion": pairs(&entry.expansion),
         "reactions": reactions::counts(&entry.expansion),
+        "edited_ms": (annotations.edited_ms != 0).then_some(annotations.edited_ms),
+        "reaction_counts": counts,
     })
 }
 

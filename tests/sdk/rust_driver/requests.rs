@@ -13,7 +13,7 @@ use throng_client::{
 
 use crate::json::{self, Arguments};
 use crate::streams::Streams;
-use crate::{direct, moderation, notifications};
+use crate::{direct, moderation, notifications, reactions};
 
 pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'_>) -> Result<Value> {
     if let Some(result) = notifications::handle(client, request).await? {
@@ -23,6 +23,9 @@ pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'
         return Ok(result);
     }
     if let Some(result) = moderation::handle(client, request).await? {
+        return Ok(result);
+    }
+    if let Some(result) = reactions::handle(client, request).await? {
         return Ok(result);
     }
     match request.text("op") {
@@ -106,6 +109,12 @@ async fn of_group(client: &Client, request: Arguments<'_>) -> Result<Value> {
             let (roles, muted) = (json::names(&rights.roles), rights.muted_until_ms != 0);
             json!({"permissions": rights.permissions, "roles": roles, "muted": muted})
         }
+        "allowed_reactions" => client
+            .allowed_reactions(group)
+            .await?
+            .as_deref()
+            .map(json::names)
+            .into(),
         "kick" => client.kick(group, &request.user()?).await.map(|_| Value::Null)?,
         "unmute" => client
             .unmute(group, &request.user()?)
@@ -246,23 +255,25 @@ async fn read(client: &Client, request: Arguments<'_>) -> Result<Value> {
                 (_, _, Some(_)) => (Anchor::Seq(request.seq("after")), Direction::After),
                 _ => (Anchor::Seq(request.seq("before")), Direction::Before),
             };
-            client.history(group, channel, anchor, direction, limit).await?
+            client
+                .history_annotated(group, channel, anchor, direction, limit)
+                .await?
         }
         "sync" => {
             let from = match after_time {
                 Some(ts) => SyncFrom::Ts(ts),
                 None => SyncFrom::Position(request.position("after")?),
             };
-            client.sync(group, channel, from, limit).await?
+            client.sync_annotated(group, channel, from, limit).await?
         }
         "messages" => {
             client
-                .messages(group, channel, request.epoch()?, request.seqs())
+                .messages_annotated(group, channel, request.epoch()?, request.seqs())
                 .await?
         }
         "changes" => {
             client
-                .changes(group, channel, request.position("from")?, to, since)
+                .changes_annotated(group, channel, request.position("from")?, to, since)
                 .await?
         }
         "versions" => {
@@ -274,9 +285,17 @@ async fn read(client: &Client, request: Arguments<'_>) -> Result<Value> {
                 .map(|of| json!({"block": of.block.0, "version": of.version.0}))
                 .collect());
         }
+        "own_reactions" => {
+            let (epoch, seqs) = (request.epoch()?, request.seqs());
+            let found = client.own_reactions(group, channel, epoch, &seqs).await?;
+            let found = found.iter().filter(|own| !own.reactions.is_empty());
+            return Ok(found
+                .map(|own| (own.seq.0.to_string(), json::names(&own.reactions)))
+                .collect());
+        }
         _ => return of_message(client, request).await,
     };
-    Ok(json::page(&page))
+    Ok(json::page(page))
 }
 
 async fn of_message(client: &Client, request: Arguments<'_>) -> Result<Value> {
@@ -296,16 +315,6 @@ async fn of_message(client: &Client, request: Arguments<'_>) -> Result<Value> {
             let remove = request.texts("remove").map(str::to_owned).collect();
             client
                 .expand(group, channel, target, request.pairs("set"), remove)
-                .await?
-        }
-        "react" => {
-            client
-                .react(group, channel, target, request.text("reaction"))
-                .await?
-        }
-        "unreact" => {
-            client
-                .unreact(group, channel, target, request.text("reaction"))
                 .await?
         }
         "expansion" => {

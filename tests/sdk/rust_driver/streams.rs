@@ -6,8 +6,8 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use throng_client::{
-    ChannelId, Chat, Client, Direction, Event, From, GroupId, ListItem, SubscribeOptions, Timeline, Ts,
-    Update,
+    AnnotatedEntry, ChannelId, Chat, Client, Direction, From, GroupId, ListItem, ShownReaction,
+    SubscribeOptions, Timeline, Ts, Update,
 };
 use tokio::task::JoinHandle;
 
@@ -69,7 +69,7 @@ impl Streams {
         let mut entries = self.client.subscribe_with(&key.0, &key.1, from, options).await?;
         let channel = key.clone();
         let task = tokio::spawn(async move {
-            while let Some(update) = entries.recv_update().await {
+            while let Some(update) = entries.recv_annotated().await {
                 print_update(&channel, update);
             }
             if let Some(error) = entries.ended() {
@@ -155,10 +155,7 @@ fn print_event(name: &str, (group, channel): &Key, mut event: Value) {
 
 fn print_update(channel: &Key, update: Update) {
     match update {
-        Update::Event(Event::Delivery(delivery)) => {
-            let entry = json::entry(delivery.epoch, &delivery.entry());
-            print_event("entry", channel, json!({"entry": entry}));
-        }
+        Update::Entry { entry, .. } => print_event("entry", channel, json!({"entry": json::entry(&entry)})),
         Update::Skipped(skip) => {
             let (after, up_to, reason) = (skip.from.seq.0, skip.to.seq.0, skip.reason.name());
             let fields = json!({"after": after, "up_to": up_to, "reason": reason, "messages": skip.messages});
@@ -169,10 +166,17 @@ fn print_update(channel: &Key, update: Update) {
 }
 
 fn view(timeline: &Timeline) -> Value {
-    let messages = timeline.messages();
-    let messages: Value = messages
-        .map(|entry| json::entry(timeline.epoch(), entry))
-        .collect();
+    let shown =
+        |of: &ShownReaction| json!({"reaction": of.name.as_str(), "count": of.count, "own": of.is_own});
+    let message = |message: AnnotatedEntry| {
+        let mut fields = json::entry(&message);
+        fields["shown_reactions"] = timeline.reactions(message.entry.seq).iter().map(shown).collect();
+        fields
+    };
+    let messages = timeline
+        .messages()
+        .filter_map(|entry| timeline.message(entry.seq));
+    let messages: Value = messages.map(message).collect();
     let gaps = timeline.not_loaded().into_iter();
     let skipped: u64 = gaps.filter_map(|gap| timeline.skipped(gap)).sum();
     json!({"messages": messages, "skipped": skipped})

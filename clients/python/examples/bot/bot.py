@@ -28,7 +28,7 @@ async def print_typing(client: Client) -> None:
 
 
 async def answer(client: Client, group: str, channel: str, message: Entry, name: str) -> None:
-    await client.react(group, channel, message.place, "👍")
+    await client.add_reaction(group, channel, message.place, "👍")
     await client.typing(group, channel)
     await client.send(group, channel, f"Hello, {name}!", quote=message.place, mentions=Mentions(users=[message.sender]))
 

@@ -23,7 +23,7 @@ async function nameOf(user) {
 
 /** @param {import('@throng/client').Entry} message */
 async function answer({ sender, position }) {
-  await client.react(group, channel, position, '👍');
+  await client.addReaction(group, channel, position, '👍');
   client.typing(group, channel);
   await client.send(group, channel, `Hello, ${await nameOf(sender)}!`, { quote: position, mentions: [sender] });
 }

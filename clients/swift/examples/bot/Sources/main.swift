@@ -49,7 +49,7 @@ struct Bot {
 
     func answer(_ message: Entry) async {
         do {
-            try await client.react("👍", to: message.place, group: group, channel: channel)
+            try await client.addReaction("👍", to: message.place, group: group, channel: channel)
             try await client.typing(group: group, channel: channel)
             try await client.send(
                 "Hello, \(await name(of: message.sender))!", group: group, channel: channel,

@@ -151,6 +151,7 @@ final class Driver {
             } else {
                 try await client.ban(user: a.user, group: group, until: a.date("until_ms"), deleteMessages: period)
             }
+        case "allowed_reactions": return try await client.allowedReactions(group: group)
         case "unban": try await client.unban(user: a.user, group: group)
         case "bans": return try await client.bans(group: group, limit: a.limit).map(json)
         case "report": try await client.report(a.place("target"), group: group, channel: a.channel, reason: a.reason)
@@ -181,6 +182,10 @@ final class Driver {
         case "hide":
             try await client.hide(group: group, channel: channel, epoch: a.required("epoch"), seqs: a.required("seqs"))
         case "hidden": return try await client.hidden(group: group, channel: channel).map(\.seq)
+        case "own_reactions":
+            let (epoch, seqs): (UInt32, [UInt64]) = (a.required("epoch"), a.required("seqs"))
+            let own = try await client.ownReactions(group: group, channel: channel, epoch: epoch, seqs: seqs)
+            return Dictionary(uniqueKeysWithValues: own.map { (String($0.key), $0.value) })
         case "mark_read": try await client.markRead(group: group, channel: channel, upTo: a.place("position"))
         case "mark_unread": try await client.markUnread(group: group, channel: channel, after: a.place("position"))
         case "pin": try await client.pin(group: group, channel: channel, pinned: a.required("pinned"))
@@ -249,8 +254,16 @@ final class Driver {
             try await client.expand(
                 target, group: group, channel: channel, set: a["set"] ?? [:], remove: a["remove"] ?? [])
         case "expansion": return try await client.expansion(of: target, group: group, channel: channel).values
-        case "react": try await client.react(a.required("reaction"), to: target, group: group, channel: channel)
-        case "unreact": try await client.unreact(a.required("reaction"), to: target, group: group, channel: channel)
+        case "add_reaction": try await client.addReaction(a.reaction, to: target, group: group, channel: channel)
+        case "remove_reaction":
+            try await client.removeReaction(a.reaction, from: target, group: group, channel: channel)
+        case "clear_reaction": try await client.clearReaction(a.reaction, from: target, group: group, channel: channel)
+        case "reactors":
+            let page = try await client.reactors(
+                a.reaction, of: target, group: group, channel: channel, cursor: a["cursor"], limit: a.limit)
+            return ["users": page.users, "next": page.next, "count": page.count] as Object
+        case "react": try await client.react(a.reaction, to: target, group: group, channel: channel)
+        case "unreact": try await client.unreact(a.reaction, to: target, group: group, channel: channel)
         default: fatalError("unknown operation \(op)")
         }
         return nil

@@ -26,6 +26,7 @@ struct Arguments {
     var channel: String { required("channel") }
     var user: String { required("user") }
     var text: String { required("text") }
+    var reaction: String { required("reaction") }
     var limit: UInt32 { self["limit"] ?? 0 }
 
     func object(_ name: String) -> Arguments? { self[name].map(Arguments.init(_:)) }
@@ -114,13 +115,16 @@ func json(_ entry: Entry) -> Object {
     let gone: String? = entry.gone.map { $0 == .recalled || $0 == .deleted ? "\($0)" : "other" }
     let reactions = Dictionary(uniqueKeysWithValues: entry.reactions.map { ($0.reaction, $0.count) })
     let stored = milliseconds(entry.storedAt)
+    let edited: UInt64? = entry.editedAt.map(milliseconds)
+    let counts = Dictionary(uniqueKeysWithValues: entry.reactionCounts.map { ($0.reaction, $0.count) })
+    let shown: [Object] = entry.shownReactions.map { ["reaction": $0.reaction, "count": $0.count, "own": $0.isOwn] }
     return [
         "position": json(entry.place), "ts_ms": stored, "kind": kind, "sender": entry.sender, "text": entry.text,
         "target": entry.target, "version": entry.version, "gone": gone, "content_type": entry.contentType,
         "quote": entry.quote.map(json), "mentions": json(entry.mentions), "targets": entry.targets,
         "uncounted": entry.isUncounted, "low_priority": entry.isLowPriority, "expansion": entry.expansion,
         "system": entry.isSystem,
-        "reactions": reactions,
+        "reactions": reactions, "edited_ms": edited, "reaction_counts": counts, "shown_reactions": shown,
     ]
 }
 

@@ -42,6 +42,7 @@ import throng.Push
 import throng.QuietHours
 import throng.Quote
 import throng.RateLimit
+import throng.ReactorPage
 import throng.ReportReason
 import throng.ReportedMessage
 import throng.Rights
@@ -159,6 +160,20 @@ private class Driver(
             "report" -> client.report(group, channel, place("target"), ReportReason.valueOf(text("reason").uppercase()))
             "reports" -> client.reports(group, limit)
             "close_report" -> client.closeReport(group, channel, place("target"))
+            else -> reactions()
+        }
+
+    @Suppress("DEPRECATION")
+    private suspend fun Arguments.reactions(): Any? =
+        when (op) {
+            "add_reaction" -> client.addReaction(group, channel, place("target"), text("reaction"))
+            "remove_reaction" -> client.removeReaction(group, channel, place("target"), text("reaction"))
+            "clear_reaction" -> client.clearReaction(group, channel, place("target"), text("reaction"))
+            "reactors" -> client.reactors(group, channel, place("target"), text("reaction"), number("cursor"), limit)
+            "own_reactions" -> client.ownReactions(group, channel, epoch, seqs).mapKeys { it.key.toString() }
+            "allowed_reactions" -> client.allowedReactions(group)
+            "react" -> client.react(group, channel, place("target"), text("reaction")).let {}
+            "unreact" -> client.unreact(group, channel, place("target"), text("reaction")).let {}
             else -> notifications()
         }
 
@@ -217,8 +232,6 @@ private class Driver(
             "delete" -> client.delete(group, channel, place("target")).let {}
             "expand" -> client.expand(group, channel, place("target"), map("set"), list("remove")).let {}
             "expansion" -> client.expansion(group, channel, place("target")).values
-            "react" -> client.react(group, channel, place("target"), text("reaction")).let {}
-            "unreact" -> client.unreact(group, channel, place("target"), text("reaction")).let {}
             "history" -> history(channel)
             "sync" -> time("after_ms")?.let { client.sync(group, channel, it, limit) } ?: client.sync(group, channel, place("after"), limit)
             "messages" -> client.messages(group, channel, epoch, seqs)
@@ -355,6 +368,7 @@ private fun Any.plain(): Any =
         is Rights -> mapOf("permissions" to permissions, "roles" to roles, "muted" to (mutedUntil != null))
         is BannedUser -> mapOf("user" to user, "until_ms" to until?.toEpochMilli())
         is ReportedMessage -> mapOf("channel" to channel, "position" to place, "reported_ms" to reportedAt.toEpochMilli(), "reasons" to reasons)
+        is ReactorPage -> mapOf("users" to users, "next" to next, "count" to count)
         is MentionPage -> mapOf("mentions" to mentions, "next" to next, "more" to more)
         is Mention -> fields()
         is ChannelUnread -> mapOf("channel" to channel, "unread" to unread, "mentions" to mentions)
@@ -400,6 +414,9 @@ private fun Entry.fields() =
         "system" to isSystem,
         "expansion" to expansion,
         "reactions" to reactions.mapValues { it.value.count },
+        "edited_ms" to editedAt?.toEpochMilli(),
+        "reaction_counts" to reactionCounts,
+        "shown_reactions" to shownReactions.map { mapOf("reaction" to it.reaction, "count" to it.count, "own" to it.isOwn) },
     )
 
 private fun Mention.fields() =

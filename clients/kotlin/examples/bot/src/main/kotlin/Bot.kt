@@ -53,7 +53,7 @@ private class Bot(
         println("$name: ${message.text}")
         if (message.isSystem || message.sender == client.user || client.user !in message.mentions.users) return
         try {
-            client.react(group, channel, message.place, "👍")
+            client.addReaction(group, channel, message.place, "👍")
             client.typing(group, channel)
             client.send(group, channel, "Hello, $name!", quote = Quote(message.place), mentions = Mentions(users = listOf(message.sender)))
         } catch (failure: ThrongException) {
