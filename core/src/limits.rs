@@ -270,7 +270,7 @@ pub const PURGE_PAUSE: Duration = Duration::from_millis(20);
 /// The wait before a scan for the messages of banned users starts, in which further bans can join it, and after a failed step.
 pub const BAN_SCAN_DELAY: Duration = Duration::from_millis(100);
 
-/// The pause between two searches for unpublished reaction counts, which would otherwise follow every apply of a busy shard.
+/// The pause between two searches for unpublished reaction counts. It batches the publications of a busy shard.
 pub const PUBLICATION_PAUSE: Duration = Duration::from_millis(25);
 
 /// The maximum number of samples of the applied index, 24 bytes each, that a replica keeps to know the age of its log entries. An entry

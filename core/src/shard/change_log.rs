@@ -72,7 +72,7 @@ fn changes(notice: &Notice) -> Vec<Change> {
             }
         },
         Notice::Fenced { app, group } => vec![other(Scope::Member(app.clone(), group.clone()))],
-        Notice::Outbox(_) | Notice::Inbox(_) | Notice::Journaled => Vec::new(),
+        Notice::Outbox(_) | Notice::Inbox(_) | Notice::Journaled | Notice::Unpublished => Vec::new(),
     }
 }
 

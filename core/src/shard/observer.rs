@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, ShardId};
 use throng_raft_store::{Notice, Observer};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::change_log::ChangeLog;
 use super::diffusion::JournalSignals;
@@ -33,6 +33,8 @@ pub(super) struct Observed {
     pub journal: Arc<JournalSignals>,
     pub changes: Arc<ChangeLog>,
     pub inboxes: Arc<InboxUpdates>,
+    /// Notified when a message gets unpublished reactions.
+    pub unpublished: Arc<Notify>,
     /// The applied index. The channel closes when the state machine is dropped.
     pub applied: watch::Receiver<u64>,
     /// The last index of the most recently installed snapshot; 0 if there was none.
@@ -47,6 +49,7 @@ pub(super) struct ShardObserver {
     journal: Arc<JournalSignals>,
     changes: Arc<ChangeLog>,
     inboxes: Arc<InboxUpdates>,
+    unpublished: Arc<Notify>,
     applied: watch::Sender<u64>,
     installed: Arc<AtomicU64>,
     counters: Counters,
@@ -60,6 +63,7 @@ impl ShardObserver {
             journal: Arc::default(),
             changes: Arc::default(),
             inboxes: Arc::default(),
+            unpublished: Arc::default(),
             applied,
             installed: Arc::default(),
         };
@@ -69,6 +73,7 @@ impl ShardObserver {
             journal: Arc::clone(&observed.journal),
             changes: Arc::clone(&observed.changes),
             inboxes: Arc::clone(&observed.inboxes),
+            unpublished: Arc::clone(&observed.unpublished),
             applied: sender,
             installed: Arc::clone(&observed.installed),
             counters,
@@ -92,6 +97,7 @@ impl Observer for ShardObserver {
                 Notice::Outbox(_) => self.outbox.added(),
                 Notice::Inbox(update) => self.inboxes.publish(*update),
                 Notice::Journaled => self.journal.added(),
+                Notice::Unpublished => self.unpublished.notify_one(),
             }
         }
         self.applied.send_replace(index);
@@ -104,6 +110,7 @@ impl Observer for ShardObserver {
         self.inboxes.reset();
         self.outbox.added();
         self.journal.added();
+        self.unpublished.notify_one();
         self.applied.send_replace(index);
     }
 }

@@ -25,27 +25,26 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
     while_leading(replica.handle().watch_leadership(), || lead(&context, &replica)).await;
 }
 
-/// Runs rounds while there are marks, and otherwise waits for an apply. Returns only if the replica has failed.
+/// Runs rounds while there are marks, and otherwise waits for one. Returns only if the replica has failed.
 async fn lead(context: &ShardContext, replica: &Replica) {
-    let (mut applied, mut window) = (replica.watch_applied(), Window::default());
+    let mut window = Window::default();
     loop {
-        applied.mark_unchanged();
         window.expire(Instant::now());
         let Ok(has_marks) = round(context, replica, &mut window).await else {
             return;
         };
         sleep(PUBLICATION_PAUSE).await;
-        if !has_marks && applied.changed().await.is_err() {
-            return;
+        if !has_marks {
+            replica.unpublished().await;
         }
     }
 }
 
-/// Publishes the due messages of all channels, in batches. Returns whether it saw any mark.
+/// Publishes the due messages of all channels, in batches. Returns whether marks may remain.
 async fn round(context: &ShardContext, replica: &Replica, window: &mut Window) -> Result<bool, Refusal> {
     // A recovered shard appends no entry before its logs have their new epochs.
     if replica.is_closed() {
-        return Ok(false);
+        return Ok(true);
     }
     let (mut next, mut has_marks) = (Some(ChannelNumber(0)), false);
     while let Some(after) = next {

@@ -328,6 +328,11 @@ impl Replica {
         self.observed.applied.clone()
     }
 
+    /// Waits until a message has got unpublished reactions since the last call returned.
+    pub(super) async fn unpublished(&self) {
+        self.observed.unpublished.notified().await;
+    }
+
     /// Waits until the Raft group stops, and then marks the replica as failed.
     async fn stopped(&self) {
         let mut leadership = self.handle.watch_leadership();

@@ -50,6 +50,8 @@ pub enum Effect {
     Journaled,
     /// Compute a [digest](crate::digest) of the state as of this command.
     Digest,
+    /// A message was marked as having unpublished reactions; the leader publishes them.
+    Unpublished,
 }
 
 /// A change of members' channel lists, other than new entries in their channels.

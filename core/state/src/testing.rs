@@ -82,6 +82,7 @@ impl MapView {
             | Effect::Outbox(_)
             | Effect::Inbox(_)
             | Effect::Journaled
+            | Effect::Unpublished
             | Effect::Digest => {}
         }
     }

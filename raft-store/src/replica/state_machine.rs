@@ -57,6 +57,8 @@ pub enum Notice {
     Inbox(Box<throng_protocol::cluster::inbox::InboxUpdate>),
     /// A record was added to the journal of capped groups.
     Journaled,
+    /// A message has unpublished reactions.
+    Unpublished,
 }
 
 /// Is notified of applied entries. The calls come from Raft's tasks, so they must be short and must not block.
@@ -187,6 +189,7 @@ impl StateMachine {
                 }
                 Effect::Outbox(outgoing) => pass.notices.push(Notice::Outbox(outgoing)),
                 Effect::Journaled => pass.notices.push(Notice::Journaled),
+                Effect::Unpublished => pass.notices.push(Notice::Unpublished),
                 Effect::Inbox(update) => pass.notices.push(Notice::Inbox(update)),
                 Effect::Digest => wants_digest = true,
             }

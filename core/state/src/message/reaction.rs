@@ -162,6 +162,7 @@ impl ReactionsRecord {
         if self.unpublished.is_none() {
             self.unpublished = Some(index);
             effects.put(keys::unpublished(channel, index, seq), &ReactionIndexRecord {});
+            effects.push(Effect::Unpublished);
         }
     }
 }
