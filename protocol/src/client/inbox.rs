@@ -12,8 +12,10 @@ use bytes::Bytes;
 
 pub use self::cursor::{InboxCursor, InvalidCursor};
 use crate::frames::message::{
-    Entry, Hole, Inbox, InboxItem, InboxNews, InboxState, Page, ReadInbox, Sync, UNSENT,
+    Annotated, AnnotationMap, Entry, Hole, Inbox, InboxItem, InboxNews, InboxState, Page, ReadInbox, Sync,
+    UNSENT,
 };
+use crate::model::Annotations;
 use crate::model::code::Code;
 use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq};
 use crate::model::limits::PAGE_ENTRIES_MAX;
@@ -40,6 +42,7 @@ pub enum InboxStart {
 /// An event of an inbox stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "nearly every event is an entry")]
 pub enum InboxEvent {
     /// The next entry of a channel. The user's own entries are included.
     #[non_exhaustive]
@@ -54,6 +57,8 @@ pub enum InboxEvent {
         epoch: Epoch,
         /// The message, or the change to one.
         entry: Entry,
+        /// The annotations of the message, or of the target of an edit or a publication.
+        annotations: Annotations,
     },
     /// A checkpoint that covers exactly the events so far. The first one means that the stream has caught up.
     Cursor(InboxCursor),
@@ -90,7 +95,7 @@ pub enum Step {
     Event(InboxEvent),
     /// A request whose response goes to [`Receiver::handle_inbox`].
     Read(ReadInbox),
-    /// A request whose response goes to [`Receiver::handle_page`], and whose error to [`Receiver::handle_refusal`].
+    /// A request whose response goes to [`Receiver::handle_annotated_page`], and whose error to [`Receiver::handle_refusal`].
     Sync(Sync),
 }
 
@@ -171,8 +176,14 @@ impl Receiver {
         self.accept(inbox.version, inbox.cursor, inbox.items);
     }
 
-    /// Takes the response to a [`Step::Sync`].
+    /// Like [`Self::handle_annotated_page`], for a page without annotations.
     pub fn handle_page(&mut self, page: Page) {
+        self.handle_annotated_page(Annotated::new(page, AnnotationMap::default()));
+    }
+
+    /// Takes the response to a [`Step::Sync`].
+    pub fn handle_annotated_page(&mut self, page: Annotated<Page>) {
+        let (page, annotations) = (page.frame, page.annotations);
         let Some(item) = self.items.last_mut() else { return };
         // `Sync` addresses a channel by name, and the name may now refer to another log.
         let is_same_log = (page.channel, page.epoch) == (item.number, item.epoch);
@@ -185,7 +196,7 @@ impl Receiver {
         };
         item.more = last.seq < item.head;
         item.oldest = page.oldest;
-        item.entries = page.entries;
+        (item.entries, item.annotations) = (page.entries, annotations);
         item.entries.reverse();
     }
 
@@ -279,6 +290,7 @@ fn advance(item: &mut InboxItem) -> Option<Step> {
                     channel,
                     number,
                     epoch,
+                    annotations: item.annotations.remove(entry.seq).unwrap_or_default(),
                     entry,
                 }));
             }
@@ -305,6 +317,7 @@ fn weight(news: &InboxNews) -> usize {
         for entry in &item.entries {
             bytes += OVERHEAD_BYTES
                 + entry.body.len()
+                + item.annotations.get(entry.seq).map_or(0, Annotations::size)
                 + entry.qualities.as_ref().map_or(0, |options| options.size());
             for (key, value) in &entry.expansion {
                 bytes += key.len() + value.len();

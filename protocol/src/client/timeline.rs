@@ -27,20 +27,26 @@
 //! should evict old entries with [`Timeline::forget_before`].
 
 mod absence;
+mod annotations;
+mod reactions;
 mod skips;
 mod stretches;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::frames::message::Entry;
+use crate::frames::message::{AnnotationMap, Entry};
 use crate::model::ids::{Epoch, Seq};
-use crate::model::{EntryKind, Hole};
+use crate::model::{Annotations, EntryKind, Hole};
+use crate::util::vec_map::VecMap;
 
+use annotations::{Extras, carried, is_publication, replaces_annotations};
 use skips::SkippedRange;
 use stretches::Stretch;
 
 pub use absence::{NotLoaded, Row, begins_at_head};
+pub use annotations::AnnotatedEntry;
+pub use reactions::ShownReaction;
 pub use skips::Skip;
 pub use stretches::{Held, Stretches};
 
@@ -70,14 +76,20 @@ pub struct Stale {
     pub since: Seq,
 }
 
+/// The annotations of some entries; `None` if their source drops annotations.
+type Source<'a> = Option<&'a AnnotationMap>;
+
 /// The client-side cache of one channel.
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
     epoch: Epoch,
     messages: BTreeMap<Seq, Entry>,
+    extras: VecMap<Seq, Extras>,
+    /// The seq and the time in milliseconds after which the session has had all notices of the user's reactions.
+    live_after: (Seq, u64),
     stretches: Stretches,
     /// Changes that wait for their target message or for an earlier change, keyed by (target, seq of the change).
-    pending: BTreeMap<(Seq, Seq), Entry>,
+    pending: BTreeMap<(Seq, Seq), (Entry, Option<Annotations>)>,
     /// Everything before this seq has been evicted and is not cached again.
     forgotten: Seq,
     /// The oldest seq that retention has kept, as far as known.
@@ -111,29 +123,56 @@ impl Timeline {
     pub fn deliver(&mut self, epoch: Epoch, prev: Seq, entries: &[Entry]) {
         let Some(last) = entries.last() else { return };
         self.enter(epoch);
-        self.take(prev, last.seq, last.seq, entries);
+        self.take(prev, last.seq, last.seq, entries, None);
     }
 
     /// Applies a history or sync page that was read when the log ended at `head`. A page of another epoch
     /// clears the cache, even if it is empty.
     pub fn page(&mut self, epoch: Epoch, prev: Seq, head: Seq, entries: &[Entry]) {
+        self.page_annotated(epoch, prev, head, entries, None);
+    }
+
+    /// Like [`Self::page`], with the annotations of the entries.
+    pub fn page_annotated(
+        &mut self,
+        epoch: Epoch,
+        prev: Seq,
+        head: Seq,
+        entries: &[Entry],
+        source: Source<'_>,
+    ) {
         self.enter(epoch);
         let Some(last) = entries.last() else { return };
         if !self.predates_eviction(prev.next(), last.seq, head) {
-            self.take(prev, last.seq, head, entries);
+            self.take(prev, last.seq, head, entries, source);
             self.note_page(prev.next(), last.seq);
         }
     }
 
     /// Applies the complete set of changed messages in a stale range, read when the log ended at `head`.
     pub fn changes(&mut self, epoch: Epoch, stale: Stale, head: Seq, entries: &[Entry]) {
+        self.changes_annotated(epoch, stale, head, entries, None);
+    }
+
+    /// Like [`Self::changes`], with the annotations of the entries.
+    pub fn changes_annotated(
+        &mut self,
+        epoch: Epoch,
+        stale: Stale,
+        head: Seq,
+        entries: &[Entry],
+        source: Source<'_>,
+    ) {
         if epoch != self.epoch {
             return;
         }
         // Parts of the range may have been evicted since the request, and loaded again from an older copy.
         for held in self.stretches.within(stale.from, stale.to) {
             let inside = |entry: &&Entry| (held.from..=held.to).contains(&entry.seq);
-            entries.iter().filter(inside).for_each(|entry| self.put(entry));
+            entries
+                .iter()
+                .filter(inside)
+                .for_each(|entry| self.put(entry, source));
             if self.stretches.known(held.since) >= stale.since {
                 self.note(held.from, held.to, head);
             }
@@ -144,13 +183,18 @@ impl Timeline {
     /// cached individually and then kept current like any other. A no-permission hole is not cached, because
     /// the reader may gain access later.
     pub fn messages_at(&mut self, epoch: Epoch, head: Seq, entries: &[Entry]) {
+        self.messages_at_annotated(epoch, head, entries, None);
+    }
+
+    /// Like [`Self::messages_at`], with the annotations of the entries.
+    pub fn messages_at_annotated(&mut self, epoch: Epoch, head: Seq, entries: &[Entry], source: Source<'_>) {
         if epoch != self.epoch {
             return;
         }
         let readable = |entry: &&Entry| entry.hole != Hole::NoPermission.number();
         for entry in entries.iter().filter(readable) {
             if !self.predates_eviction(entry.seq, entry.seq, head) {
-                self.put(entry);
+                self.put(entry, source);
                 self.note(entry.seq, entry.seq, head);
             }
         }
@@ -162,27 +206,41 @@ impl Timeline {
         }
     }
 
-    fn take(&mut self, prev: Seq, last: Seq, since: Seq, entries: &[Entry]) {
+    fn take(&mut self, prev: Seq, last: Seq, since: Seq, entries: &[Entry], source: Source<'_>) {
         for entry in entries {
             match change_of(entry) {
-                Some(target) => self.change(target, entry),
-                None => self.put(entry),
+                Some(target) => self.change(target, entry, source),
+                None => self.put(entry, source),
             }
         }
         self.note(prev.next(), last, since);
     }
 
     /// Caches a message, or merges it with the cached copy.
-    fn put(&mut self, entry: &Entry) {
+    fn put(&mut self, entry: &Entry, source: Source<'_>) {
         let seq = entry.seq;
         if entry.kind != EntryKind::Message.number() || seq < self.forgotten {
             return;
         }
-        match self.messages.get_mut(&seq) {
+        let held = self.messages.get_mut(&seq);
+        let is_hole = entry.hole != 0 || held.as_ref().is_some_and(|held| held.hole != 0);
+        let version = held.as_ref().map(|held| held.version);
+        match held {
             // A hole is permanent: a copy that was read earlier must not restore the content.
             Some(held) if held.hole != 0 && entry.hole == 0 => held.version = held.version.max(entry.version),
             Some(held) if !replaces(held, entry) => {}
             _ => drop(self.messages.insert(seq, entry.clone())),
+        }
+        let is_newer = version < Some(entry.version);
+        if is_hole && is_newer {
+            self.extras.remove(&seq);
+        } else if is_newer
+            || !is_hole
+                && version == Some(entry.version)
+                && source.is_some()
+                && self.may_lack_annotations(seq)
+        {
+            self.annotate(seq, carried(entry, source), false);
         }
         self.catch_up(seq);
     }
@@ -192,20 +250,27 @@ impl Timeline {
         let of_target = (target, Seq(0))..=(target, Seq(u64::MAX));
         let waiting: Vec<_> = self.pending.range(of_target).map(|(key, _)| *key).collect();
         for key in waiting {
-            let Some(change) = self.pending.remove(&key) else {
+            let Some((change, annotations)) = self.pending.remove(&key) else {
                 continue;
             };
             let held = self.messages.get_mut(&target);
             if let Some(held) = held.filter(|held| held.version >= change.version) {
+                let annotates = change.seq > held.version && replaces_annotations(&change);
                 apply(held, &change);
+                if held.hole != 0 {
+                    self.extras.remove(&target);
+                } else if annotates {
+                    let (seq, ms) = self.live_after;
+                    self.annotate(target, annotations, change.seq > seq && change.ts.millis() >= ms);
+                }
             } else {
-                self.pending.insert(key, change);
+                self.pending.insert(key, (change, annotations));
                 return;
             }
         }
     }
 
-    fn change(&mut self, target: Seq, change: &Entry) {
+    fn change(&mut self, target: Seq, change: &Entry, source: Source<'_>) {
         if change.hole == Hole::Retention.number() {
             // Retention removes the oldest entries first, so everything before the target is gone too.
             self.kept_from(self.epoch, target.next());
@@ -213,7 +278,21 @@ impl Timeline {
         if target < self.forgotten {
             return;
         }
-        self.pending.insert((target, change.seq), change.clone());
+        let (mut change, annotations) = (change.clone(), carried(change, source));
+        // A publication supersedes the one before it, so a popular message that is not loaded takes constant memory.
+        let before = (target, change.version);
+        if let Some((previous, _)) = self.pending.get(&before)
+            && is_publication(previous)
+            && is_publication(&change)
+        {
+            change.version = previous.version;
+            self.pending.remove(&before);
+        }
+        // A duplicate keeps the place of the publications that the first copy has superseded.
+        if let Some((first, _)) = self.pending.get(&(target, change.seq)) {
+            change.version = change.version.min(first.version);
+        }
+        self.pending.insert((target, change.seq), (change, annotations));
         self.catch_up(target);
     }
 
@@ -257,6 +336,7 @@ impl Timeline {
         self.forgotten = self.forgotten.max(seq);
         let forgotten = self.forgotten;
         self.messages.retain(|held, _| *held >= forgotten);
+        self.extras.retain(|held, _| *held >= forgotten);
         self.pending.retain(|(target, _), _| *target >= forgotten);
         self.hidden = self.hidden.split_off(&forgotten);
         self.stretches.forget_before(forgotten);

@@ -52,7 +52,8 @@ use bytes::Bytes;
 
 use crate::frames::frame::Frame;
 use crate::frames::message::{
-    self, Authenticate, Capabilities, Hello, Message, Pong, Request, RequestId, VERSIONS, Welcome,
+    self, Annotated, Authenticate, Capabilities, Deliver, Hello, Message, Page, Pong, Request, RequestId,
+    VERSIONS, Welcome,
 };
 use crate::model::code::{Class, Code};
 use crate::model::ids::{ChannelId, DeviceId, GroupId, SessionId};
@@ -315,20 +316,32 @@ impl ClientMachine {
             return;
         }
         self.keepalive.on_frame(now_ms);
-        match Message::decode_of_edge(frame) {
-            Ok(Some(message)) => self.handle_message(now_ms, message),
-            Ok(None) if Request::is_kind(frame.kind) => self.out_of_order(frame.kind),
-            Ok(None) => {}
-            Err(error) => {
-                let code = error.code();
-                self.transmit(message::Error::new(0, code, error.to_string()));
-                self.request_disconnect(DisconnectReason::Protocol {
-                    code,
-                    text: error.to_string(),
-                });
-            }
+        if let Err(error) = self.dispatch(now_ms, frame) {
+            let code = error.code();
+            self.transmit(message::Error::new(0, code, error.to_string()));
+            self.request_disconnect(DisconnectReason::Protocol {
+                code,
+                text: error.to_string(),
+            });
         }
         self.pump(now_ms);
+    }
+
+    fn dispatch(&mut self, now_ms: u64, frame: &Frame) -> Result<(), message::DecodeError> {
+        match frame.kind {
+            Annotated::<Deliver>::KIND if matches!(self.phase, Phase::Open | Phase::Leaving { .. }) => {
+                self.handle_live(now_ms, Live::Deliver(Annotated::<Deliver>::decode(frame)?));
+            }
+            Annotated::<Page>::KIND => {
+                self.handle_message(now_ms, Message::AnnotatedPage(Annotated::<Page>::decode(frame)?));
+            }
+            kind => match Message::decode_of_edge(frame)? {
+                Some(message) => self.handle_message(now_ms, message),
+                None if Request::is_kind(kind) => self.out_of_order(kind),
+                None => {}
+            },
+        }
+        Ok(())
     }
 
     fn handle_message(&mut self, now_ms: u64, message: Message) {
@@ -360,7 +373,6 @@ impl ClientMachine {
         self.record_latency(now_ms, &message);
         match message {
             Message::Subscribed(subscribed) => self.handle_subscribed(now_ms, subscribed),
-            Message::Deliver(deliver) => self.handle_live(now_ms, Live::Deliver(deliver)),
             Message::Skipped(skipped) => self.handle_live(now_ms, Live::Skipped(skipped)),
             Message::Audience(audience) => self.handle_live(now_ms, Live::Audience(audience)),
             Message::Ended(ended) => self.handle_ended(now_ms, ended),
@@ -373,6 +385,7 @@ impl ClientMachine {
             Message::ListRead(read) => self.events.push_back(ClientEvent::ListRead(read)),
             Message::ProfilesChanged(changed) => self.events.push_back(ClientEvent::ProfilesChanged(changed)),
             Message::InboxNews(news) => self.events.push_back(ClientEvent::InboxNews(news)),
+            Message::ReactionChanged(changed) => self.events.push_back(ClientEvent::ReactionChanged(changed)),
             Message::Service(service) => self.handle_service(now_ms, service),
             Message::Drain(drain) => {
                 if self.phase == Phase::Open {
@@ -410,8 +423,8 @@ impl ClientMachine {
             (Purpose::Resume(left), Message::Done(_)) => self.resume_done(left),
             (Purpose::Unsubscribe(key), Message::Done(_)) => self.unsubscribed(&key),
             (Purpose::Activity, Message::Done(_)) => self.activity.answered(),
-            (Purpose::Probe(key), Message::Page(page)) => self.probed(&key, page.epoch),
-            (Purpose::GapSync(key), Message::Page(page)) => self.gap_page(now_ms, &key, page),
+            (Purpose::Probe(key), Message::AnnotatedPage(page)) => self.probed(&key, page.frame.epoch),
+            (Purpose::GapSync(key), Message::AnnotatedPage(page)) => self.gap_page(now_ms, &key, page),
             (_, answer) => {
                 let name = Message::kind_name(answer.kind()).unwrap_or("a message");
                 self.protocol_error(&format!("{name} is the wrong response type for its request"));

@@ -210,6 +210,7 @@ impl Timeline {
         while let Some((&seq, message)) = self.messages.range(from..=to).next() {
             evicted.since = evicted.since.max(message.version);
             self.messages.remove(&seq);
+            self.extras.remove(&seq);
         }
         self.pending.retain(|(_, seq), _| !(from..=to).contains(seq));
         self.stretches.remove(from, to);

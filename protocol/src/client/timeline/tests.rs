@@ -1,4 +1,5 @@
 mod absence;
+mod annotations;
 mod skips;
 mod versions;
 

@@ -186,7 +186,9 @@ macro_rules! requests {
 
             /// Whether `answer` has the type of this request's success response.
             pub fn takes(&self, answer: &Message) -> bool {
-                matches!((self, answer), $((Self::$name(_), Message::$answer(_)))|*)
+                // An annotated page has the name of a page.
+                let expected = match self { $(Self::$name(_) => stringify!($answer),)* };
+                Message::kind_name(answer.kind()) == Some(expected)
             }
         }
     };

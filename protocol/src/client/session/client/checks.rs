@@ -6,8 +6,8 @@ use crate::model::limits::{
     BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DELETE_MESSAGES_S_MAX, DRAFT_BYTES_MAX,
     FRAME_BYTES_MAX, HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX,
     LIST_VERSION_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX,
-    ONLINE_USERS_MAX, PAGE_ENTRIES_MAX, PROFILES_MAX, REPORTS_CURSOR_BYTES_MAX, SIGNAL_BODY_BYTES_MAX,
-    TARGETS_MAX, TEXT_BYTES_MAX,
+    ONLINE_USERS_MAX, PAGE_ENTRIES_MAX, PROFILES_MAX, REACTORS_LISTED_MAX, REPORTS_CURSOR_BYTES_MAX,
+    SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
 };
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
 use crate::model::{KeepChange, Qualities, check_expansion};
@@ -32,6 +32,7 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         }
         Request::Ban(ban) => check_ban(ban)?,
         Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
+        Request::ReadReactors(read) => at_most("limit", read.limit as usize, REACTORS_LISTED_MAX)?,
         Request::FindMembers(find) => at_most("users", find.users.len(), MEMBERS_MAX)?,
         Request::ReadOnline(read) if read.users.is_empty() => {
             return Err(invalid("users", "must not be empty"));
@@ -63,6 +64,7 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         }
         // Without these checks, a request could exceed the maximum frame size, which ends the connection and with it all other calls.
         Request::ReadMessages(read) => at_most("seqs", read.seqs.len(), PAGE_ENTRIES_MAX as usize)?,
+        Request::ReadOwnReactions(read) => at_most("seqs", read.seqs.len(), PAGE_ENTRIES_MAX as usize)?,
         Request::ReadExpansion(read) => at_most("after", read.after.len(), TEXT_BYTES_MAX)?,
         Request::ReadInbox(read) => at_most("cursor", read.cursor.len(), INBOX_CURSOR_BYTES_MAX)?,
         Request::ReadList(read) => {

@@ -13,16 +13,35 @@ use super::subscriptions::{EdgeState, GapSync, Subscription};
 use super::{
     AckPace, ClientEvent, ClientMachine, Entries, GAP_WAIT_MS, Key, LAST_ENTRIES_WAIT_MS, Phase, Timer,
 };
-use crate::frames::message::{self, ClientAck, Deliver, Entry};
+use crate::frames::message::{self, Annotated, AnnotationMap, ClientAck, Deliver, Entry};
+use crate::model::Annotations;
 use crate::model::code::{Class, Code};
 use crate::model::ids::{ChannelNumber, Epoch, Position, Seq, SessionId};
 use crate::model::limits::REORDER_ENTRIES_MAX;
 use crate::util::vec_map::VecMap;
 
+/// An entry in the reorder buffer.
+#[derive(Debug)]
+pub(super) struct Held(Entry, Option<Box<Annotations>>);
+
+impl Held {
+    /// Returns the entry, and puts its annotations into `all`.
+    pub(super) fn release(self, all: &mut AnnotationMap) -> Entry {
+        all.insert(self.0.seq, self.1.map(|own| *own).unwrap_or_default());
+        self.0
+    }
+}
+
 impl Subscription {
     /// Accepts entries of the current epoch, returns those that are now in order, and buffers the rest. An entry is in order if its
-    /// predecessor is at or below the position, because then nothing for this subscriber lies between.
-    pub(super) fn extend(&mut self, mut prev: Seq, entries: Vec<Entry>) -> Vec<Entry> {
+    /// predecessor is at or below the position, because then nothing for this subscriber lies between. Annotations move with their
+    /// entries between `annotations` and the buffer.
+    pub(super) fn extend(
+        &mut self,
+        mut prev: Seq,
+        entries: Vec<Entry>,
+        annotations: &mut AnnotationMap,
+    ) -> Vec<Entry> {
         let last = self.last_allowed();
         let Some(position) = self.position.as_mut() else {
             return Vec::new();
@@ -35,6 +54,7 @@ impl Subscription {
                     position.seq = seq;
                     out.push(entry);
                 } else {
+                    let entry = Held(entry, annotations.remove(seq).map(Box::new));
                     hold(&mut self.held, &mut self.must_reach, prev, entry);
                 }
             }
@@ -45,7 +65,11 @@ impl Subscription {
                 self.held.pop_first();
             } else if prev <= position.seq {
                 position.seq = seq;
-                out.extend(self.held.pop_first().map(|(_, (_, entry))| entry));
+                out.extend(
+                    self.held
+                        .pop_first()
+                        .map(|(_, (_, held))| held.release(annotations)),
+                );
             } else {
                 break;
             }
@@ -65,13 +89,23 @@ impl Subscription {
 }
 
 /// Buffers an out-of-order entry. On overflow it evicts the highest, which is needed last and will be fetched again.
-fn hold(held: &mut VecMap<Seq, (Seq, Entry)>, must_reach: &mut Seq, prev: Seq, entry: Entry) {
-    held.insert(entry.seq, (prev, entry));
+fn hold(held: &mut VecMap<Seq, (Seq, Held)>, must_reach: &mut Seq, prev: Seq, entry: Held) {
+    held.insert(entry.0.seq, (prev, entry));
     if held.len() > REORDER_ENTRIES_MAX
         && let Some((seq, _)) = held.pop_last()
     {
         *must_reach = seq.max(*must_reach);
     }
+}
+
+fn take_annotations(all: &mut AnnotationMap, entries: &[Entry]) -> AnnotationMap {
+    let mut taken = AnnotationMap::default();
+    if !all.is_empty() {
+        for entry in entries {
+            taken.insert(entry.seq, all.remove(entry.seq).unwrap_or_default());
+        }
+    }
+    taken
 }
 
 impl ClientMachine {
@@ -104,7 +138,7 @@ impl ClientMachine {
         }
         match live {
             Live::Deliver(deliver) => {
-                self.take_entries(now_ms, key, &deliver);
+                self.take_entries(now_ms, key, deliver.frame, deliver.annotations);
             }
             Live::Skipped(skipped) => self.take_skipped(now_ms, key, &skipped),
             Live::Audience(audience) => self.take_audience(key, audience),
@@ -142,7 +176,13 @@ impl ClientMachine {
     }
 
     /// Handles entries from a delivery or a page. Returns whether any were emitted.
-    fn take_entries(&mut self, now_ms: u64, key: &Key, deliver: &Deliver) -> bool {
+    fn take_entries(
+        &mut self,
+        now_ms: u64,
+        key: &Key,
+        deliver: Deliver,
+        mut annotations: AnnotationMap,
+    ) -> bool {
         if !self.enter_epoch(key, deliver.epoch, deliver.prev) {
             return false;
         }
@@ -151,9 +191,9 @@ impl ClientMachine {
         };
         subscription.oldest = subscription.oldest.max(deliver.oldest);
         let prev = subscription.position.unwrap_or_default().seq;
-        let entries = subscription.extend(deliver.prev, deliver.entries.clone());
+        let entries = subscription.extend(deliver.prev, deliver.entries, &mut annotations);
         let moved = !entries.is_empty();
-        self.emit(now_ms, key, deliver.channel, prev, entries);
+        self.emit(now_ms, key, deliver.channel, prev, entries, annotations);
         self.watch_gap(now_ms, key, moved);
         self.end_if_complete(now_ms, key);
         moved
@@ -167,6 +207,7 @@ impl ClientMachine {
         number: ChannelNumber,
         prev: Seq,
         entries: Vec<Entry>,
+        mut annotations: AnnotationMap,
     ) {
         let pace = self.ack_pace();
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
@@ -193,6 +234,7 @@ impl ClientMachine {
                     number,
                     epoch,
                     prev,
+                    annotations: take_annotations(&mut annotations, &entries),
                     entries,
                 }),
             });
@@ -290,7 +332,8 @@ impl ClientMachine {
         self.timers.insert((again_ms, Timer::Gap(key.clone())));
     }
 
-    pub(super) fn gap_page(&mut self, now_ms: u64, key: &Key, page: message::Page) {
+    pub(super) fn gap_page(&mut self, now_ms: u64, key: &Key, page: Annotated<message::Page>) {
+        let (page, annotations) = (page.frame, page.annotations);
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
@@ -311,7 +354,7 @@ impl ClientMachine {
             entries: page.entries,
             oldest: page.oldest,
         };
-        let moved = self.take_entries(now_ms, key, &deliver) || passed;
+        let moved = self.take_entries(now_ms, key, deliver, annotations) || passed;
         self.watch_gap(now_ms, key, false);
         // If the page made progress, fetch the next one at once; otherwise wait for the gap timer.
         if let Some(subscription) = self.subscriptions.all.get_mut(key)

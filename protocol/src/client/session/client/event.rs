@@ -3,8 +3,8 @@
 use super::Audience;
 use crate::client::timeline::Skip;
 use crate::frames::message::{
-    self, Ack, Channels, Done, Entry, Expansion, Fenced, Hidden, Mentioned, Message, Page, Start, UNSENT,
-    Versions, Welcome,
+    self, Ack, AnnotationMap, Channels, Done, Entry, Expansion, Fenced, Hidden, Mentioned, Message, Page,
+    Start, UNSENT, Versions, Welcome,
 };
 use crate::model::code::Code;
 use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq, Ts};
@@ -114,6 +114,8 @@ pub enum ClientEvent {
     ProfilesChanged(message::ProfilesChanged),
     /// A live change of the inbox, for a [`Receiver`](crate::inbox::Receiver).
     InboxNews(message::InboxNews),
+    /// The user has added or removed a reaction, usually on another device. Best effort.
+    ReactionChanged(message::ReactionChanged),
     /// The edge's availability has changed. The connection stays open and pending commands are kept either way.
     Service {
         /// Whether the edge can serve requests.
@@ -140,6 +142,8 @@ pub struct Entries {
     pub prev: Seq,
     /// The entries in ascending order; never empty.
     pub entries: Vec<Entry>,
+    /// Their annotations.
+    pub annotations: AnnotationMap,
 }
 
 /// The successful result of a command.
@@ -151,7 +155,7 @@ pub enum Answer {
     Sent(Ack),
     /// The subscription has started.
     Subscribed(SubscribedAt),
-    /// A page of entries.
+    /// A page of entries without annotations. One with annotations is a [`Message::AnnotatedPage`] in [`Self::Other`].
     Page(Page),
     /// The result of a revocation, such as a kick or a mute.
     Fenced(Fenced),
@@ -175,6 +179,7 @@ impl From<Message> for Answer {
             Message::Done(_) => Self::Done,
             Message::Ack(ack) => Self::Sent(ack),
             Message::Page(page) => Self::Page(page),
+            Message::AnnotatedPage(page) if page.annotations.is_empty() => Self::Page(page.frame),
             Message::Fenced(fenced) => Self::Fenced(fenced),
             Message::Expansion(expansion) => Self::Expansion(expansion),
             Message::Mentioned(mentioned) => Self::Mentioned(mentioned),

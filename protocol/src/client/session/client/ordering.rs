@@ -5,8 +5,8 @@ use std::ops::Range;
 use super::operations::{Operations, Task};
 use super::{ClientMachine, Key, OpId};
 use crate::frames::message::{self, Ban, Change, CreateGroup, Join, Leave, MarkRead, Request, Send, Unban};
-use crate::model::KeepChange;
 use crate::model::ids::{ChannelId, Epoch, GroupId, Position, UserId};
+use crate::model::{KeepChange, ReactionName};
 
 /// The maximum number of channels whose marks as unread are remembered. A caller learns the new generation from the result or from its
 /// list, so only the latest marks matter.
@@ -33,6 +33,8 @@ pub(super) enum OrderingKey {
     Ban(GroupId, UserId),
     /// Reporting a message and closing its report.
     Report(Key, Position),
+    /// Changes of one reaction to a message, of which the last wins.
+    Reaction(Key, Position, ReactionName),
     /// Creating, joining and leaving a group, which change the user's own membership.
     Own(GroupId),
     /// Whether a channel is pinned.
@@ -78,6 +80,10 @@ impl Operations {
             }
             Request::CloseReport(close) => {
                 OrderingKey::Report((close.group.clone(), close.channel.clone()), close.position)
+            }
+            Request::React(react) => {
+                let key = (react.group.clone(), react.channel.clone());
+                OrderingKey::Reaction(key, react.position, react.reaction.clone())
             }
             Request::CreateGroup(CreateGroup { group, .. })
             | Request::Join(Join { group, .. })

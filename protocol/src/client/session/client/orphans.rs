@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::frames::message::{Audience, Deliver, Ended, Skipped};
+use crate::frames::message::{Annotated, Audience, Deliver, Ended, Skipped};
 use crate::model::ids::{ChannelNumber, Seq};
 use crate::model::limits::{REORDER_ENTRIES_MAX, SUBSCRIPTIONS_MAX};
 use crate::util::vec_map::VecMap;
@@ -10,7 +10,7 @@ use crate::util::vec_map::VecMap;
 /// A frame of a running subscription.
 #[derive(Debug)]
 pub(super) enum Live {
-    Deliver(Deliver),
+    Deliver(Annotated<Deliver>),
     Skipped(Skipped),
     Audience(Audience),
 }
@@ -18,7 +18,7 @@ pub(super) enum Live {
 impl Live {
     pub(super) fn channel(&self) -> ChannelNumber {
         match self {
-            Self::Deliver(deliver) => deliver.channel,
+            Self::Deliver(deliver) => deliver.frame.channel,
             Self::Skipped(skipped) => skipped.channel,
             Self::Audience(audience) => audience.channel,
         }
@@ -27,7 +27,7 @@ impl Live {
     /// The seq of the last entry that the frame delivers or skips.
     pub(super) fn last(&self) -> Option<Seq> {
         match self {
-            Self::Deliver(deliver) => deliver.entries.last().map(|entry| entry.seq),
+            Self::Deliver(deliver) => deliver.frame.entries.last().map(|entry| entry.seq),
             Self::Skipped(skipped) => Some(skipped.seq),
             Self::Audience(_) => None,
         }
@@ -36,7 +36,7 @@ impl Live {
     /// The number of entries that the frame counts towards [`REORDER_ENTRIES_MAX`].
     fn weight(&self) -> usize {
         match self {
-            Self::Deliver(deliver) => deliver.entries.len(),
+            Self::Deliver(deliver) => deliver.frame.entries.len(),
             Self::Skipped(_) => 1,
             Self::Audience(_) => 0,
         }

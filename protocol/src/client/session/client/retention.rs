@@ -6,7 +6,7 @@
 
 use super::subscriptions::Subscription;
 use super::{ClientEvent, ClientMachine, Key};
-use crate::frames::message::Entry;
+use crate::frames::message::{AnnotationMap, Entry};
 use crate::model::ids::{Epoch, Position, Seq};
 
 /// A segment of a batch, emitted to the application as one event.
@@ -59,7 +59,7 @@ pub(super) fn gone((group, channel): &Key, epoch: Epoch, from: Seq, to: Seq) -> 
 
 impl Subscription {
     /// Advances the position to at least just before `oldest`, and returns the buffered entries that no longer have to wait.
-    fn pass(&mut self, oldest: Seq) -> Vec<Entry> {
+    fn pass(&mut self, oldest: Seq, annotations: &mut AnnotationMap) -> Vec<Entry> {
         let Some(position) = self.position.as_mut() else {
             return Vec::new();
         };
@@ -69,7 +69,11 @@ impl Subscription {
                 self.held.pop_first();
             } else if prev < oldest || prev <= position.seq {
                 position.seq = seq;
-                out.extend(self.held.pop_first().map(|(_, (_, entry))| entry));
+                out.extend(
+                    self.held
+                        .pop_first()
+                        .map(|(_, (_, held))| held.release(annotations)),
+                );
             } else {
                 break;
             }
@@ -90,10 +94,11 @@ impl ClientMachine {
             return false;
         }
         subscription.oldest = subscription.oldest.max(oldest);
-        let entries = subscription.pass(oldest);
+        let mut annotations = AnnotationMap::default();
+        let entries = subscription.pass(oldest, &mut annotations);
         let number = subscription.number.unwrap_or_default();
         let last = entries.last().map_or(held.seq, |entry| entry.seq);
-        self.emit(now_ms, key, number, held.seq, entries);
+        self.emit(now_ms, key, number, held.seq, entries, annotations);
         if last.next() < oldest {
             let to = Seq(oldest.0.saturating_sub(1));
             self.events.push_back(gone(key, epoch, last, to));

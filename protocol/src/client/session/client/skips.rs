@@ -3,7 +3,7 @@
 use super::subscriptions::GapSync;
 use super::{ClientEvent, ClientMachine, Key};
 use crate::client::timeline::Skip;
-use crate::frames::message::Skipped;
+use crate::frames::message::{AnnotationMap, Skipped};
 use crate::model::ids::{Position, Seq};
 
 /// The skip as this client experiences it: from its own position, up to `last`.
@@ -39,7 +39,8 @@ impl ClientMachine {
         }
         let skip = skip_of(skipped, from, last);
         subscription.position = Some(skip.to);
-        let entries = subscription.extend(last, Vec::new());
+        let mut annotations = AnnotationMap::default();
+        let entries = subscription.extend(last, Vec::new(), &mut annotations);
         if subscription.sync == GapSync::Due {
             subscription.sync = GapSync::No;
         }
@@ -47,7 +48,7 @@ impl ClientMachine {
         self.events
             .push_back(ClientEvent::Skipped { group, channel, skip });
         self.plan_ack(now_ms, key);
-        self.emit(now_ms, key, skipped.channel, last, entries);
+        self.emit(now_ms, key, skipped.channel, last, entries, annotations);
         self.watch_gap(now_ms, key, true);
         self.end_if_complete(now_ms, key);
     }

@@ -10,6 +10,7 @@ use throng_planted::planted;
 
 use super::absence::Absence;
 use super::audience::AudienceState;
+use super::delivery::Held;
 use super::operations::Task;
 use super::rate_limits::Refusal;
 use super::{
@@ -17,7 +18,7 @@ use super::{
     SubscribedAt, Timer,
 };
 use crate::frames::message::{
-    self, Direction, Entry, History, Place, RequestId, Start, Subscribe, SubscribeOptions, Sync, Unsubscribe,
+    self, Direction, History, Place, RequestId, Start, Subscribe, SubscribeOptions, Sync, Unsubscribe,
 };
 use crate::model::code::Class;
 use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq, Ts};
@@ -77,7 +78,7 @@ pub(super) struct Subscription {
     close_op: Option<OpId>,
     successor: Option<PendingSubscription>,
     /// The reorder buffer: entries after a gap, each with its predecessor's seq.
-    pub(super) held: VecMap<Seq, (Seq, Entry)>,
+    pub(super) held: VecMap<Seq, (Seq, Held)>,
     /// Entries up to here are known to exist, such as those evicted from `held`. While `position` is below it, there is a gap.
     pub(super) must_reach: Seq,
     /// The oldest retained seq, as last reported on this connection.

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use super::*;
 use crate::frames::frame;
 use crate::frames::message::tests::{decode, frame_of};
-use crate::frames::message::{Ack, Deliver, Done, Drain, Entry, HelloOk, Page, Place, Start, Subscribed};
+use crate::frames::message::{Ack, Done, Drain, Entry, HelloOk, Place, Start, Subscribed};
 use crate::model::ids::{
     ChannelNumber, ClientMessageId, Epoch, Position, Seq, SessionId, Ts, UserId, UserNumber,
 };

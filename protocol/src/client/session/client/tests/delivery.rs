@@ -234,3 +234,39 @@ fn nothing_is_emitted_after_unsubscribe_and_the_channel_can_be_resubscribed() {
     assert_eq!(answers(&events(&mut machine)), [(op, Ok(Answer::Done))]);
     assert!(matches!(&sent(&mut machine)[..], [Message::Subscribe(_)]));
 }
+
+#[test]
+fn annotations_pass_the_reorder_buffer_and_gap_repair_with_their_entries() {
+    let edited = |seq: u64| {
+        let mut all = message::AnnotationMap::default();
+        all.insert(
+            Seq(seq),
+            crate::model::Annotations {
+                edited_ms: seq,
+                ..Default::default()
+            },
+        );
+        all
+    };
+    let mut machine = subscribed_machine(10);
+    let early = Annotated::new(deliver(1, 11, &[12, 13]), edited(13)).encode();
+    machine.handle_frame(1, &frame::decode(&mut early[..].into()).unwrap().unwrap());
+    machine.handle_timeout(1 + GAP_WAIT_MS);
+    let page = Page {
+        request: request_of(&sent(&mut machine)[0]),
+        channel: ChannelNumber(7),
+        epoch: Epoch(1),
+        prev: Seq(10),
+        head: Seq(13),
+        entries: vec![entry(11)],
+        oldest: Seq(1),
+    };
+    feed(
+        &mut machine,
+        600,
+        Message::AnnotatedPage(Annotated::new(page, edited(11))),
+    );
+    let mut both = edited(11);
+    both.append(edited(13));
+    assert!(matches!(&events(&mut machine)[..], [ClientEvent::Entries(batch)] if batch.annotations == both));
+}

@@ -228,3 +228,21 @@ fn marking_everything_as_read_keeps_its_place_among_marks_as_unread() {
     feed(&mut machine, 2, Done { request });
     assert_eq!(answer_mark(&mut machine, read(2, 3)), read(1, 3));
 }
+
+#[test]
+fn a_reaction_waits_for_the_previous_call_in_any_spelling() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    for name in ["❤", "❤\u{fe0f}", "👍"] {
+        let react = message::React {
+            request: UNSENT,
+            group: group(),
+            channel: channel("a"),
+            position: at(1, 5),
+            reaction: crate::model::ReactionName::new(name).unwrap(),
+            action: crate::model::ReactionAction::Add,
+        };
+        machine.ask(0, react).unwrap();
+    }
+    assert!(matches!(&sent(&mut machine)[..], [_, Message::React(last)] if last.reaction.as_str() == "👍"));
+}

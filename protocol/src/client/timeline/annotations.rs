@@ -1,0 +1,209 @@
+//! The annotations of cached messages, and the user's own reactions to them.
+
+use super::reactions::{OwnState, ShownReaction};
+use super::{Shown, Timeline};
+use crate::frames::message::{AnnotationMap, Entry, React, ReactionChanged};
+use crate::model::ids::{Epoch, Position, Seq};
+use crate::model::{Annotations, EntryKind, ReactionAction, ReactionName};
+
+/// Most messages whose own reactions are kept ahead of their delivery, as when the user reacts right after an ack.
+const AHEAD_MAX: usize = 64;
+
+/// A message, or a change to one, with its annotations.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AnnotatedEntry {
+    /// The epoch of the channel's log.
+    pub epoch: Epoch,
+    /// The message or change.
+    pub entry: Entry,
+    /// The complete annotations of the message that [`Self::annotates`] names.
+    pub annotations: Annotations,
+}
+
+impl AnnotatedEntry {
+    /// Combines an entry with its annotations.
+    pub fn new(epoch: Epoch, entry: Entry, annotations: Annotations) -> Self {
+        Self {
+            epoch,
+            entry,
+            annotations,
+        }
+    }
+
+    /// The entry's position, which identifies a message in changes, reactions and quotes.
+    pub fn position(&self) -> Position {
+        let (epoch, seq) = (self.epoch, self.entry.seq);
+        Position { epoch, seq }
+    }
+
+    /// The message whose annotations the entry replaces: itself, or the target of an edit, a publication or a removal.
+    pub fn annotates(&self) -> Option<Seq> {
+        match self.entry.target {
+            Seq(0) => (self.entry.kind == EntryKind::Message.number()).then_some(self.entry.seq),
+            target => replaces_annotations(&self.entry).then_some(target),
+        }
+    }
+}
+
+pub(super) fn is_publication(change: &Entry) -> bool {
+    let has_keys = !change.expansion.is_empty() || !change.removed.is_empty();
+    change.kind == EntryKind::Expand.number() && change.hole == 0 && !has_keys
+}
+
+pub(super) fn replaces_annotations(change: &Entry) -> bool {
+    change.hole != 0 || change.kind == EntryKind::Modify.number() || is_publication(change)
+}
+
+/// The annotations that an entry carries; `None` if it may have some, but comes from a source that drops them.
+pub(super) fn carried(entry: &Entry, source: Option<&AnnotationMap>) -> Option<Annotations> {
+    match source {
+        _ if entry.hole != 0 => Some(Annotations::default()),
+        Some(all) => Some(all.get(entry.seq).cloned().unwrap_or_default()),
+        None => (entry.version == Seq(0) && entry.target == Seq(0)).then(Annotations::default),
+    }
+}
+
+/// What a timeline knows of a message besides its entry. A plain message has none.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Extras {
+    annotations: Annotations,
+    /// The message's version comes from a source that drops annotations.
+    is_outdated: bool,
+    own: OwnState,
+}
+
+impl Timeline {
+    /// The annotations of a message as published; `None` if they are empty, or the message is not shown.
+    pub fn annotations(&self, seq: Seq) -> Option<&Annotations> {
+        let annotations = &self.shown_extras(seq)?.annotations;
+        (!annotations.is_empty()).then_some(annotations)
+    }
+
+    /// A copy of a shown message, with its annotations.
+    pub fn message(&self, seq: Seq) -> Option<AnnotatedEntry> {
+        let Shown::Message(entry) = self.get(seq) else {
+            return None;
+        };
+        let annotations = self.annotations(seq).cloned().unwrap_or_default();
+        Some(AnnotatedEntry::new(self.epoch, entry.clone(), annotations))
+    }
+
+    /// The reactions to display with a message, in the order of their first use. In a chat, they include the user's own changes
+    /// before those are published.
+    pub fn reactions(&self, seq: Seq) -> Vec<ShownReaction> {
+        let extras = self.shown_extras(seq);
+        extras.map_or_else(Vec::new, |extras| extras.own.shown(&extras.annotations.reactions))
+    }
+
+    fn shown_extras(&self, seq: Seq) -> Option<&Extras> {
+        let is_shown = matches!(self.get(seq), Shown::Message(entry) if entry.hole == 0);
+        self.extras.get(&seq).filter(|_| is_shown)
+    }
+
+    /// The changed messages whose annotations must be fetched, ascending: they came through a method that takes none.
+    pub fn annotations_wanted(&self) -> Vec<Seq> {
+        let outdated = self.extras.iter().filter(|(_, extras)| extras.is_outdated);
+        outdated.map(|(seq, _)| *seq).collect()
+    }
+
+    /// Like [`Self::deliver`], for one entry with its annotations.
+    pub fn deliver_entry(&mut self, prev: Seq, annotated: &AnnotatedEntry) {
+        let (entry, mut all) = (&annotated.entry, AnnotationMap::default());
+        all.insert(entry.seq, annotated.annotations.clone());
+        self.enter(annotated.epoch);
+        self.take(
+            prev,
+            entry.seq,
+            entry.seq,
+            std::slice::from_ref(entry),
+            Some(&all),
+        );
+    }
+
+    /// Replaces a message's annotations. Unless they have arrived live, the user may be among the reactors without a notice.
+    pub(super) fn annotate(&mut self, seq: Seq, annotations: Option<Annotations>, is_live: bool) {
+        if annotations.as_ref().is_some_and(Annotations::is_empty) && !self.extras.contains_key(&seq) {
+            return;
+        }
+        let extras = self.extras.get_or_insert_with(seq, Extras::default);
+        extras.is_outdated = annotations.is_none();
+        if let Some(new) = annotations {
+            let was_cleared = new.reactions.cleared > extras.annotations.reactions.cleared;
+            extras.own.reconcile(&new.reactions, was_cleared);
+            if !is_live {
+                extras.own.load(&new.reactions);
+            }
+            extras.annotations = new;
+        }
+    }
+
+    /// Whether another copy of the same version may add annotations: an older store or edge has dropped them.
+    pub(super) fn may_lack_annotations(&self, seq: Seq) -> bool {
+        let extras = self.extras.get(&seq);
+        extras.is_none_or(|extras| extras.is_outdated || extras.annotations.is_empty())
+    }
+}
+
+/// The interface for a chat, which connects the timeline to the user's session. A `true` result calls for a redraw.
+#[doc(hidden)]
+impl Timeline {
+    /// Notices may have been missed up to the entry `head`, or up to `now_ms` on the cluster's clock.
+    pub fn reread_own_reactions(&mut self, head: Seq, now_ms: u64) -> bool {
+        self.live_after = (self.live_after.0.max(head), self.live_after.1.max(now_ms));
+        let mut is_wanted = false;
+        for extras in self.extras.values_mut() {
+            is_wanted |= extras.own.reload(&extras.annotations.reactions);
+        }
+        is_wanted
+    }
+
+    /// The messages whose own reactions the caller must now read, ascending.
+    pub fn take_own_reactions_wanted(&mut self) -> Vec<Seq> {
+        let all = self.extras.iter_mut();
+        all.filter_map(|(seq, extras)| extras.own.take_wanted().then_some(*seq))
+            .collect()
+    }
+
+    /// Applies the result of such a read.
+    pub fn own_reactions_read(&mut self, message: Position, revision: u64, own: &[ReactionName]) {
+        if let Some(extras) = self.extras_at(message) {
+            extras.own.read(revision, own);
+            extras.own.reconcile(&extras.annotations.reactions, false);
+        }
+    }
+
+    /// A call of the user has started, or has ended with any outcome.
+    pub fn reaction_called(&mut self, call: &React, has_ended: bool) -> bool {
+        let extras = self.extras_at(call.position);
+        let Some(extras) = extras.filter(|_| call.action != ReactionAction::Clear) else {
+            return false;
+        };
+        match has_ended {
+            true => extras.own.end_call(&call.reaction),
+            false => extras
+                .own
+                .start_call(&call.reaction, call.action == ReactionAction::Add),
+        }
+        true
+    }
+
+    /// Applies a notice, or the ack of a call.
+    pub fn reaction_changed(&mut self, change: &ReactionChanged) -> bool {
+        let Some(extras) = self.extras_at(change.position) else {
+            return false;
+        };
+        extras
+            .own
+            .learn(&change.reaction, change.own, change.revision, Some(change.count));
+        // The publication of a later clearing may have overtaken it.
+        extras.own.reconcile(&extras.annotations.reactions, true);
+        true
+    }
+
+    fn extras_at(&mut self, Position { epoch, seq }: Position) -> Option<&mut Extras> {
+        let is_ahead = seq > self.head() && self.extras.len() < self.messages.len() + AHEAD_MAX;
+        let is_kept = is_ahead || self.messages.contains_key(&seq) || self.extras.contains_key(&seq);
+        (epoch == self.epoch && is_kept).then(|| self.extras.get_or_insert_with(seq, Extras::default))
+    }
+}
