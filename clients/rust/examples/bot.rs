@@ -72,7 +72,9 @@ async fn on_entry(client: &Client, me: &UserId, entry: &Delivery) -> Result<(), 
         return Ok(());
     }
     let (group, channel) = (&entry.group, &entry.channel);
-    client.react(group, channel, entry.position(), "👍").await?;
+    client
+        .add_reaction(group, channel, entry.position(), "👍")
+        .await?;
     client.typing(group, channel).await?;
     let reply = OutgoingMessage::new(format!("Hello, {name}!"))
         .quote(entry.position())

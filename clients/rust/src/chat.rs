@@ -45,6 +45,14 @@ impl Followed {
     pub(crate) fn note_sent(&self, position: Position) {
         self.screen.note_sent(position);
     }
+
+    /// Changes the timeline, and redraws the view if `update` returns `true`.
+    pub(crate) fn update(&self, update: &dyn Fn(&mut Timeline) -> bool) {
+        let has_changed = update(&mut self.screen.timeline.lock());
+        if has_changed {
+            self.screen.redraw();
+        }
+    }
 }
 
 impl Client {
@@ -117,8 +125,8 @@ impl Chat {
         Self { followed, shown }
     }
 
-    /// Calls `read` with the current timeline; see [`Timeline::rows`]. Updates are blocked during the call, so keep it
-    /// short.
+    /// Calls `read` with the current timeline; see [`Timeline::rows`] and [`Timeline::reactions`].
+    /// Updates are blocked during the call, so keep it short.
     pub fn show<T>(&self, read: impl FnOnce(&Timeline) -> T) -> T {
         let timeline = self.followed.screen.timeline.lock();
         self.shown.store(self.version(), Ordering::SeqCst);
@@ -184,6 +192,8 @@ impl Chat {
             );
             crate::offline_cache::log_write_error(known);
             screen.redraw();
+            // Stored messages may lack annotations.
+            screen.may_be_missing.notify_one();
             screen.may_be_stale.notify_one();
             let next = Seq(anchor.0.saturating_sub(1));
             if screen.timeline.lock().gaps(next, next).is_empty() {

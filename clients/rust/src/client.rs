@@ -9,8 +9,8 @@ use throng_protocol::ids::{
     ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, MessageId, Position, Seq, Ts, UserId,
 };
 use throng_protocol::message::{
-    self, Anchor, Ask, Asked, Changes, CreateChannel, CreateGroup, Direction, Entry, History, Join, Kick,
-    Leave, Message, Mute, Place, QuerySend, ReadExpansion, ReadMessages, UNSENT,
+    self, Anchor, Ask, Asked, CreateChannel, CreateGroup, Direction, Entry, Join, Kick, Leave, Message, Mute,
+    Place, QuerySend, ReadExpansion, UNSENT,
 };
 use throng_protocol::model::{Change, Mentions};
 use throng_protocol::session::client::{Answer, Draft, SyncFrom};
@@ -197,10 +197,8 @@ impl Client {
         direction: Direction,
         limit: u32,
     ) -> Result<Page, RequestError> {
-        let read = History::at(group.clone(), channel.clone(), anchor, direction, limit);
-        let page = self.ask(read).await?.into();
-        self.cache_page(group, channel, &page);
-        Ok(page)
+        let read = self.history_annotated(group, channel, anchor, direction, limit);
+        Ok(read.await?.page)
     }
 
     /// Incremental sync: reads the entries after a `Position` or a `Ts`. A `limit` of 0 selects the server's default.
@@ -211,10 +209,7 @@ impl Client {
         from: impl Into<SyncFrom>,
         limit: u32,
     ) -> Result<Page, RequestError> {
-        let read = message::Sync::after(group.clone(), channel.clone(), from, limit);
-        let page = self.ask(read).await?.into();
-        self.cache_page(group, channel, &page);
-        Ok(page)
+        Ok(self.sync_annotated(group, channel, from, limit).await?.page)
     }
 
     /// Changes the message at `target`, under a new idempotency key.
@@ -344,15 +339,8 @@ impl Client {
         to: Seq,
         since: Seq,
     ) -> Result<Page, RequestError> {
-        let read = Changes {
-            request: UNSENT,
-            group: group.clone(),
-            channel: channel.clone(),
-            from,
-            to,
-            since,
-        };
-        self.ask(read).await.map(Into::into)
+        let read = self.changes_annotated(group, channel, from, to, since);
+        Ok(read.await?.page)
     }
 
     /// Looks up the message or change that this user stored under an idempotency key, within the idempotency window.
@@ -391,14 +379,7 @@ impl Client {
         epoch: Epoch,
         seqs: Vec<Seq>,
     ) -> Result<Page, RequestError> {
-        let read = ReadMessages {
-            request: UNSENT,
-            group: group.clone(),
-            channel: channel.clone(),
-            epoch,
-            seqs,
-        };
-        self.ask(read).await.map(Into::into)
+        Ok(self.messages_annotated(group, channel, epoch, seqs).await?.page)
     }
 
     /// Reads a page of a message's key-value extensions, in byte order after the key `after`. Pass `""` for the first
@@ -608,13 +589,16 @@ impl Client {
     /// applications use the typed methods.
     #[doc(hidden)]
     pub async fn ask<A: Ask>(&self, ask: A) -> Result<A::Answer, RequestError> {
+        answer_of(self.ask_any(Asked::from(ask)).await?)
+    }
+
+    pub(crate) async fn ask_any(&self, asked: Asked) -> Result<Answer, RequestError> {
         let (reply, answer) = oneshot::channel();
-        let asked = Asked::from(ask);
         let command = match self.is_internal {
             true => Command::Internal { asked, reply },
             false => Command::Ask { asked, reply },
         };
-        answer_of(self.command(command, answer).await?)
+        self.command(command, answer).await
     }
 
     pub(crate) async fn ask_expiring(
@@ -642,7 +626,11 @@ impl Client {
 
 /// Downcasts a response. The state machine has already checked that its type matches the request.
 pub(crate) fn answer_of<T: TryFrom<Message>>(answer: Answer) -> Result<T, RequestError> {
-    let answer = answer.into_message().and_then(|answer| T::try_from(answer).ok());
+    let message = match answer {
+        Answer::Other(Message::AnnotatedPage(page)) => Some(Message::Page(page.frame)),
+        other => other.into_message(),
+    };
+    let answer = message.and_then(|answer| T::try_from(answer).ok());
     answer.ok_or_else(RequestError::closed)
 }
 

@@ -13,6 +13,7 @@ mod mobility;
 mod online;
 mod race;
 mod rate_limits;
+mod reactions;
 mod reports;
 mod sinks;
 mod token;
@@ -26,7 +27,7 @@ use rand::rngs::StdRng;
 use throng_protocol::cluster::ReadUpTo;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId, Position, Ts};
-use throng_protocol::message::{Asked, Ban, Mute, Place, SetNotifications, Welcome};
+use throng_protocol::message::{Asked, Ban, Mute, Place, React, ReactionChanged, SetNotifications, Welcome};
 use throng_protocol::session::client::{
     Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, OpId,
     RequestError as MachineError,
@@ -101,6 +102,11 @@ pub(crate) enum Command {
         span: Duration,
         reply: Answered<Answer>,
     },
+    /// Like `Ask`, and an open chat shows the call.
+    React {
+        call: React,
+        reply: Answered<Answer>,
+    },
     Subscribe {
         key: Key,
         from: From,
@@ -142,6 +148,7 @@ pub(crate) struct Shared {
     pub(crate) consumed: Mutex<VecMap<Key, Consumed>>,
     pub(crate) restored: Mutex<Vec<PendingSend>>,
     pub(crate) signals: Listeners,
+    pub(crate) reaction_changes: Listeners<ReactionChanged>,
     pub(crate) typing: TypingThrottle,
     /// Keeps reactions in call order while they wait for the user's name.
     pub(crate) reacting: tokio::sync::Mutex<()>,
@@ -199,6 +206,7 @@ enum Reply {
     },
     Ask(Answered<Answer>),
     Internal(Answered<Answer>),
+    React(React, Answered<Answer>),
     Subscribe {
         key: Key,
         reader: Reader,
@@ -411,6 +419,7 @@ impl Driver {
         self.controls.close();
         self.sinks.clear();
         self.shared.signals.close();
+        self.shared.reaction_changes.close();
         self.shared.list_updates.close();
         self.shared.profiles.close();
         self.shared.inboxes.session_changed();
@@ -519,6 +528,7 @@ impl Driver {
             ClientEvent::ListRead(read) => self.shared.list_updated(Update::Read(read)),
             ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
             ClientEvent::InboxNews(news) => self.shared.inboxes.push(&news),
+            ClientEvent::ReactionChanged(changed) => self.shared.reaction_changed(changed),
             ClientEvent::Service {
                 serves,
                 reason,
@@ -556,6 +566,7 @@ impl Driver {
         });
         if self.ever_welcomed {
             self.shared.profiles.reconnected();
+            self.shared.reread_own_reactions(welcome.server_time_ms);
             self.shared.inboxes.session_changed();
         }
         self.ever_welcomed = true;

@@ -106,6 +106,7 @@ impl Inbox {
         match outcome {
             Ok(Ok(Answer::Other(Message::Inbox(inbox)))) => receiver.handle_inbox(inbox),
             Ok(Ok(Answer::Page(page))) => receiver.handle_page(page),
+            Ok(Ok(Answer::Other(Message::AnnotatedPage(page)))) => receiver.handle_annotated_page(page),
             Ok(Err(error)) => {
                 if !error.code.is_some_and(|code| receiver.handle_refusal(code)) {
                     return Err(error);

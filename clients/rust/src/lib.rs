@@ -40,10 +40,12 @@ mod moderation;
 mod notifications;
 mod offline_cache;
 mod outgoing;
+mod pages;
 mod presence;
 mod profiles;
 mod push;
 mod rate_limit;
+mod reacting;
 pub mod reactions;
 mod refresh;
 mod removals;
@@ -72,9 +74,11 @@ pub use mentions::Mentioned;
 pub use moderation::{BanOptions, BannedUser, ReportedMessage};
 pub use notifications::{Notifications, NotifyScope};
 pub use outgoing::OutgoingMessage;
+pub use pages::AnnotatedPage;
 pub use profiles::{Heading, HeadingUpdate, Profile, ProfileChange, ProfileChanges, ProfileUpdate};
 pub use push::{NotificationReview, PushedMessage};
 pub use rate_limit::RateLimit;
+pub use reacting::{OwnReactions, ReactionChange, ReactionChanges, ReactionState, ReactorPage};
 pub use reactions::{Reaction, Reactions};
 pub use rights::Rights;
 pub use session::{State, Trouble};
@@ -96,10 +100,13 @@ pub use throng_protocol::ids::{
 pub use throng_protocol::inbox::{InboxCursor, InboxEvent, InboxStart, InvalidCursor};
 pub use throng_protocol::listing::{LastContent, LastMessage, ListRow};
 pub use throng_protocol::message::{
-    Anchor, Direction, Entry, EntryKind, GroupTotal, Hole, ListedChannel, Mentions, Place, Qualities, Quote,
-    Signalled, SkipReason, Start, UnreadChannel,
+    Anchor, AnnotationMap, Direction, Entry, EntryKind, GroupTotal, Hole, ListedChannel, Mentions, Place,
+    Qualities, Quote, Signalled, SkipReason, Start, UnreadChannel,
 };
-pub use throng_protocol::model::{Change, How, Mention, OnlineState, ReportReason};
+pub use throng_protocol::model::{
+    Annotations, Change, How, Mention, OnlineState, ReactionCounts, ReactionName, ReactionNameError,
+    ReportReason,
+};
 pub use throng_protocol::notify::{
     EffectiveLevel, LocalTime, NotifyDecision, NotifyLevel, NotifyRule, NotifySetting, Preferences,
     QuietHours, Relevance,
@@ -107,5 +114,7 @@ pub use throng_protocol::notify::{
 pub use throng_protocol::originals::{Original, Originals, Wanted};
 pub use throng_protocol::rate_limit::{Kind as LimitKind, Scope as LimitScope};
 pub use throng_protocol::session::client::{Audience, Draft, Signal, SyncFrom};
-pub use throng_protocol::timeline::{Held, NotLoaded, Row, Shown, Skip, Stale, Stretches, Timeline};
+pub use throng_protocol::timeline::{
+    AnnotatedEntry, Held, NotLoaded, Row, Shown, ShownReaction, Skip, Stale, Stretches, Timeline,
+};
 pub use throng_transport::{ClientEndpoint, TlsError, Trust};

@@ -5,6 +5,7 @@ use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, S
 use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::{Client, Page};
+use crate::pages::AnnotatedPage;
 use crate::store::StoreError;
 
 /// Logs a failed write to the offline cache, or a failed read in `Chat::load`. Neither is fatal: the data is fetched again.
@@ -33,7 +34,7 @@ impl Client {
         self.store.load_list()
     }
 
-    pub(crate) fn cache_page(&self, group: &GroupId, channel: &ChannelId, page: &Page) {
+    pub(crate) fn cache_page(&self, group: &GroupId, channel: &ChannelId, page: &AnnotatedPage) {
         if self.store.keeps_entries() {
             let key = (group.clone(), channel.clone());
             self.shared
@@ -42,7 +43,13 @@ impl Client {
         }
     }
 
-    pub(crate) fn cache_changes(&self, group: &GroupId, channel: &ChannelId, stale: Stale, page: Page) {
+    pub(crate) fn cache_changes(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        stale: Stale,
+        page: AnnotatedPage,
+    ) {
         if self.store.keeps_entries() {
             let key = (group.clone(), channel.clone());
             self.shared

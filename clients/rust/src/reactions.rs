@@ -1,4 +1,5 @@
-//! Emoji reactions, built on key-value extensions (`expansion`).
+//! Reactions that are stored as key-value extensions (`expansion`). New programs write them with [`Client::add_reaction`] instead,
+//! and use this module only to show those of older programs.
 //!
 //! Each member's reaction has its own key, so writes never conflict, and readers count the keys. A message holds at
 //! most 300 keys. For larger audiences, members signal their reactions to the app's back end, which stores the totals
@@ -6,6 +7,8 @@
 //!
 //! Any member can write any key, including one that names another member. [`Reactions`] therefore attributes a reaction
 //! to the sender of the change in the log; only [`counts`] and [`summaries`] trust the keys.
+
+#![expect(deprecated, reason = "the module uses its own deprecated functions")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -34,6 +37,7 @@ impl Client {
     ///
     /// It is ordered like [`Self::change`]. The key contains the user's name, so a call before the client's first session
     /// waits for that session. Meanwhile it keeps its order only among reactions, and dropping its future cancels it.
+    #[deprecated(note = "any member can change a key; use `Client::add_reaction`")]
     pub async fn react(
         &self,
         group: &GroupId,
@@ -45,6 +49,7 @@ impl Client {
     }
 
     /// Removes a reaction that [`Self::react`] has added. Idempotent.
+    #[deprecated(note = "any member can change a key; use `Client::remove_reaction`")]
     pub async fn unreact(
         &self,
         group: &GroupId,
@@ -103,6 +108,7 @@ impl Client {
 /// Keys have at most 32 bytes, so a long name is replaced by a hash. Reactions that contain `/` or have more than 24
 /// bytes, such as some family emoji, also need a value: use [`set`].
 #[must_use]
+#[deprecated(note = "any member can change a key; use `Client::add_reaction`")]
 pub fn key(reaction: &str, member: &str) -> String {
     let plain = format!("{reaction}{BY}{member}");
     let fits = plain.len() <= EXPANSION_KEY_BYTES_MAX && !member.starts_with(DIGEST);
@@ -120,6 +126,7 @@ pub fn key(reaction: &str, member: &str) -> String {
 
 /// Returns the key and value that set a member's reaction of any length with [`Client::expand`](crate::Client::expand).
 #[must_use]
+#[deprecated(note = "any member can change a key; use `Client::add_reaction`")]
 pub fn set(reaction: &str, member: &str) -> (String, String) {
     let value = if is_in_value(reaction) { reaction } else { "" };
     (key(reaction, member), value.to_owned())

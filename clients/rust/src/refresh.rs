@@ -3,11 +3,12 @@
 use throng_protocol::block::BlockVersions;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
 use throng_protocol::limits::{CHANGES_RANGE_MAX, PAGE_ENTRIES_MAX};
-use throng_protocol::message::{Entry, Hole, ReadVersions, UNSENT};
+use throng_protocol::message::{AnnotationMap, Entry, Hole, ReadVersions, UNSENT};
 use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::{Client, Page};
 use crate::error::RequestError;
+use crate::pages::AnnotatedPage;
 use crate::timeline_access::TimelineAccess;
 
 /// Stale ranges that share one request for changes.
@@ -110,6 +111,34 @@ impl Client {
         Ok(())
     }
 
+    /// Fetches the annotations that a timeline lacks ([`Timeline::annotations_wanted`]), as after [`Self::stored`] has filled it from
+    /// a store without them.
+    pub async fn load_annotations(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        timeline: &mut Timeline,
+    ) -> Result<(), RequestError> {
+        self.load_annotations_into(group, channel, timeline).await
+    }
+
+    pub(crate) async fn load_annotations_into(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        timeline: &mut impl TimelineAccess,
+    ) -> Result<(), RequestError> {
+        let wanted = timeline.with(|timeline| timeline.annotations_wanted());
+        let since = Seq(0);
+        let ranges: Vec<Stale> = wanted.iter().map(|&to| Stale { from: to, to, since }).collect();
+        for mut batch in batches(&ranges) {
+            // One part per message would split the store's ranges, whose number is limited.
+            batch.parts = vec![batch.span];
+            self.refresh_batch(group, channel, timeline, batch).await?;
+        }
+        Ok(())
+    }
+
     /// Loads messages by ascending position into a timeline and the local store.
     pub(crate) async fn load_messages(
         &self,
@@ -121,20 +150,26 @@ impl Client {
     ) -> Result<(), RequestError> {
         while !seqs.is_empty() {
             let asked = &seqs[..seqs.len().min(PAGE_ENTRIES_MAX as usize)];
-            let mut page = self.messages(group, channel, epoch, asked.to_vec()).await?;
-            let entries = std::mem::take(&mut page.entries);
+            let mut read = self
+                .messages_annotated(group, channel, epoch, asked.to_vec())
+                .await?;
+            let (entries, page) = (std::mem::take(&mut read.page.entries), &read.page);
             timeline.with(|timeline| {
-                timeline.messages_at(page.epoch, page.head, &entries);
+                timeline.messages_at_annotated(page.epoch, page.head, &entries, Some(&read.annotations));
                 timeline.kept_from(page.epoch, page.oldest);
             });
             // A page may be short.
             let answered = |last: &Entry| asked.partition_point(|seq| *seq <= last.seq).max(1);
             seqs = &seqs[entries.last().map_or(asked.len(), answered)..];
+            let mut all = std::mem::take(&mut read.annotations);
             for entry in entries {
                 if entry.hole != Hole::NoPermission.number() {
-                    page.prev = Seq(entry.seq.0.saturating_sub(1));
-                    page.entries = vec![entry];
-                    self.cache_page(group, channel, &page);
+                    read.annotations = AnnotationMap::default();
+                    read.annotations
+                        .insert(entry.seq, all.remove(entry.seq).unwrap_or_default());
+                    read.page.prev = Seq(entry.seq.0.saturating_sub(1));
+                    read.page.entries = vec![entry];
+                    self.cache_page(group, channel, &read);
                 }
             }
         }
@@ -150,12 +185,14 @@ impl Client {
         Batch { span, parts }: Batch,
     ) -> Result<(), RequestError> {
         let epoch = timeline.with(|timeline| timeline.epoch());
-        let (mut seq, mut entries) = (span.from, Vec::new());
+        let (mut seq, mut entries, mut all) = (span.from, Vec::new(), AnnotationMap::default());
         // The range may take several pages, and is then current only as of the first page's head.
         let mut known = None;
         while seq <= span.to {
             let from = Position { epoch, seq };
-            let page = self.changes(group, channel, from, span.to, span.since).await?;
+            let read = self.changes_annotated(group, channel, from, span.to, span.since);
+            let AnnotatedPage { page, annotations } = read.await?;
+            all.append(annotations);
             known.get_or_insert((page.channel, page.head, page.oldest));
             let Some(last) = page.entries.last() else { break };
             seq = last.seq.max(seq).next();
@@ -168,7 +205,7 @@ impl Client {
             let is_inside = |entry: &&Entry| (part.from..=part.to).contains(&entry.seq);
             let entries: Vec<Entry> = entries.iter().filter(is_inside).cloned().collect();
             timeline.with(|timeline| {
-                timeline.changes(epoch, part, head, &entries);
+                timeline.changes_annotated(epoch, part, head, &entries, Some(&all));
                 timeline.kept_from(epoch, oldest);
             });
             let page = Page {
@@ -179,7 +216,7 @@ impl Client {
                 entries,
                 oldest,
             };
-            self.cache_changes(group, channel, part, page);
+            self.cache_changes(group, channel, part, AnnotatedPage::new(page, all.clone()));
         }
         Ok(())
     }

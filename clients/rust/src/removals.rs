@@ -21,10 +21,11 @@ use throng_protocol::timeline::Stale;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::{Client, Page};
+use crate::client::Client;
 use crate::driver::Key;
 use crate::error::RequestError;
 use crate::offline_cache::log_write_error;
+use crate::pages::AnnotatedPage;
 use crate::session::State;
 use crate::store::LocalStore;
 
@@ -97,14 +98,20 @@ impl Removals {
 
     /// Stores a page, or with `stale` the changes of a range. The first entries of a channel and epoch may have been hidden before the
     /// checkpoint, so they queue a check. Until then there is no checkpoint: if this run ends first, the next one checks everything.
-    pub(crate) fn save_page(&self, store: &dyn LocalStore, key: &Key, stale: Option<Stale>, page: Page) {
-        let mut stored = self.stored.lock();
-        if !page.entries.is_empty() && stored.epochs.get(key) != Some(&page.epoch) {
+    pub(crate) fn save_page(
+        &self,
+        store: &dyn LocalStore,
+        key: &Key,
+        stale: Option<Stale>,
+        page: AnnotatedPage,
+    ) {
+        let (mut stored, epoch) = (self.stored.lock(), page.page.epoch);
+        if !page.page.entries.is_empty() && stored.epochs.get(key) != Some(&epoch) {
             if stored.epochs.len() >= LIST_ROWS_MAX {
                 stored.epochs.clear();
             }
-            stored.epochs.insert(key.clone(), page.epoch);
-            if store.epoch(&key.0, &key.1) != Ok(Some(page.epoch)) {
+            stored.epochs.insert(key.clone(), epoch);
+            if store.epoch(&key.0, &key.1) != Ok(Some(epoch)) {
                 if !std::mem::replace(&mut stored.is_checkpoint_erased, true) {
                     log_write_error(store.save_checkpoint(&[]));
                 }
@@ -112,10 +119,7 @@ impl Removals {
                 self.changed.notify_one();
             }
         }
-        log_write_error(match stale {
-            Some(stale) => store.save_changes(&key.0, &key.1, stale, page),
-            None => store.save_page(&key.0, &key.1, page),
-        });
+        log_write_error(store.save_annotated(&key.0, &key.1, stale, page));
     }
 
     /// Records the oldest retained entries that a list update names.

@@ -8,6 +8,7 @@ use throng_protocol::timeline::Timeline;
 
 use crate::client::Client;
 use crate::error::RequestError;
+use crate::pages::AnnotatedPage;
 use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
 use crate::timeline_access::TimelineAccess;
 
@@ -103,11 +104,17 @@ impl Client {
         anchor: Seq,
         direction: Direction,
     ) -> Result<(), RequestError> {
-        let page = self
-            .history(group, channel, anchor, direction, PAGE_ENTRIES_MAX)
+        let AnnotatedPage { page, annotations } = self
+            .history_annotated(group, channel, anchor, direction, PAGE_ENTRIES_MAX)
             .await?;
         timeline.with(|timeline| {
-            timeline.page(page.epoch, page.prev, page.head, &page.entries);
+            timeline.page_annotated(
+                page.epoch,
+                page.prev,
+                page.head,
+                &page.entries,
+                Some(&annotations),
+            );
             timeline.kept_from(page.epoch, page.oldest);
         });
         Ok(())

@@ -42,20 +42,25 @@ impl TypingThrottle {
     }
 }
 
-/// The driver's sender of signals. Its buffer is allocated when the first receiver subscribes.
-#[derive(Debug, Default)]
-pub(crate) struct Listeners(Mutex<State>);
+/// The driver's sender of signals or notices. Its buffer is allocated when the first receiver subscribes.
+#[derive(Debug)]
+pub(crate) struct Listeners<T = Signalled>(Mutex<State<T>>);
 
-#[derive(Debug, Default)]
-enum State {
-    #[default]
+impl<T> Default for Listeners<T> {
+    fn default() -> Self {
+        Self(Mutex::new(State::None))
+    }
+}
+
+#[derive(Debug)]
+enum State<T> {
     None,
-    Some(broadcast::Sender<Arc<Signalled>>),
+    Some(broadcast::Sender<Arc<T>>),
     Closed,
 }
 
-impl Listeners {
-    pub(crate) fn publish(&self, signal: Signalled) {
+impl<T> Listeners<T> {
+    pub(crate) fn publish(&self, signal: T) {
         if let State::Some(listeners) = &*self.0.lock() {
             // Fails if all receivers were dropped.
             let _ = listeners.send(Arc::new(signal));
@@ -66,7 +71,7 @@ impl Listeners {
         *self.0.lock() = State::Closed;
     }
 
-    fn listen(&self) -> broadcast::Receiver<Arc<Signalled>> {
+    pub(crate) fn listen(&self) -> broadcast::Receiver<Arc<T>> {
         let mut state = self.0.lock();
         match &*state {
             State::Some(listeners) => listeners.subscribe(),

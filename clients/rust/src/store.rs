@@ -14,6 +14,7 @@ use throng_protocol::session::client::Draft;
 use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::Page;
+use crate::pages::AnnotatedPage;
 use crate::unsent::UnsentMessage;
 
 /// A [`LocalStore`] operation has failed.
@@ -119,6 +120,23 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
     ) -> Result<(), StoreError> {
         let _ = (group, channel, stale, page);
         Ok(())
+    }
+
+    /// Caches a page with its annotations or, with `stale`, the changed messages of that range.
+    ///
+    /// The default drops the annotations and calls [`Self::save_page`] or [`Self::save_changes`]; a chat then fetches the changed
+    /// messages again whenever it loads them. A store that keeps them fills timelines with [`Timeline::page_annotated`].
+    fn save_annotated(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        stale: Option<Stale>,
+        page: AnnotatedPage,
+    ) -> Result<(), StoreError> {
+        match stale {
+            Some(stale) => self.save_changes(group, channel, stale, page.page),
+            None => self.save_page(group, channel, page.page),
+        }
     }
 
     /// Records the messages that the user has hidden, and erases their content.

@@ -13,8 +13,9 @@ use throng_protocol::ids::{
     UserNumber,
 };
 use throng_protocol::message::{Entry, Qualities, Start};
+use throng_protocol::model::Annotations;
 use throng_protocol::session::client::Audience;
-use throng_protocol::timeline::Skip;
+use throng_protocol::timeline::{AnnotatedEntry, Skip};
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::calls::CallQueue;
@@ -185,12 +186,20 @@ pub enum Update {
     Event(Event),
     /// The edge has skipped a range. Requires [`SubscribeOptions::allow_skip()`].
     Skipped(Skip),
+    /// The next entry, with its annotations. Only from [`Subscription::recv_annotated`].
+    #[non_exhaustive]
+    Entry {
+        /// The sequence number of the previous entry for this subscriber.
+        prev: Seq,
+        /// The message, or the change to one.
+        entry: Box<AnnotatedEntry>,
+    },
 }
 
 /// An item in the queue from the driver to a subscription.
 #[derive(Debug)]
 pub(crate) enum Item {
-    Delivery(Box<Delivery>),
+    Delivery(Box<Delivery>, Option<Box<Annotations>>),
     Reset(Position, Position),
     Gone(Position, Position),
     Skipped(Box<Skip>),
@@ -359,7 +368,12 @@ impl Subscription {
     /// Like [`Self::recv_event`], but reports a skipped range with its details instead of as an [`Event::Reset`].
     /// Cancel-safe.
     pub async fn recv_update(&mut self) -> Option<Update> {
-        std::future::poll_fn(|context| self.poll_update(context)).await
+        std::future::poll_fn(|context| self.poll_update(context, false)).await
+    }
+
+    /// Like [`Self::recv_update`], but reports each entry with its annotations, as an [`Update::Entry`]. Cancel-safe.
+    pub async fn recv_annotated(&mut self) -> Option<Update> {
+        std::future::poll_fn(|context| self.poll_update(context, true)).await
     }
 
     fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<Option<Delivery>> {
@@ -394,14 +408,14 @@ impl Subscription {
     }
 
     fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<Option<Event>> {
-        Poll::Ready(match std::task::ready!(self.poll_update(context)) {
+        Poll::Ready(match std::task::ready!(self.poll_update(context, false)) {
             Some(Update::Event(event)) => Some(event),
             Some(Update::Skipped(Skip { from, to, .. })) => Some(Event::Reset { from, to }),
-            None => None,
+            Some(Update::Entry { .. }) | None => None,
         })
     }
 
-    fn poll_update(&mut self, context: &mut Context<'_>) -> Poll<Option<Update>> {
+    fn poll_update(&mut self, context: &mut Context<'_>, is_annotated: bool) -> Poll<Option<Update>> {
         self.note_handled(false);
         loop {
             let item = match self.items.poll_recv(context) {
@@ -414,9 +428,15 @@ impl Subscription {
                 self.room.freed.notify_one();
             }
             match item {
-                Item::Delivery(delivery) => {
+                Item::Delivery(delivery, annotations) => {
                     let (epoch, seq) = (delivery.epoch, delivery.seq);
                     self.consumed.lock().taken = Position { epoch, seq };
+                    if is_annotated {
+                        let annotations = annotations.map(|own| *own).unwrap_or_default();
+                        let entry = Box::new(AnnotatedEntry::new(epoch, delivery.entry(), annotations));
+                        let prev = delivery.prev;
+                        return Poll::Ready(Some(Update::Entry { prev, entry }));
+                    }
                     return Poll::Ready(Some(Update::Event(Event::Delivery(delivery))));
                 }
                 Item::Reset(from, to) => {

@@ -24,6 +24,8 @@ mod net;
 mod offline;
 #[path = "sdk/profiles.rs"]
 mod profiles;
+#[path = "sdk/reactions.rs"]
+mod reactions;
 #[path = "sdk/readme.rs"]
 mod readme;
 #[path = "sdk/reconcile.rs"]

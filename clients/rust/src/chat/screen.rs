@@ -1,7 +1,8 @@
 //! The task that keeps a chat current.
 //!
-//! Three loops run side by side, so that deliveries never wait for a request. The first applies the subscription's
-//! updates, the second loads entries that must be visible but were left out, and the third refreshes stale messages.
+//! Four loops run side by side, so that deliveries never wait for a request. The first applies the subscription's
+//! updates, the second loads entries that must be visible but were left out, the third refreshes stale messages,
+//! and the fourth reads the user's own reactions.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -59,7 +60,7 @@ pub(super) struct Screen {
     pub(super) may_be_stale: Notify,
     /// Locked after `timeline`.
     missing: Mutex<Missing>,
-    may_be_missing: Notify,
+    pub(super) may_be_missing: Notify,
     options: Mutex<SubscribeOptions>,
     options_changed: Notify,
 }
@@ -174,6 +175,7 @@ impl Screen {
             Ok(entries) => entries,
             Err(error) => return error,
         };
+        self.timeline.lock().reread_own_reactions(entries.head(), 0);
         let mut hiding = pin!(
             async {
                 hidden.as_mut().await;
@@ -192,6 +194,7 @@ impl Screen {
             error = self.receive(entries) => error,
             never = self.load_missing() => match never {},
             never = self.refresh_stale() => match never {},
+            never = self.read_own_reactions() => match never {},
             never = hiding.then(|()| pending::<Infallible>()) => match never {},
         }
     }
@@ -217,11 +220,11 @@ impl Screen {
         audience.mark_changed();
         loop {
             tokio::select! {
-                update = entries.recv_update() => {
+                update = entries.recv_annotated() => {
                     let Some(first) = update else {
                         return entries.ended().cloned().unwrap_or_else(RequestError::closed);
                     };
-                    let further = std::iter::from_fn(|| entries.recv_update().now_or_never().flatten());
+                    let further = std::iter::from_fn(|| entries.recv_annotated().now_or_never().flatten());
                     let mut timeline = self.timeline.lock();
                     for update in std::iter::once(first).chain(further.take(BATCH_MAX)) {
                         self.apply(&mut timeline, update);
@@ -236,9 +239,9 @@ impl Screen {
 
     fn apply(&self, timeline: &mut Timeline, update: Update) {
         match update {
-            Update::Event(Event::Delivery(entry)) => {
-                timeline.deliver(entry.epoch, entry.prev, &[entry.entry()])
-            }
+            Update::Entry { prev, entry } => timeline.deliver_entry(prev, &entry),
+            // `recv_annotated` does not return it.
+            Update::Event(Event::Delivery(_)) => {}
             Update::Event(Event::Gone { to, .. }) => timeline.kept_from(to.epoch, to.seq.next()),
             Update::Event(Event::Reset { to, .. }) => {
                 self.missing.lock().newest = Some(to.seq.next());
@@ -256,7 +259,8 @@ impl Screen {
         }
     }
 
-    /// Loads the newest page if entries were left out, and the user's own messages in skipped ranges.
+    /// Loads the newest page if entries were left out, the user's own messages in skipped ranges, and the annotations that the
+    /// store lacks.
     async fn load_missing(&self) -> Infallible {
         loop {
             self.may_be_missing.notified().await;
@@ -285,7 +289,42 @@ impl Screen {
                 self.redraw();
             }
             self.may_be_stale.notify_one();
+            if !self.timeline.lock().annotations_wanted().is_empty() {
+                let (group, channel, mut held) = (&self.group, &self.channel, &self.timeline);
+                while self.should_retry(self.client.load_annotations_into(group, channel, &mut held).await) {
+                    sleep(RETRY_PAUSE).await;
+                }
+                self.redraw();
+            }
         }
+    }
+
+    /// Reads the user's own reactions whenever an update of the view has made the timeline want some.
+    async fn read_own_reactions(&self) -> Infallible {
+        let mut versions = self.versions.subscribe();
+        loop {
+            let (epoch, seqs) = {
+                let mut timeline = self.timeline.lock();
+                (timeline.epoch(), timeline.take_own_reactions_wanted())
+            };
+            while !seqs.is_empty() && self.should_retry(self.load_own_reactions(epoch, &seqs).await) {
+                sleep(RETRY_PAUSE).await;
+            }
+            // Cannot fail: `self` keeps the sender alive.
+            let _ = versions.changed().await;
+        }
+    }
+
+    async fn load_own_reactions(&self, epoch: Epoch, seqs: &[Seq]) -> Result<(), RequestError> {
+        let read = self.client.own_reactions(&self.group, &self.channel, epoch, seqs);
+        for own in read.await? {
+            let message = Position { epoch, seq: own.seq };
+            self.timeline
+                .lock()
+                .own_reactions_read(message, own.revision, &own.reactions);
+        }
+        self.redraw();
+        Ok(())
     }
 
     /// Refreshes stale messages, one round at a time. Triggers during a round are coalesced into the next.

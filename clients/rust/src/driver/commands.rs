@@ -74,6 +74,11 @@ impl Driver {
                 self.await_answer(taken, Reply::Internal(reply));
             }
             Command::Expiring { request, span, reply } => self.handle_expiring(request, span, reply),
+            Command::React { call, reply } => {
+                self.shared.reaction_started(&call);
+                let taken = self.machine.ask(self.now_ms(), call.clone());
+                self.await_answer(taken, Reply::React(call, reply));
+            }
             Command::Subscribe {
                 key,
                 from,
@@ -234,6 +239,10 @@ impl Driver {
                 }
             }
             Reply::Ask(reply) | Reply::Internal(reply) => drop(reply.send(Err(error))),
+            Reply::React(call, reply) => {
+                self.shared.reaction_ended(&call, None);
+                let _ = reply.send(Err(error));
+            }
             Reply::Subscribe { reply, .. } => drop(reply.send(Err(error))),
             Reply::Report { .. } | Reply::Ignored => {}
         }
@@ -270,6 +279,10 @@ impl Driver {
                 let _ = reply.send(Ok(acked(&ack, message.id())));
             }
             (Reply::Ask(reply) | Reply::Internal(reply), Ok(answer)) => {
+                let _ = reply.send(Ok(answer));
+            }
+            (Reply::React(call, reply), Ok(answer)) => {
+                self.shared.reaction_ended(&call, Some(&answer));
                 let _ = reply.send(Ok(answer));
             }
             (Reply::Subscribe { key, reader, reply }, Ok(Answer::Subscribed(at))) => {

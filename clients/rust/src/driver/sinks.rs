@@ -22,6 +22,7 @@ use super::{Driver, Key};
 use crate::client::Page;
 use crate::error::RequestError;
 use crate::offline_cache;
+use crate::pages::AnnotatedPage;
 use crate::presence;
 use crate::subscription::{Consumed, Delivery, Item, Places, Reader, Subscription};
 
@@ -157,7 +158,7 @@ impl Driver {
         }
     }
 
-    pub(super) fn push_entries(&mut self, batch: Entries) {
+    pub(super) fn push_entries(&mut self, mut batch: Entries) {
         let key = (batch.group, batch.channel);
         let Some(sink) = self.sinks.get_mut(&key) else {
             return;
@@ -172,13 +173,17 @@ impl Driver {
                 oldest: Seq(0),
             };
             let store = &*self.config.store;
+            let page = AnnotatedPage::new(page, batch.annotations.clone());
             self.shared.removals.save_page(store, &key, None, page);
         }
         let (mut prev, before) = (batch.prev, sink.unread_bytes);
         for entry in batch.entries {
             let (channel, epoch, seq) = (batch.number, batch.epoch, entry.seq);
             let extension = entry.expansion.iter().map(|(key, value)| key.len() + value.len());
-            let bytes = entry.body.len() + extension.sum::<usize>();
+            let annotations = batch.annotations.remove(seq).map(Box::new);
+            let bytes = entry.body.len()
+                + extension.sum::<usize>()
+                + annotations.as_ref().map_or(0, |own| own.size());
             let delivery = Box::new(Delivery {
                 group: key.0.clone(),
                 channel: key.1.clone(),
@@ -204,7 +209,7 @@ impl Driver {
                 edge: self.edge.clone(),
                 connection: self.connection,
             });
-            sink.push(Item::Delivery(delivery), bytes);
+            sink.push(Item::Delivery(delivery, annotations), bytes);
             prev = seq;
         }
         sink.batch_bytes = sink.unread_bytes - before;

@@ -27,6 +27,7 @@ async fn a_deadline_has_a_name_but_no_code() {
 }
 
 #[tokio::test(start_paused = true)]
+#[expect(deprecated, reason = "the released call keeps its behaviour")]
 async fn queued_reactions_fail_at_one_deadline() {
     let ((_net, client), (group, channel)) = (start_offline(), names());
     let started = tokio::time::Instant::now();

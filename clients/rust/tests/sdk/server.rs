@@ -2,6 +2,8 @@
 
 #[path = "server/inbox.rs"]
 mod inbox;
+#[path = "server/reactions.rs"]
+mod reactions;
 #[path = "server/skips.rs"]
 mod skips;
 
@@ -31,6 +33,7 @@ struct Logs {
     numbers: BTreeMap<(GroupId, ChannelId), ChannelNumber>,
     logs: BTreeMap<ChannelNumber, Vec<Entry>>,
     sends: HashMap<(ChannelNumber, ClientMessageId), Seq>,
+    annotations: AnnotationMap,
 }
 
 pub struct World {
@@ -76,6 +79,7 @@ pub struct World {
     display_names: Mutex<HashMap<String, String>>,
     /// The number of users or channels in each read of profiles.
     pub profile_reads: Mutex<Vec<usize>>,
+    pub own_reads: Mutex<Vec<Vec<Seq>>>,
     /// The activity reports of all connections.
     pub activity: watch::Sender<Vec<bool>>,
     /// The options of the last subscription.
@@ -116,6 +120,7 @@ impl World {
             has_capabilities: AtomicBool::new(false),
             display_names: Mutex::default(),
             profile_reads: Mutex::default(),
+            own_reads: Mutex::default(),
             activity: watch::Sender::default(),
             options: watch::Sender::default(),
             is_held: AtomicBool::new(false),
@@ -258,6 +263,8 @@ impl World {
                     channels: read.channels.iter().filter_map(profile).collect(),
                 })
             }
+            Message::ReadOwnReactions(read) => self.own_reactions(read).into(),
+            Message::React(call) => reactions::ack(call).into(),
             Message::SetProfile(set) => {
                 self.set_name("me", set.display_name.as_ref()?);
                 Done { request: set.request }.into()
@@ -670,7 +677,7 @@ impl Connection {
             ts => self.world.by_ts(channel, ts),
         };
         let (head, entries) = (self.world.head(channel), self.world.behind(channel, prev, PAGE));
-        self.answer(Page {
+        let page = self.world.annotated(Page {
             oldest: Seq(1),
             request,
             channel,
@@ -678,8 +685,8 @@ impl Connection {
             prev,
             head,
             entries,
-        })
-        .await;
+        });
+        self.answer(Message::AnnotatedPage(page)).await;
     }
 }
 
@@ -739,15 +746,14 @@ async fn deliver(
                 break;
             };
             let count = entries.len() as u64;
-            let frame = Message::from(Deliver {
+            let frame = world.annotated(Deliver {
                 oldest: Seq(1),
                 channel,
                 epoch: EPOCH,
                 prev: cursor,
                 entries,
-            })
-            .encode();
-            if lane.write_one(frame).await.is_err() {
+            });
+            if lane.write_one(frame.encode()).await.is_err() {
                 return;
             }
             world.written.fetch_add(count, Ordering::SeqCst);

@@ -1,0 +1,114 @@
+//! Pages of a channel's log with their annotations.
+
+use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
+use throng_protocol::message::{
+    self, Anchor, AnnotationMap, Asked, Changes, Direction, History, Message, ReadMessages, UNSENT,
+};
+use throng_protocol::session::client::{Answer, SyncFrom};
+use throng_protocol::timeline::AnnotatedEntry;
+
+use crate::client::{Client, Page, answer_of};
+use crate::error::RequestError;
+
+/// A page of entries with their annotations.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AnnotatedPage {
+    /// The entries and their range.
+    pub page: Page,
+    /// The annotations, by the seq of the entry that carries them.
+    pub annotations: AnnotationMap,
+}
+
+impl AnnotatedPage {
+    /// Combines a page with the annotations of its entries.
+    pub fn new(page: Page, annotations: AnnotationMap) -> Self {
+        Self { page, annotations }
+    }
+
+    /// The entries, oldest first, each with its annotations.
+    pub fn into_entries(self) -> impl Iterator<Item = AnnotatedEntry> {
+        let (epoch, mut all) = (self.page.epoch, self.annotations);
+        self.page.entries.into_iter().map(move |entry| {
+            let annotations = all.remove(entry.seq).unwrap_or_default();
+            AnnotatedEntry::new(epoch, entry, annotations)
+        })
+    }
+}
+
+impl Client {
+    /// Like [`Self::history`], with annotations.
+    pub async fn history_annotated(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        anchor: impl Into<Anchor>,
+        direction: Direction,
+        limit: u32,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let read = History::at(group.clone(), channel.clone(), anchor, direction, limit);
+        let page = self.read_page(read.into()).await?;
+        self.cache_page(group, channel, &page);
+        Ok(page)
+    }
+
+    /// Like [`Self::sync`], with annotations.
+    pub async fn sync_annotated(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        from: impl Into<SyncFrom>,
+        limit: u32,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let read = message::Sync::after(group.clone(), channel.clone(), from, limit);
+        let page = self.read_page(read.into()).await?;
+        self.cache_page(group, channel, &page);
+        Ok(page)
+    }
+
+    /// Like [`Self::changes`], with annotations.
+    pub async fn changes_annotated(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        from: Position,
+        to: Seq,
+        since: Seq,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let read = Changes {
+            request: UNSENT,
+            group: group.clone(),
+            channel: channel.clone(),
+            from,
+            to,
+            since,
+        };
+        self.read_page(read.into()).await
+    }
+
+    /// Like [`Self::messages`], with annotations.
+    pub async fn messages_annotated(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        epoch: Epoch,
+        seqs: Vec<Seq>,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let read = ReadMessages {
+            request: UNSENT,
+            group: group.clone(),
+            channel: channel.clone(),
+            epoch,
+            seqs,
+        };
+        self.read_page(read.into()).await
+    }
+
+    async fn read_page(&self, asked: Asked) -> Result<AnnotatedPage, RequestError> {
+        let (page, annotations) = match self.ask_any(asked).await? {
+            Answer::Other(Message::AnnotatedPage(page)) => (page.frame, page.annotations),
+            plain => (answer_of(plain)?, AnnotationMap::default()),
+        };
+        Ok(AnnotatedPage::new(page.into(), annotations))
+    }
+}

@@ -1,0 +1,39 @@
+//! Reactions in a chat.
+
+use throng_client::{Chat, ShownReaction};
+
+use super::*;
+
+async fn until_shown(chat: &Chat, seq: u64, expected: (u64, bool)) {
+    let is_expected = |shown: &ShownReaction| (shown.count, shown.is_own) == expected;
+    let shown = async {
+        while !chat.show(|timeline| timeline.reactions(Seq(seq)).iter().any(is_expected)) {
+            chat.changed().await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), shown)
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_chat_reads_own_reactions_for_loaded_messages_only_and_shows_an_ack() {
+    let (world, (group, channel)) = (World::new(), names());
+    world.append(&group, &channel, 3, 10);
+    world.publish(Seq(1));
+    world.publish(Seq(2));
+    let client = quic_client(&world).await;
+    let chat = client.chat(&group, &channel).unwrap();
+    until_shown(&chat, 2, (2, true)).await;
+    world.publish(Seq(3));
+    until_shown(&chat, 3, (2, false)).await;
+    let target = chat.show(|timeline| timeline.message(Seq(3))).unwrap().position();
+    let invalid = client.add_reaction(&group, &channel, target, " ").await;
+    assert_eq!(invalid.unwrap_err().code, Some(Code::InvalidField));
+    client.add_reaction(&group, &channel, target, "👍").await.unwrap();
+    until_shown(&chat, 3, (5, true)).await;
+    assert_eq!(
+        *world.own_reads.lock().unwrap(),
+        [vec![Seq(1), Seq(2)], vec![Seq(2)]]
+    );
+}
