@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use throng_client::{
-    ChannelId, Entry, Epoch, GroupId, Held, Page, Place, Position, Seq, Stale, StoreError, Stretches,
-    Timeline, Ts,
+    AnnotationMap, ChannelId, Entry, Epoch, GroupId, Held, Page, Place, Position, Seq, Stale, StoreError,
+    Stretches, Timeline, Ts,
 };
 
+use crate::frames::StoredEntry;
 use crate::queue::Job;
 use crate::{failed, frames};
 
@@ -173,9 +174,10 @@ pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
             channel,
             stale,
             page,
+            annotations,
         } => {
             let channel = open_epoch(connection, group, channel, page.epoch)?;
-            save_page(connection, &channel, *stale, page)
+            save_page(connection, &channel, *stale, page, annotations.as_ref())
         }
         Job::Hidden {
             group,
@@ -226,16 +228,16 @@ fn erase(
     let mut erased = Vec::new();
     for frame in rows.map_err(failed)? {
         // A damaged entry is never shown, and must not block all later writes.
-        let entry = frames::entry(&frame.map_err(failed)?).ok().filter(&which);
-        erased.extend(entry.and_then(|entry| Some(without_content(&entry)).filter(|blank| *blank != entry)));
+        let stored = frames::entry(&frame.map_err(failed)?).ok();
+        if let Some((entry, annotations)) = stored.filter(|(entry, _)| which(entry)) {
+            let has_annotations = annotations.is_some_and(|own| !own.is_empty());
+            erased.extend(Some(without_content(&entry)).filter(|blank| has_annotations || *blank != entry));
+        }
     }
     for entry in &erased {
+        let frame = frames::of_entry(entry, Some(&AnnotationMap::default()));
         let sql = "UPDATE entries SET frame = ?3 WHERE channel = ?1 AND seq = ?2";
-        run(
-            connection,
-            sql,
-            params![channel, number(entry.seq), &frames::of_entry(entry)[..]],
-        )?;
+        run(connection, sql, params![channel, number(entry.seq), &frame[..]])?;
     }
     Ok(!erased.is_empty())
 }
@@ -261,12 +263,18 @@ fn save_page(
     channel: &Channel,
     stale: Option<Stale>,
     page: &Page,
+    annotations: Option<&AnnotationMap>,
 ) -> Result<(), StoreError> {
     // A page that was read before a removal may arrive after it.
     for entry in page.entries.iter().filter(|entry| entry.seq >= channel.oldest) {
         match changes_before(entry, channel.oldest) || is_hidden(connection, channel.id, entry)? {
-            true => save_entry(connection, channel.id, &without_content(entry))?,
-            false => save_entry(connection, channel.id, entry)?,
+            true => save_entry(
+                connection,
+                channel.id,
+                &without_content(entry),
+                Some(&AnnotationMap::default()),
+            )?,
+            false => save_entry(connection, channel.id, entry, annotations)?,
         }
     }
     let oldest = page.oldest.max(channel.oldest);
@@ -314,12 +322,17 @@ fn save_page(
 }
 
 /// Upserts an entry. Pages may arrive out of order, so an older version never replaces a newer one, and content never replaces a tombstone.
-fn save_entry(connection: &Connection, channel: i64, entry: &Entry) -> Result<(), StoreError> {
+fn save_entry(
+    connection: &Connection,
+    channel: i64,
+    entry: &Entry,
+    annotations: Option<&AnnotationMap>,
+) -> Result<(), StoreError> {
     let sql = "INSERT INTO entries VALUES (?1, ?2, ?3, ?4, ?5)
                ON CONFLICT (channel, seq) DO UPDATE SET version = excluded.version, gone = excluded.gone, frame = excluded.frame
                WHERE excluded.version >= version AND excluded.gone >= gone";
     let (seq, version, gone) = (number(entry.seq), number(entry.version), entry.hole != 0);
-    let frame = frames::of_entry(entry);
+    let frame = frames::of_entry(entry, annotations);
     run(connection, sql, params![channel, seq, version, gone, &frame[..]]).map(drop)
 }
 
@@ -393,31 +406,47 @@ pub fn fill(
         return Ok(());
     }
     let entries = last_entries(connection, channel.id, before)?;
-    let Some(first) = entries.first().map(|entry| entry.seq) else {
+    let Some(first) = entries.first().map(|(entry, _)| entry.seq) else {
         return Ok(());
     };
     let is_cut = entries.len() == PAGE as usize;
     for held in stretches(connection, channel.id)?.iter() {
-        let inside = |entry: &&Entry| held.from <= entry.seq && entry.seq <= held.to;
-        let part: Vec<Entry> = entries.iter().filter(inside).cloned().collect();
+        let inside = |(entry, _): &&StoredEntry| held.from <= entry.seq && entry.seq <= held.to;
+        let part: Vec<StoredEntry> = entries.iter().filter(inside).cloned().collect();
         let from = match is_cut {
             true => held.from.max(first),
             false => held.from,
         };
         // Entries later in the range are not loaded and may change these messages, which are thus current only up to the last seq.
         let since = match part.last() {
-            Some(last) if last.seq < held.to && before != Seq(0) => last.seq,
+            Some((last, _)) if last.seq < held.to && before != Seq(0) => last.seq,
             _ => held.since,
         };
-        timeline.page(channel.epoch, Seq(from.0.saturating_sub(1)), since, &part);
+        let prev = Seq(from.0.saturating_sub(1));
+        fill_range(timeline, channel.epoch, prev, since, &part);
     }
     timeline.kept_from(channel.epoch, channel.oldest);
     timeline.hide(channel.epoch, &hidden(connection, channel.id)?);
     Ok(())
 }
 
+/// Applies the entries after `prev`. Those without annotations go in as plain pages, so that the timeline asks for them.
+fn fill_range(timeline: &mut Timeline, epoch: Epoch, mut prev: Seq, since: Seq, stored: &[StoredEntry]) {
+    // Enters the epoch even if there are no entries.
+    timeline.page(epoch, prev, since, &[]);
+    for run in stored.chunk_by(|one, next| one.1.is_some() == next.1.is_some()) {
+        let (mut entries, mut all) = (Vec::new(), AnnotationMap::default());
+        for (entry, annotations) in run {
+            entries.push(entry.clone());
+            all.insert(entry.seq, annotations.clone().unwrap_or_default());
+        }
+        timeline.page_annotated(epoch, prev, since, &entries, run[0].1.as_ref().and(Some(&all)));
+        prev = entries.last().map_or(prev, |last| last.seq);
+    }
+}
+
 /// The last [`PAGE`] entries before `before`, in ascending order.
-fn last_entries(connection: &Connection, channel: i64, before: Seq) -> Result<Vec<Entry>, StoreError> {
+fn last_entries(connection: &Connection, channel: i64, before: Seq) -> Result<Vec<StoredEntry>, StoreError> {
     let before = match before {
         Seq(0) => i64::MAX,
         before => number(before),
@@ -427,7 +456,7 @@ fn last_entries(connection: &Connection, channel: i64, before: Seq) -> Result<Ve
     let rows = last.query_map(params![channel, before, PAGE], |row| row.get(0));
     let entries = rows.map_err(failed)?;
     let entries = entries.map(|frame: rusqlite::Result<Vec<u8>>| frames::entry(&frame.map_err(failed)?));
-    let mut entries: Vec<Entry> = entries.collect::<Result<_, StoreError>>()?;
+    let mut entries: Vec<StoredEntry> = entries.collect::<Result<_, StoreError>>()?;
     entries.reverse();
     Ok(entries)
 }

@@ -1,23 +1,29 @@
 //! Entries encoded as frames of the client protocol.
 
 use bytes::{Bytes, BytesMut};
-use throng_client::{ChannelNumber, Entry, Epoch, Seq, StoreError};
+use throng_client::{AnnotationMap, Annotations, ChannelNumber, Entry, Epoch, Seq, StoreError};
 use throng_protocol::frame::{self, Frame};
-use throng_protocol::message::{Message, Page};
+use throng_protocol::message::{Annotated, Page};
 
 use crate::failed;
 
-/// The request id of a stored frame. A `Page` needs one, but its value is irrelevant here.
-const REQUEST: u64 = 1;
+/// The request id of a frame whose writer has dropped the annotations, as earlier releases do.
+const PLAIN: u64 = 1;
+/// The request id of a frame that has its entry's annotations. The mark is in each frame because an earlier release may write to
+/// the file at any time.
+const ANNOTATED: u64 = 2;
+
+/// A stored entry with its annotations; `None` if they were dropped.
+pub type StoredEntry = (Entry, Option<Annotations>);
 
 fn frame(bytes: &[u8]) -> Result<Frame, StoreError> {
     let frame = frame::decode(&mut BytesMut::from(bytes)).map_err(failed)?;
     frame.ok_or_else(|| failed("a cached frame is truncated"))
 }
 
-pub fn of_entry(entry: &Entry) -> Bytes {
+pub fn of_entry(entry: &Entry, annotations: Option<&AnnotationMap>) -> Bytes {
     let page = Page {
-        request: REQUEST,
+        request: annotations.map_or(PLAIN, |_| ANNOTATED),
         channel: ChannelNumber(1),
         epoch: Epoch(1),
         prev: Seq(0),
@@ -25,11 +31,24 @@ pub fn of_entry(entry: &Entry) -> Bytes {
         entries: vec![entry.clone()],
         oldest: Seq(1),
     };
-    Message::Page(page).encode()
+    let mut own = AnnotationMap::default();
+    own.insert(
+        entry.seq,
+        annotations
+            .and_then(|all| all.get(entry.seq))
+            .cloned()
+            .unwrap_or_default(),
+    );
+    Annotated::new(page, own).encode()
 }
 
-pub fn entry(bytes: &[u8]) -> Result<Entry, StoreError> {
-    let page = Page::decode(&frame(bytes)?).map_err(failed)?;
-    let entry = page.entries.into_iter().next();
-    entry.ok_or_else(|| failed("a cached frame has no entry"))
+pub fn entry(bytes: &[u8]) -> Result<StoredEntry, StoreError> {
+    let mut page = Annotated::<Page>::decode(&frame(bytes)?).map_err(failed)?;
+    let entry = page
+        .frame
+        .entries
+        .pop()
+        .ok_or_else(|| failed("a cached frame has no entry"))?;
+    let annotations = page.annotations.remove(entry.seq).unwrap_or_default();
+    Ok((entry, (page.frame.request == ANNOTATED).then_some(annotations)))
 }

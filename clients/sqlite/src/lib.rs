@@ -28,8 +28,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use throng_client::{
-    ChannelId, ChannelList, ClientMessageId, Epoch, GroupId, LocalStore, Page, Place, Seq, Stale, StoreError,
-    Stored, StoredSend, Timeline, UnsentMessage, UserId,
+    AnnotatedPage, AnnotationMap, ChannelId, ChannelList, ClientMessageId, Epoch, GroupId, LocalStore, Page,
+    Place, Seq, Stale, StoreError, Stored, StoredSend, Timeline, UnsentMessage, UserId,
 };
 
 use queue::{Job, Queue};
@@ -93,6 +93,29 @@ impl SqliteStore {
     pub fn pause(&self) -> impl Sized + '_ {
         self.queue.connection()
     }
+
+    fn save(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        stale: Option<Stale>,
+        page: Page,
+        annotations: Option<AnnotationMap>,
+    ) -> Result<(), StoreError> {
+        let only_removes = stale.is_none() && page.entries.is_empty() && page.oldest > Seq(1);
+        let job = Job::Page {
+            group: group.clone(),
+            channel: channel.clone(),
+            stale,
+            page,
+            annotations,
+        };
+        if only_removes {
+            return self.queue.write_through(job);
+        }
+        self.queue.push(job);
+        Ok(())
+    }
 }
 
 impl Drop for SqliteStore {
@@ -155,18 +178,7 @@ impl LocalStore for SqliteStore {
     }
 
     fn save_page(&self, group: &GroupId, channel: &ChannelId, page: Page) -> Result<(), StoreError> {
-        let only_removes = page.entries.is_empty() && page.oldest > Seq(1);
-        let job = Job::Page {
-            group: group.clone(),
-            channel: channel.clone(),
-            stale: None,
-            page,
-        };
-        if only_removes {
-            return self.queue.write_through(job);
-        }
-        self.queue.push(job);
-        Ok(())
+        self.save(group, channel, None, page, None)
     }
 
     fn save_changes(
@@ -176,13 +188,17 @@ impl LocalStore for SqliteStore {
         stale: Stale,
         page: Page,
     ) -> Result<(), StoreError> {
-        self.queue.push(Job::Page {
-            group: group.clone(),
-            channel: channel.clone(),
-            stale: Some(stale),
-            page,
-        });
-        Ok(())
+        self.save(group, channel, Some(stale), page, None)
+    }
+
+    fn save_annotated(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        stale: Option<Stale>,
+        page: AnnotatedPage,
+    ) -> Result<(), StoreError> {
+        self.save(group, channel, stale, page.page, Some(page.annotations))
     }
 
     fn save_hidden(

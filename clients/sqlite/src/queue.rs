@@ -8,7 +8,9 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rusqlite::{Connection, TransactionBehavior};
-use throng_client::{ChannelId, ChannelList, Epoch, GroupId, Page, Place, Seq, Stale, StoreError};
+use throng_client::{
+    AnnotationMap, ChannelId, ChannelList, Epoch, GroupId, Page, Place, Seq, Stale, StoreError,
+};
 
 use crate::{channels, failed, schema};
 
@@ -34,6 +36,8 @@ pub enum Job {
         channel: ChannelId,
         stale: Option<Stale>,
         page: Page,
+        /// `None` if the caller has dropped them.
+        annotations: Option<AnnotationMap>,
     },
     Hidden {
         group: GroupId,

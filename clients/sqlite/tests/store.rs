@@ -7,8 +7,9 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use throng_client::{
-    ChannelId, ChannelNumber, ClientMessageId, Draft, Entry, EntryKind, Epoch, GroupId, Hole,
-    LocalStore as _, Page, Place, Position, Seq, Stale, StoredSend, Timeline, Ts, UserId, UserNumber,
+    AnnotatedPage, AnnotationMap, Annotations, ChannelId, ChannelNumber, ClientMessageId, Draft, Entry,
+    EntryKind, Epoch, GroupId, Hole, LocalStore as _, Page, Place, Position, Seq, Stale, StoredSend,
+    Timeline, Ts, UserId, UserNumber,
 };
 use throng_client_sqlite::{ENTRIES_MAX, SqliteStore};
 
@@ -467,4 +468,22 @@ fn changes_since_a_later_entry_do_not_make_a_stored_range_current() {
     store.fill(&group, &channel, &mut kept, Seq(11)).expect("read");
     let since = Seq(10);
     assert_eq!(kept.stale(Seq(40)), [Stale { from, to, since }]);
+}
+
+#[test]
+fn changed_messages_without_annotations_are_wanted_until_they_are_stored_with_them() {
+    let (dir, (group, channel)) = (tempfile::tempdir().expect("a directory"), place());
+    let store = open(&dir.path().join("ann.db"));
+    let log = Log(vec![Write::Message, Write::Message, Write::Modify(2)]);
+    store.save_page(&group, &channel, log.page(1, 3)).expect("saved");
+    assert_eq!(all(&store).annotations_wanted(), [Seq(2)]);
+
+    let (mut edited, mut annotations) = (Annotations::default(), AnnotationMap::default());
+    edited.edited_ms = 7;
+    annotations.insert(Seq(2), edited.clone());
+    let page = AnnotatedPage::new(log.page(2, 2), annotations);
+    store.save_annotated(&group, &channel, None, page).expect("saved");
+    let timeline = all(&store);
+    assert!(timeline.annotations_wanted().is_empty());
+    assert_eq!(timeline.annotations(Seq(2)), Some(&edited));
 }
