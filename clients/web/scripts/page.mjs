@@ -7,6 +7,18 @@ import { manglePrivate } from './mangle.mjs';
 /** Newer emoji are missing from the fonts of many devices. */
 const EMOJI_VERSION_MAX = 14;
 
+/** The rules of markdown-it that content/markdown.ts never enables. Enabling one that is listed here throws. */
+const UNUSED_RULES = 'replacements smartquotes table code hr reference html_block heading lheading newline escape image autolink html_inline entity';
+
+/** Removes those rules from the parser's tables, so that the bundler drops their code. */
+const dropUnusedRules = {
+  name: 'drop-unused-rules',
+  setup(build) {
+    const entry = new RegExp(`\\[\\s*"(${UNUSED_RULES.replaceAll(' ', '|')})",\\s*\\w+(,\\s*\\[[^\\]]*\\])?\\s*\\],?`, 'g');
+    build.onLoad({ filter: /markdown-it\.mjs$/ }, ({ path }) => ({ contents: readFileSync(path, 'utf8').replace(entry, '') }));
+  },
+};
+
 const options = {
   bundle: true,
   format: 'esm',
@@ -16,7 +28,7 @@ const options = {
   write: false,
   metafile: true,
   logLevel: 'warning',
-  plugins: [manglePrivate],
+  plugins: [manglePrivate, dropUnusedRules],
   // The sources are written for React, and run on Preact, which is a sixth of its size.
   alias: { react: 'preact/compat', 'react-dom': 'preact/compat', entities: './page/src/no-entities.ts' },
 };
