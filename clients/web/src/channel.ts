@@ -11,6 +11,7 @@ import { type Body, type Entry, entriesOf, type Place, type Position } from './m
 import type { Original, Wanted } from './originals.ts';
 import type { Fate } from './outbox.ts';
 import { Quotes } from './quotes.ts';
+import { ReactionState, type ShownReaction } from './reacting.ts';
 import { reactionChange } from './reactions.ts';
 import { ReadPosition } from './reading.ts';
 import type { Skip, Told } from './receiving.ts';
@@ -42,6 +43,8 @@ export class Channel {
   readonly position: ReadPosition;
   /** @internal */
   readonly typingState: Typists;
+  /** @internal */
+  readonly reactionState: ReactionState;
   /** The sequence number of the last known entry. */
   head = 0;
   /** The last entry when the subscription last started. Missed entries arrive up to it, unless the last ones are targeted at others. */
@@ -89,6 +92,7 @@ export class Channel {
     });
     this.position = new ReadPosition(client, this.place);
     this.typingState = new Typists(client.host, () => this.notify());
+    this.reactionState = new ReactionState(client, this.place, this.timeline, () => this.notify());
     const read = async ({ channel, epoch, seqs }: Wanted): Promise<Entry[]> => {
       const { removed } = client.channel(group, channel);
       return entriesOf(await removed.load(client.request('ReadMessages', { group, channel, epoch, seqs }, Number.POSITIVE_INFINITY)));
@@ -121,7 +125,7 @@ export class Channel {
     return this.typingState.audience;
   }
 
-  /** Registers a listener for changes to the messages, quotes, gaps, pending messages, audience and error. Returns a function that removes it. */
+  /** Registers a listener for changes to the messages, reactions, quotes, gaps, pending messages, audience and error. Returns a function that removes it. */
   on(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
@@ -177,6 +181,7 @@ export class Channel {
         }),
       subscribed: (head) => {
         this.expected = head;
+        this.reactionState.resubscribed(head);
       },
       told: (one, epoch) => inTurn(() => this.take(one, epoch)),
       skipped: () => inTurn(() => void this.comeBack()),
@@ -238,6 +243,11 @@ export class Channel {
   /** The message that `of` quotes; `undefined` if it is unavailable to the user or not loaded yet. */
   original(of: Entry): Entry | undefined {
     return this.quotes.of(of);
+  }
+
+  /** The reactions to one of `messages`, with the user's own state and pending calls. The array keeps its identity until it or the message changes. */
+  reactions(of: Entry): readonly ShownReaction[] {
+    return this.reactionState.shownFor(of);
   }
 
   /** The pending messages of this channel. */
@@ -339,13 +349,28 @@ export class Channel {
     await this.client.expand(this.group, this.name, this.at(message), keys, options);
   }
 
-  /** Adds or removes the user's reaction to a message. */
+  /** Adds the user's reaction to a message. {@link reactions} shows it at once, and undoes that if the call fails. */
+  addReaction(message: number | Position, reaction: string, options?: CallOptions): Promise<void> {
+    return this.client.addReaction(this.group, this.name, this.at(message), reaction, options);
+  }
+
+  /** Removes the user's reaction from a message. */
+  removeReaction(message: number | Position, reaction: string, options?: CallOptions): Promise<void> {
+    return this.client.removeReaction(this.group, this.name, this.at(message), reaction, options);
+  }
+
+  /** Removes a reaction of all users. Requires the permission `delete_messages`. */
+  clearReaction(message: number | Position, reaction: string, options?: CallOptions): Promise<void> {
+    return this.client.clearReaction(this.group, this.name, this.at(message), reaction, options);
+  }
+
+  /** @deprecated Stores the reaction as an extension key, of which a message has at most 300. Use {@link addReaction}. */
   async react(message: number | Position, reaction: string, isSet = true, options?: CallOptions): Promise<void> {
     const fields = () => extension(reactionChange(reaction, this.client.user, isSet ? 'last' : undefined));
     await change(this.client, this.place, this.at(message), fields, options);
   }
 
-  /** Removes the user's reaction from a message. */
+  /** @deprecated Removes only a reaction that {@link react} has stored. Use {@link removeReaction}. */
   unreact(message: number | Position, reaction: string, options?: CallOptions): Promise<void> {
     return this.react(message, reaction, false, options);
   }
@@ -398,6 +423,7 @@ export class Channel {
     const before = await kept(this.client.store, this.group, this.name);
     if (!before || this.head > 0) return;
     this.timeline.restore(before);
+    this.reactionState.lacksAnnotations ||= !before.isAnnotated;
     this.head = this.prev = before.to;
     this.delivered(this.timeline.messages);
     this.tell();
@@ -408,7 +434,7 @@ export class Channel {
     // Nothing stays of a channel that is closed to the user.
     if (this.error) return keepOnly(this.client.store, (...one) => one[0] !== group || one[1] !== name);
     const now = this.timeline.kept(this.head);
-    if (now) await keep(this.client.store, [group, name], now);
+    if (now) await keep(this.client.store, [group, name], { ...now, isAnnotated: !this.reactionState.lacksAnnotations });
   }
 
   /** Loads the newest page, and older ones while the view has no message: a page may hold only changes, such as reactions. */
@@ -475,7 +501,9 @@ export class Channel {
     const parts = stale.filter((one) => one.from <= to && one.to > to - SEQS_MAX);
     const from = Math.max((parts[0] as Stretch).from, to - SEQS_MAX + 1);
     const since = Math.min(...parts.map((one) => one.since));
-    this.timeline.changes({ from, to, since }, await changes(this.client, this.place, this.at(from), to, since, Number.POSITIVE_INFINITY));
+    const page = await changes(this.client, this.place, this.at(from), to, since, Number.POSITIVE_INFINITY);
+    this.timeline.changes({ from, to, since }, page);
+    this.reactionState.applied(entriesOf(page), true);
   }
 
   /** One page at a time: what is asked for meanwhile may be in it. */
@@ -552,6 +580,7 @@ export class Channel {
 
   private delivered(entries: Entry[]): void {
     this.quotes.follow(entries);
+    this.reactionState.applied(entries);
     const ids = entries.filter((one) => one.senderNumber === this.client.userNumber).map((one) => one.id);
     this.client.outbox.delivered(this.place, ids);
   }

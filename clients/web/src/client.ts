@@ -31,6 +31,7 @@ import { type Heading, type HeadingUpdate, type Profile, type ProfileChange, Pro
 import type { PushedMessage } from './push/payload.ts';
 import { type NotificationReview, reviewNotifications } from './push/review.ts';
 import { Queues } from './queues.ts';
+import * as reacting from './reacting.ts';
 import { reactionChange } from './reactions.ts';
 import type { Told } from './receiving.ts';
 import type { Session } from './session.ts';
@@ -221,7 +222,7 @@ export class Client {
 
   // ---- rights and moderation
 
-  /** Returns the user's permissions, roles and mute in a group. */
+  /** Returns the user's permissions, roles and mute in a group, and the reactions that it allows. */
   rights(group: string, options?: CallOptions): Promise<groups.Rights> {
     return groups.rights(this, group, options);
   }
@@ -354,12 +355,45 @@ export class Client {
     return (await log.expansion(this, { group, channel }, target, options)).expansion;
   }
 
-  /** Adds the user's reaction, such as an emoji, to a message. */
+  // ---- reactions
+
+  /** Adds the user's reaction to a message: an emoji, or a name of at most 64 bytes. Calls for one message and reaction apply in call order. */
+  addReaction(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<void> {
+    return this.channel(group, channel).reactionState.change(target, reaction, reacting.ADD, options);
+  }
+
+  /** Removes the user's reaction from a message, if there is one. */
+  removeReaction(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<void> {
+    return this.channel(group, channel).reactionState.change(target, reaction, reacting.REMOVE, options);
+  }
+
+  /** Removes a reaction of all users. Requires the permission `delete_messages`. */
+  clearReaction(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<void> {
+    return this.channel(group, channel).reactionState.change(target, reaction, reacting.CLEAR, options);
+  }
+
+  /** Reads a page of the users who have added a reaction. */
+  reactors(group: string, channel: string, target: Position, reaction: string, options: reacting.ReactorOptions = {}): Promise<reacting.ReactorPage> {
+    return reacting.reactors(this, { group, channel }, target, reaction, options);
+  }
+
+  /** Returns the user's reactions by seq, omitting messages without any. A view has them in {@link Channel.reactions}. */
+  async ownReactions(group: string, channel: string, epoch: number, seqs: readonly number[], options?: CallOptions): Promise<Map<number, string[]>> {
+    const sets = await reacting.ownSets(this, { group, channel }, epoch, seqs, options);
+    return new Map(sets.filter(({ reactions }) => reactions.length > 0).map(({ seq, reactions }) => [Number(seq), reactions]));
+  }
+
+  /** Returns the only reactions that a group allows, which may be none; `undefined` if it allows all. */
+  async allowedReactions(group: string, options?: CallOptions): Promise<string[] | undefined> {
+    return (await this.rights(group, options)).allowedReactions;
+  }
+
+  /** @deprecated Stores the reaction as an extension key, of which a message has at most 300. Use {@link addReaction}. */
   react(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<Position> {
     return change(this, { group, channel }, target, () => extension(reactionChange(reaction, this.user, 'first')), options);
   }
 
-  /** Removes the user's reaction from a message. */
+  /** @deprecated Removes only a reaction that {@link react} has stored. Use {@link removeReaction}. */
   unreact(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<Position> {
     return change(this, { group, channel }, target, () => extension(reactionChange(reaction, this.user)), options);
   }
@@ -787,6 +821,7 @@ export class Client {
     else if (name === 'ListNews') this.listing.take(fields);
     else if (name === 'InboxNews') this.emit(name, fields);
     else if (name === 'ProfilesChanged') this.profilesChanged(fields);
+    else if (name === 'ReactionChanged') this.channels.get(keyOf(fields))?.reactionState.noticed(fields);
     else if (name === 'Signalled') {
       const signal = signalOf(fields);
       if (signal.isTyping && signal.sender !== this.user) this.channels.get(keyOf(signal))?.typingState.add(signal.sender);

@@ -40,6 +40,7 @@ const CODES = [
     'rate_limited',
     'rejected',
     'under_review',
+    'reactions_full',
   ],
   ['unavailable', 'store_failed', 'draining', 'overloaded', 'internal'],
 ] as const;

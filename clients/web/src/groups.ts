@@ -40,6 +40,8 @@ export interface Rights {
   roles: string[];
   /** The end of the user's mute, if any. */
   mutedUntil: Date | undefined;
+  /** The only reactions that the group allows, which may be none; absent if it allows all. */
+  allowedReactions?: string[];
 }
 
 /** The result of a kick, a ban or a mute. It is in effect in all channels except the pending ones, which follow when their shards respond. */
@@ -177,8 +179,8 @@ const countsOf = ({ unread, mentions }: { unread: bigint; mentions: bigint }): {
 });
 
 export async function rights(client: Client, group: string, options?: CallOptions): Promise<Rights> {
-  const { permissions, roles, muted_until_ms: until } = await client.request('ReadRights', { group }, options);
-  return { permissions, roles, mutedUntil: expiryOf(until) };
+  const { permissions, roles, muted_until_ms: until, restricts_reactions, reactions } = await client.request('ReadRights', { group }, options);
+  return { permissions, roles, mutedUntil: expiryOf(until), ...(restricts_reactions && { allowedReactions: reactions }) };
 }
 
 export const fencedOf = ({ pending, more }: Wire.Fenced): Fenced => ({ pending, more });

@@ -12,6 +12,8 @@ export interface KeptMessages {
   from: number;
   to: number;
   messages: StoredEntry[];
+  /** Whether the messages have their annotations, which an older SDK or edge drops. */
+  isAnnotated?: boolean;
 }
 
 /** Of so many channels messages are kept: those that were looked at last. */

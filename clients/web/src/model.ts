@@ -49,6 +49,24 @@ export type Kind = 'message' | 'modification' | 'recall' | 'deletion' | 'expansi
 
 const KINDS: Kind[] = ['unknown', 'message', 'modification', 'recall', 'deletion', 'expansion', 'quoted'];
 
+/** A reaction with its number of reactors. */
+export interface ReactionCount {
+  reaction: string;
+  count: number;
+}
+
+/** The part of a message that the cluster owns. */
+export interface Annotations {
+  /** The time of the last edit, in Unix milliseconds; 0 for none. */
+  editedMs: number;
+  /** The published counts, in the order of first use. {@link Channel.reactions} adds the user's own state. */
+  reactions: ReactionCount[];
+  /** The number of changes to the reactions that the counts include. */
+  revision: number;
+  /** The revision at which a moderator last cleared a reaction; 0 for none. */
+  cleared: number;
+}
+
 /** An entry of a log: a message, or a change to one. It never changes; a view replaces a changed message with a new object. */
 export interface Entry extends StoredEntry {
   position: Position;
@@ -67,7 +85,7 @@ export interface Entry extends StoredEntry {
   /** Whether it does not count as unread. */
   uncounted: boolean;
   lowPriority: boolean;
-  /** The reactions in `expansion`. */
+  /** The reactions that are stored as keys in `expansion`. The others are in `annotations`. */
   reactions: Reaction[];
 }
 
@@ -89,7 +107,7 @@ export interface StoredEntry {
   version: number;
   /** Why the message is gone or unreadable; `'none'` if it is not. */
   hole: Hole;
-  /** Key-value extensions that members have set, such as reactions. */
+  /** Key-value extensions that members have set. */
   expansion: Map<string, string>;
   /** For a change to the extensions, the keys that no longer exist. */
   removed: string[];
@@ -97,7 +115,13 @@ export interface StoredEntry {
   expansionElsewhere: boolean;
   /** The message options as on the wire; `null` for a plain message. */
   qualities: Qualities | null;
+  /** Absent if they are empty. An edit or a publication has the complete annotations of its message. */
+  annotations?: Annotations | undefined;
 }
+
+/** Whether an entry only publishes new annotations of its message. */
+export const isPublication = ({ kind, hole, expansion, removed }: StoredEntry): boolean =>
+  kind === 'expansion' && hole === 'none' && expansion.size + removed.length === 0;
 
 export const NO_QUALITIES: Qualities = {
   content_type: '',
@@ -160,7 +184,14 @@ export const entriesOf = ({ epoch, entries }: { epoch: number; entries: WireEntr
 
 export const bodyOf = (body: Body): Uint8Array => (typeof body === 'string' ? bytes(body) : body);
 
+function annotationsOf({ edited_ms, reactions, reaction_counts, reactions_revision, reactions_cleared }: WireEntry): Annotations | undefined {
+  if (!(edited_ms || reactions_revision || reactions_cleared || reactions.length > 0)) return undefined;
+  const counts = reactions.map((reaction, at) => ({ reaction, count: Number(reaction_counts[at]) }));
+  return { editedMs: Number(edited_ms), reactions: counts, revision: Number(reactions_revision), cleared: Number(reactions_cleared) };
+}
+
 function fromWire(wire: WireEntry): StoredEntry {
+  const annotations = annotationsOf(wire);
   return {
     seq: Number(wire.seq),
     at: Number(wire.ts >> 16n),
@@ -176,5 +207,6 @@ function fromWire(wire: WireEntry): StoredEntry {
     removed: wire.removed,
     expansionElsewhere: wire.keys_elsewhere,
     qualities: wire.qualities,
+    ...(annotations && { annotations }),
   };
 }

@@ -1,6 +1,6 @@
 // Resolves a channel's quotes, from the timeline if the message is loaded and by a separate fetch otherwise (SPEC.md section 5.5).
 import { ThrongError } from './errors.ts';
-import type { Entry } from './model.ts';
+import { type Entry, isPublication } from './model.ts';
 import { type Original, Originals, type Wanted } from './originals.ts';
 import type { Timeline } from './timeline.ts';
 
@@ -30,7 +30,8 @@ export class Quotes {
     this.originals.follow(OWN, entries);
     const { epoch } = this.timeline;
     const note = (seq: number, version: number): void => this.originals.note({ channel: this.name, number: OWN, epoch, seq }, version);
-    for (const { quote, target, seq } of entries) {
+    // Quotes show no counts, and all viewers would refetch the original once a second.
+    for (const { quote, target, seq } of entries.filter((one) => !isPublication(one))) {
       if (quote?.epoch === epoch && !quote.channel && !this.timeline.get(quote.seq)) note(quote.seq, 0);
       if (this.isOriginal(target)) note(target, seq);
     }

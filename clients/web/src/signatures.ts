@@ -29,6 +29,7 @@ import type { Listed } from './list.ts';
 import type { Mentions } from './model.ts';
 import { REPORT_REASONS } from './moderation.ts';
 import type { Outgoing } from './store.ts';
+import { isReaction } from './wire/checks.ts';
 import { isBytes } from './wire/encoding.ts';
 import { fieldsOf } from './wire/flat.ts';
 import { REQUESTS } from './wire/schema.ts';
@@ -164,6 +165,9 @@ const profileUpdate = record({ user: converted }, { displayName: line, avatarUrl
 /** Only a whole row may have other keys: a `private` or a `channel` alone is meant to have an effect. */
 const headingUpdate: Check = (value, field) => record({}, { title: line, topic }, value?.channel && 'private' in value ? ROW_KEYS : [])(value, field);
 
+const reactionName = withRule(name, 'more than spaces and variation selectors', isReaction);
+const reactorCursor = must('the next of a page', (value) => isText(value) && /^\d*$/.test(value));
+
 const shown: Check = (value, field) => {
   array(
     (one, item) =>
@@ -201,6 +205,7 @@ function ensureFields(field: string, value: Record<string, unknown>, table: stri
 const GROUP = { group: name };
 const PLACE = { group: name, channel: name };
 const MESSAGE = { ...PLACE, target };
+const REACTION = { ...MESSAGE, reaction: reactionName, options };
 const USER = { user: name, options };
 /** A view reports an invalid name in its `error`, because components open views while they render. */
 const VIEW = { group: text(), channel: text() };
@@ -277,6 +282,12 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   delete: { ...MESSAGE, options },
   expand: { ...MESSAGE, keys, options },
   expansion: { ...MESSAGE, options: readOptions },
+  addReaction: REACTION,
+  removeReaction: REACTION,
+  clearReaction: REACTION,
+  reactors: { ...REACTION, options: optionsWith({ cursor: reactorCursor, limit: integer(0, 100) }) },
+  ownReactions: { ...PLACE, epoch, seqs: array(seq), options: readOptions },
+  allowedReactions: { ...GROUP, options: readOptions },
   react: { ...MESSAGE, reaction, options },
   unreact: { ...MESSAGE, reaction, options },
   history: { ...PLACE, options: historyOptions },
@@ -345,10 +356,12 @@ const orPosition =
   (value, field) =>
     (isRecord(value) ? target : check)(value, field);
 const message = orPosition(seq);
+const ENTRY = { message: must('one of messages', (value) => isRecord(value) && 'qualities' in value) };
 
 export const CHANNEL_THROWING: Signatures = {
   on: LISTENER,
-  original: { message: must('one of messages', (value) => isRecord(value) && 'qualities' in value) },
+  original: ENTRY,
+  reactions: ENTRY,
   // An empty view has no last message to pass.
   read: { message: (value, field) => orPosition(seqOrZero)(value ?? 0, field) },
 };
@@ -365,6 +378,9 @@ export const CHANNEL_REJECTING: Signatures<Exclude<AsyncMethod<Channel>, 'draft'
   recall: { message, options: boundOptions },
   delete: { message, options },
   expand: { message, keys, options },
+  addReaction: { message, reaction: reactionName, options },
+  removeReaction: { message, reaction: reactionName, options },
+  clearReaction: { message, reaction: reactionName, options },
   react: { message, reaction, isSet: (value = true, field) => flag(value, field), options },
   unreact: { message, reaction, options },
   hide: { messages: array(message), options },

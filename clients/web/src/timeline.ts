@@ -2,7 +2,7 @@
 import { stable } from './collections.ts';
 import type { VersionedExpansion } from './history.ts';
 import type { KeptMessages } from './kept.ts';
-import { derive, type Entry, entriesOf, NO_QUALITIES, qualitiesOf, type StoredEntry, storedOf } from './model.ts';
+import { derive, type Entry, entriesOf, isPublication, NO_QUALITIES, qualitiesOf, type StoredEntry, storedOf } from './model.ts';
 import type { Skip } from './receiving.ts';
 import type { Page, Versions } from './wire/schema.ts';
 
@@ -107,6 +107,11 @@ export class Timeline {
     this.keepFrom(Number(said.oldest));
   }
 
+  /** @internal Applies new copies of loaded messages. */
+  refetched(epoch: number, copies: Entry[]): void {
+    if (epoch === this.epoch) this.take(copies.filter((one) => this.isLoaded(one.seq)));
+  }
+
   /** @internal Applies block versions, which show where a range has changed after its `since`. */
   versions(of: Stretch, said: Versions): void {
     if (said.epoch !== this.epoch) return;
@@ -200,10 +205,11 @@ export class Timeline {
   }
 
   /** @internal Restores persisted messages. */
-  restore({ epoch, oldest, from, to, messages }: KeptMessages): void {
+  restore({ epoch, oldest, from, to, messages, isAnnotated }: KeptMessages): void {
     this.enter(epoch);
     this.keepFrom(oldest);
-    this.take(messages.map((one) => derive(one, epoch)));
+    // An older SDK passes on the annotations that it has found in the store, without updating them.
+    this.take(messages.map(({ annotations, ...one }) => derive({ ...one, ...(isAnnotated && annotations && { annotations }) }, epoch)));
     this.hold({ from, to, since: to });
   }
 
@@ -276,6 +282,8 @@ export class Timeline {
         const held = this.held.get(one.seq);
         const isNewer = !held || held.version < one.version || (held.version === one.version && held.expansionElsewhere && !one.expansionElsewhere);
         if (isNewer && !(held && isGone(held) && !isGone(one))) this.held.set(one.seq, one);
+        else if (held?.hole === 'none' && held.version === one.version && one.annotations && !held.annotations)
+          this.held.set(one.seq, derive({ ...held, annotations: one.annotations }, this.epoch));
         this.catchUp(one.seq);
       }
     }
@@ -308,10 +316,12 @@ function changed(message: StoredEntry, change: Entry): StoredEntry {
     held.body = new Uint8Array();
     held.expansion.clear();
     held.expansionElsewhere = false;
+    delete held.annotations;
     const { uncounted, targets } = held.qualities ?? NO_QUALITIES;
     held.qualities = qualitiesOf({ uncounted, targets });
   }
   if (held.hole !== 'none') return held;
+  if (change.kind === 'modification' || isPublication(change)) held.annotations = change.annotations;
   if (change.kind === 'modification') {
     held.body = change.body;
     const { mention_all, mentioned_roles, mentioned_user_groups, mentioned_users } = change.qualities ?? NO_QUALITIES;

@@ -17,6 +17,7 @@ export interface Command extends Position {
   group: string;
   channel: string;
   text: string;
+  reaction: string;
   content_type?: string;
   expansion?: Record<string, string>;
   push_text?: string;
@@ -92,15 +93,21 @@ const OPERATIONS: Record<string, (c: Command, print: Print) => unknown> = {
     return page.entries.map(({ position }) => position.seq);
   },
   modify: async (c) => void (await client.modify(c.group, c.channel, positionOf(c), c.text)),
+  add_reaction: (c) => client.addReaction(c.group, c.channel, positionOf(c), c.reaction),
+  remove_reaction: (c) => client.removeReaction(c.group, c.channel, positionOf(c), c.reaction),
   keep_draft: (c) => client.keepDraft(c.group, c.channel, c.text),
   member_count: (c) => client.memberCount(c.group),
   chat(c, print) {
     const { group, channel } = c;
     const chat = client.chat(group, channel);
     chats.set(keyOf(c), chat);
+    const shown = (one: Entry): object => ({
+      ...messageOf(one),
+      reactions: chat.channel.reactions(one).map(({ isOwn, ...rest }) => ({ ...rest, own: isOwn })),
+    });
     chat.on(() => {
       print({ event: 'audience', group, channel, ...chat.audience, viewers: chat.audience.viewers ?? null });
-      print({ event: 'chat', group, channel, messages: chat.messages.map(messageOf), not_loaded: chat.gaps.map(({ from, to }) => [from, to]) });
+      print({ event: 'chat', group, channel, messages: chat.messages.map(shown), not_loaded: chat.gaps.map(({ from, to }) => [from, to]) });
     });
   },
   load_older: (c) => chats.get(keyOf(c))?.loadOlder(lastGap(c)),
@@ -146,8 +153,9 @@ async function follow<T>(events: Stream<T>, report: (event: T) => void): Promise
   }
 }
 
-function messageOf({ position, text, version, hole, contentType, mentions, expansion }: Entry): object {
-  return { ...position, text, version, gone: hole !== 'none', content_type: contentType, mentions: mentions.users, expansion: Object.fromEntries(expansion) };
+function messageOf({ position, text, version, hole, contentType, mentions, expansion, annotations }: Entry): object {
+  const content = { text, content_type: contentType, mentions: mentions.users, expansion: Object.fromEntries(expansion) };
+  return { ...position, ...content, version, gone: hole !== 'none', edited_ms: annotations?.editedMs ?? 0 };
 }
 
 function rowOf({ group, channel, epoch, head, read, unread, mentions, badge, level, hidden, stale, last }: Listed): object {

@@ -71,6 +71,9 @@ const RULES: Rules = {
   },
   SetQuietHours: ({ hours }) => hoursWrong(hours),
   RegisterDevice: isBadDevice,
+  React: ({ action }) => action < 1 || action > 3,
+  ReadReactors: ({ limit }) => limit > 100,
+  ReadOwnReactions: ({ seqs }) => seqs.length === 0 || seqsWrong({ seqs }),
   Ban: ({ delete_messages_s }) => delete_messages_s > 86_400,
   ReadReports: ({ cursor }) => Buffer.byteLength(cursor) > REPORTS_CURSOR_BYTES_MAX,
 };

@@ -4,7 +4,7 @@ import { onAccess, type Store, stopAll } from './store.ts';
 
 /** A snapshot of an open channel. Each array keeps its identity until it changes. */
 export interface ChatSnapshot {
-  /** For actions, such as `send`, `react`, `typing`, `read` and `loadOlder`. Its identity is stable. */
+  /** For `reactions(message)`, and for actions such as `send`, `addReaction`, `typing`, `read` and `loadOlder`. Its identity is stable. */
   channel: Channel;
   /** The loaded messages in their current state, oldest first. */
   messages: readonly Entry[];
@@ -50,7 +50,7 @@ export function chatStore(client: Client, channel: Channel, options?: ChatOption
       return snapshot;
     },
     subscribe(changed) {
-      // Also if all fields are equal: `channel.original` may have a new result.
+      // Also if all fields are equal: `channel.original` and `channel.reactions` may have a new result.
       const renew = (): void => {
         snapshot = undefined;
         changed();

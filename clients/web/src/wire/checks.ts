@@ -21,6 +21,7 @@ const MEMBERS_CURSOR_BYTES_MAX = 512;
 export const REPORTS_CURSOR_BYTES_MAX = 128;
 const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
+const REACTIONS_MAX = 50;
 
 const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender', 'peer'];
 /** The most bytes of a string, or of each string in a vector. */
@@ -47,6 +48,9 @@ const isWord = (text: string, most: number): boolean => text !== '' && size(text
 /** Whether a text can be the name of a group, a channel or a user. */
 export const isName = (text: string): boolean => isWord(text, NAME_BYTES_MAX);
 
+/** Whether a text can be a reaction. */
+export const isReaction = (text: string): boolean => isName(text) && !/^( |\ufe0e|\ufe0f)*$/.test(text);
+
 const ascends = (seqs: bigint[]): boolean => seqs.every((seq, at) => at === 0 || seq > (seqs[at - 1] as bigint));
 
 /** Validates a frame from an edge. */
@@ -60,6 +64,7 @@ export function common(table: string, fields: Fields): Wrong {
     if (typeof value === 'string') {
       const mayLack = field === 'default_channel' || field === 'peer' || (field === 'channel' && table === 'Signalled');
       if (NAMES.includes(field) && !(mayLack && value === '') && !isName(value)) return field;
+      if (field === 'reaction' && !isReaction(value)) return field;
       if (size(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return field;
     } else if (Array.isArray(value)) {
       for (const item of value) {
@@ -69,12 +74,14 @@ export function common(table: string, fields: Fields): Wrong {
       }
     } else if (field === 'body' && value.length > (table.startsWith('Signal') ? TEXT_BYTES_MAX : BODY_BYTES_MAX)) return field;
   }
-  const { keys = [], values = [], qualities } = fields;
+  const { keys = [], values = [], qualities, reactions = [], reaction_counts = reactions } = fields;
+  if (reactions.length !== reaction_counts.length || reactions.length > REACTIONS_MAX) return 'reactions';
   if (keys.length !== values.length || keys.length > 300) return 'keys';
   return qualities && qualitiesWrong(qualities) ? 'qualities' : undefined;
 }
 
 function itemWrong(field: string, item: string): boolean {
+  if (field === 'reactions') return !isReaction(item);
   if (/^(keys|removed)$/.test(field)) return !isWord(item, KEY_BYTES_MAX);
   if (/^(pending|all|roles|users|targets|mentioned_\w+)$/.test(field)) return !isName(item);
   return size(item) > (TEXTS[field] ?? Number.POSITIVE_INFINITY);
@@ -124,6 +131,8 @@ const EDGE_RULES: Rules = {
   Online: ({ states }) => states.length > 100,
   Bans: ({ bans }) => bans.length > 200,
   Reports: ({ reports, next }) => reports.length > 100 || size(next) > REPORTS_CURSOR_BYTES_MAX || reports.some((one: Fields) => one['reasons'].length > 20),
+  Reactors: ({ users }) => users.length > 100,
+  OwnReactions: ({ messages }) => messages.length > SEQS_MAX,
   Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 

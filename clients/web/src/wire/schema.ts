@@ -154,6 +154,11 @@ export interface Entry {
   keys_elsewhere: boolean;
   counted: bigint;
   qualities: Qualities | null;
+  edited_ms: bigint;
+  reactions: string[];
+  reaction_counts: bigint[];
+  reactions_revision: bigint;
+  reactions_cleared: bigint;
 }
 
 export interface Deliver {
@@ -461,6 +466,8 @@ export interface Rights {
   permissions: string[];
   roles: string[];
   muted_until_ms: bigint;
+  restricts_reactions: boolean;
+  reactions: string[];
 }
 
 export interface ReadGroups {
@@ -973,6 +980,71 @@ export interface CloseReport {
   seq: bigint;
 }
 
+export interface React {
+  request: bigint;
+  group: string;
+  channel: string;
+  epoch: number;
+  seq: bigint;
+  reaction: string;
+  action: number;
+}
+
+export interface Reacted {
+  request: bigint;
+  revision: bigint;
+  count: bigint;
+}
+
+export interface ReadReactors {
+  request: bigint;
+  group: string;
+  channel: string;
+  epoch: number;
+  seq: bigint;
+  reaction: string;
+  after: bigint;
+  limit: number;
+}
+
+export interface Reactors {
+  request: bigint;
+  users: string[];
+  count: bigint;
+  next: bigint;
+}
+
+export interface ReadOwnReactions {
+  request: bigint;
+  group: string;
+  channel: string;
+  epoch: number;
+  seqs: bigint[];
+}
+
+export interface OwnReactionSet {
+  seq: bigint;
+  revision: bigint;
+  reactions: string[];
+}
+
+export interface OwnReactions {
+  request: bigint;
+  messages: OwnReactionSet[];
+  through: bigint;
+}
+
+export interface ReactionChanged {
+  group: string;
+  channel: string;
+  epoch: number;
+  seq: bigint;
+  reaction: string;
+  own: boolean;
+  revision: bigint;
+  count: bigint;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -1080,6 +1152,13 @@ export interface Messages {
   ReadReports: ReadReports;
   Reports: Reports;
   CloseReport: CloseReport;
+  React: React;
+  Reacted: Reacted;
+  ReadReactors: ReadReactors;
+  Reactors: Reactors;
+  ReadOwnReactions: ReadOwnReactions;
+  OwnReactions: OwnReactions;
+  ReactionChanged: ReactionChanged;
 }
 
 /** The requests that have one response, with its type. */
@@ -1139,6 +1218,9 @@ export interface Responses {
   Report: Done;
   ReadReports: Reports;
   CloseReport: Done;
+  React: Reacted;
+  ReadReactors: Reactors;
+  ReadOwnReactions: OwnReactions;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -1146,7 +1228,7 @@ export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> |
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
 /** The frames that a client sends with a request id. */
-export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport'.split(' ');
+export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions'.split(' ');
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
@@ -1206,7 +1288,7 @@ ReadChannels,,group:s,after_name:s;\
 Channels,,channels:[@ListedChannel,default_channel:s,more:b;\
 Service,serves:b,reason:s,edges:[s;\
 ReadRights,,group:s;\
-Rights,,permissions:[s,roles:[s,muted_until_ms;\
+Rights,,permissions:[s,roles:[s,muted_until_ms,restricts_reactions:b,reactions:[s;\
 ReadGroups,,after_name:s;\
 Groups,,groups:[s,more:b;\
 MarkRead,,group:s,channel:s,epoch:i,seq,generation:i,back:b;\
@@ -1263,11 +1345,18 @@ Report,,group:s,channel:s,epoch:i,seq,reason:y;\
 ReadReports,,group:s,cursor:s;\
 Reports,,reports:[@ReportedMessage,next:s;\
 CloseReport,,group:s,channel:s,epoch:i,seq;\
-Ban,,group:s,user:s,until_ms,delete_messages_s:i`,
+Ban,,group:s,user:s,until_ms,delete_messages_s:i;\
+React,,group:s,channel:s,epoch:i,seq,reaction:s,action:y;\
+Reacted,,revision,count;\
+ReadReactors,,group:s,channel:s,epoch:i,seq,reaction:s,after,limit:i;\
+Reactors,,users:[s,count,next;\
+ReadOwnReactions,,group:s,channel:s,epoch:i,seqs:[l;\
+OwnReactions,,messages:[@OwnReactionSet,through;\
+ReactionChanged,group:s,channel:s,epoch:i,seq,reaction:s,own:b,revision,count`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
-Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities;\
+Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities,edited_ms,reactions:[s,reaction_counts:[l,reactions_revision,reactions_cleared;\
 Place,group:s,channel:s,epoch:i,seq,ts;\
 Mention,channel:s,number,epoch:i,seq,ts,sender:s,sender_number,all:b,role:b,user_group:b,user:b;\
 ListedChannel,channel:s,number,private:b,archived:b;\
@@ -1284,5 +1373,6 @@ ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms;\
 Typist,user:s,user_number,sent_ms;\
 InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y;\
 BannedUser,user:s,until_ms;\
-ReportedMessage,channel:s,epoch:i,seq,reported_ms,reasons:[y`,
+ReportedMessage,channel:s,epoch:i,seq,reported_ms,reasons:[y;\
+OwnReactionSet,seq,revision,reactions:[s`,
 ];

@@ -13,6 +13,7 @@ import {
   type Position,
   type Profile,
   type RateLimit,
+  type ReactionCount,
   type ReportReason,
   type SendOptions,
   type Stream,
@@ -103,6 +104,8 @@ async function forward<T>(stream: Stream<T>, convert: (event: T) => object | und
 const KINDS: Partial<Record<Entry['kind'], string>> = { message: 'message', modification: 'modify', recall: 'recall', deletion: 'delete', expansion: 'expand' };
 const HOLES: Partial<Record<Entry['hole'], string>> = { recalled: 'recalled', deleted: 'deleted' };
 
+const countsOf = (all: ReactionCount[] = []): object => Object.fromEntries(all.map(({ reaction, count }) => [reaction, count]));
+
 function entryOf(entry: Entry): object {
   const { position, sender, text, target, version, quote, mentions, targets, uncounted } = entry;
   return {
@@ -116,7 +119,9 @@ function entryOf(entry: Entry): object {
     low_priority: entry.lowPriority,
     system: entry.senderNumber === 0n,
     expansion: Object.fromEntries(entry.expansion),
-    reactions: Object.fromEntries(entry.reactions.map(({ reaction, count }) => [reaction, count])),
+    reactions: countsOf(entry.reactions),
+    reaction_counts: countsOf(entry.annotations?.reactions),
+    edited_ms: entry.annotations?.editedMs || null,
   };
 }
 
@@ -195,6 +200,13 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
     await client.expand(r.group, r.channel, r.target, { ...r.set, ...Object.fromEntries((r.remove ?? []).map((key) => [key, undefined])) });
   },
   expansion: (r) => client.expansion(r.group, r.channel, r.target).then(Object.fromEntries),
+  add_reaction: (r) => client.addReaction(r.group, r.channel, r.target, r.reaction),
+  remove_reaction: (r) => client.removeReaction(r.group, r.channel, r.target, r.reaction),
+  clear_reaction: (r) => client.clearReaction(r.group, r.channel, r.target, r.reaction),
+  reactors: (r) =>
+    client.reactors(r.group, r.channel, r.target, r.reaction, { cursor: r.cursor, limit: r.limit }).then((page) => ({ ...page, next: page.next ?? null })),
+  own_reactions: (r) => client.ownReactions(r.group, r.channel, r.epoch, r.seqs).then(Object.fromEntries),
+  allowed_reactions: (r) => client.allowedReactions(r.group),
   react: async (r) => void (await client.react(r.group, r.channel, r.target, r.reaction)),
   unreact: async (r) => void (await client.unreact(r.group, r.channel, r.target, r.reaction)),
   history(r) {
@@ -226,7 +238,11 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
     const chat = client.chat(r.group, r.channel, { allowSkip: r.allow_skip });
     chats.set(keyOf(r), chat);
     const skipped = (): number => chat.gaps.reduce((sum, gap) => sum + (gap.skipped ?? 0), 0);
-    chat.on(() => print({ event: 'chat', group: r.group, channel: r.channel, messages: chat.messages.map(entryOf), skipped: skipped() }));
+    const shown = (one: Entry): object => ({
+      ...entryOf(one),
+      shown_reactions: chat.channel.reactions(one).map(({ isOwn, ...rest }) => ({ ...rest, own: isOwn })),
+    });
+    chat.on(() => print({ event: 'chat', group: r.group, channel: r.channel, messages: chat.messages.map(shown), skipped: skipped() }));
   },
   audience(r) {
     const chat = chats.get(keyOf(r)) as Chat;
