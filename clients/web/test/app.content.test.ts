@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { reactionKey } from '../src/index.ts';
 import { DESKTOP, Group, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
 import { act, at, boxHas, delivered, fill, gone, stored } from './compose.ts';
@@ -191,6 +192,14 @@ for (const width of WIDTHS) {
       await ann.press('Close');
       await bob.click('.chip[aria-pressed=true]');
       await ann.sees('.chip', '🥑 1');
+    });
+    await context.test('a reaction that is stored as a key is merged, and its user can remove it; an edit by the back end is marked', async () => {
+      await group.api('POST', `channels/general/messages/${ok}/expansion`, { by: bobName, set: { [reactionKey('🥑', bobName)]: '' } });
+      await ann.sees('.chip', '🥑 2');
+      await bob.click('.chip[aria-pressed=true]');
+      await ann.sees('.chip', '🥑 1');
+      await group.api('PUT', `channels/general/messages/${ok}`, { by: bobName, text: 'ok' });
+      await ann.sees(at(ok), 'ok(edited)');
     });
     await context.test('an edit shows no typing, and a message ends it', async () => {
       await act(bob, ok, 'Edit');

@@ -16,8 +16,6 @@ import { restoreText } from './drafts.ts';
 const LOOKUP_WITHIN_MS = 5_000;
 /** The cluster remembers an idempotency key for 48 hours. After that, sending a text again could duplicate it. */
 const RESEND_WITHIN_MS = 24 * 3_600_000;
-/** An extension key that marks an edited message: its version also changes with each reaction. */
-export const EDITED = 'changed';
 
 interface Composed {
   text: string;
@@ -142,6 +140,4 @@ export async function saveEdit(client: Client, { group, channel }: Place, target
   directoryOf(client, group).add(original?.mentions.users ?? []);
   const { text, mentions } = await resolveText(client, { group, channel }, typed, mayMentionAll);
   await client.modify(group, channel, target, text, { mentions: original && mentionsAfterEdit(original, mentions) });
-  // The text is saved, even if the user lacks the permission for the mark.
-  if (!original?.expansion.has(EDITED)) client.expand(group, channel, target, { [EDITED]: '' }).catch(() => {});
 }

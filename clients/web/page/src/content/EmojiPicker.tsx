@@ -23,20 +23,21 @@ export async function loadCategories(signal: AbortSignal | null = null): Promise
   return cached;
 }
 
-export function pickEmoji(event: MouseEvent, onPick: (emoji: string) => void): void {
-  openOverlay(<EmojiPicker anchor={anchorOf(event)} onPick={onPick} />);
+/** With `only`, it offers nothing else. */
+export function pickEmoji(event: MouseEvent, onPick: (emoji: string) => void, only?: readonly string[]): void {
+  openOverlay(<EmojiPicker anchor={anchorOf(event)} onPick={onPick} only={only} />);
 }
 
-function EmojiPicker({ anchor, onPick }: { anchor: DOMRect; onPick: (emoji: string) => void }): ReactElement {
+function EmojiPicker({ anchor, onPick, only }: { anchor: DOMRect; onPick: (emoji: string) => void; only: readonly string[] | undefined }): ReactElement {
   const { data = [], error } = useLoad(loadCategories);
   const [tab, setTab] = useState(0);
   const [query, setQuery] = useState('');
   const grid = useRef<HTMLDivElement>(null);
   const all = data.flatMap((category) => category.emoji);
-  const common = COMMON.map((emoji): Emoji => all.find(([other]) => other === emoji) ?? [emoji, emoji]);
-  const categories = [{ name: 'Common', emoji: common }, ...data];
+  const common = (only ?? COMMON).map((emoji): Emoji => all.find(([other]) => other === emoji) ?? [emoji, emoji]);
+  const categories = [{ name: 'Common', emoji: common }, ...(only ? [] : data)];
   const wanted = query.trim().toLowerCase().replaceAll(':', '');
-  const shown = wanted ? searchEmoji(all, wanted) : (categories[tab]?.emoji ?? []);
+  const shown = wanted ? searchEmoji(only ? common : all, wanted) : (categories[tab]?.emoji ?? []);
   const pick = (emoji: string): void => {
     closeOverlay();
     onPick(emoji);

@@ -58,8 +58,11 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
     return route.subscribe(() => location.hash === hrefOf(place) && focusComposer());
   }, [focusComposer, place]);
 
-  const { permissions, restriction } = access;
-  const scope: MessageScope = useMemo(() => ({ place, permissions, canWrite: !restriction, focusComposer }), [place, permissions, restriction, focusComposer]);
+  const { permissions, allowedReactions, restriction, refresh } = access;
+  const scope: MessageScope = useMemo(
+    () => ({ place, permissions, allowedReactions, canWrite: !restriction, focusComposer, refreshAccess: refresh }),
+    [place, permissions, allowedReactions, restriction, focusComposer, refresh],
+  );
   const onDrag = (event: DragEvent): void => {
     if (!event.dataTransfer.types.includes('Files')) return;
     event.preventDefault();

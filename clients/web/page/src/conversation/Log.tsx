@@ -68,7 +68,16 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
     }
     if (row.kind === 'pending') return <PendingMessage message={row.message} isContinued={row.isContinued} isNext={row.isNext} scope={scope} />;
     const { entry, isContinued } = row;
-    return <Message entry={entry} original={chat.channel.original(entry)} isContinued={isContinued} isTarget={entry.seq === linked} scope={scope} />;
+    return (
+      <Message
+        entry={entry}
+        reactions={chat.channel.reactions(entry)}
+        original={chat.channel.original(entry)}
+        isContinued={isContinued}
+        isTarget={entry.seq === linked}
+        scope={scope}
+      />
+    );
   };
   return (
     <div className="timeline">

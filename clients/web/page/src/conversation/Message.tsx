@@ -1,11 +1,10 @@
 // One message in the log, stored or pending.
 
-import { type Entry, isDirect, type Outgoing, text } from '@throng/client';
+import { type Entry, isDirect, type Outgoing, type ShownReaction, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { Clock, CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement } from 'react';
 import { restoreText } from '../composer/drafts.ts';
-import { EDITED } from '../composer/sending.ts';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
 import { isMarkdown, isText, Quoted, Sender } from '../content/Excerpt.tsx';
 import { Picture } from '../content/Picture.tsx';
@@ -23,11 +22,15 @@ import { openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { allActions, type MessageScope, mainActions } from './actions.ts';
 import { Delay } from './Delay.tsx';
-import { Reactions } from './Reactions.tsx';
+import { explainReaction, Reactions } from './Reactions.tsx';
 import { WhileShown } from './WhileShown.tsx';
+
+/** The extension key with which earlier versions of this app marked an edit. */
+const EDITED = 'changed';
 
 interface Props {
   entry: Entry;
+  reactions: readonly ShownReaction[];
   /** The quoted message, if it is loaded. */
   original: Entry | undefined;
   /** Whether it continues the previous message of its sender, and so has no byline. */
@@ -37,7 +40,7 @@ interface Props {
   scope: MessageScope;
 }
 
-export const Message = memo(function Message({ entry, original, isContinued, isTarget, scope }: Props): ReactElement {
+export const Message = memo(function Message({ entry, reactions, original, isContinued, isTarget, scope }: Props): ReactElement {
   const { user } = useClient();
   const { quote, mentions, time } = entry;
   const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
@@ -76,9 +79,9 @@ export const Message = memo(function Message({ entry, original, isContinued, isT
       )}
       <div className="content" id={`content-${entry.seq}`}>
         {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} scope={scope} />}
-        {!isGone && entry.expansion.has(EDITED) && <small className="edited">(edited)</small>}
+        {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">(edited)</small>}
       </div>
-      {(entry.reactions.length > 0 || entry.expansionElsewhere) && <Reactions entry={entry} scope={scope} />}
+      {(reactions.length + entry.reactions.length > 0 || entry.expansionElsewhere) && <Reactions entry={entry} counted={reactions} scope={scope} />}
       {!isGone && <Toolbar entry={entry} scope={scope} />}
     </article>
   );
@@ -105,15 +108,16 @@ function Content({ body, text, contentType, mentions, scope, seq }: ContentProps
 function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): ReactElement {
   const client = useClient();
   const react = (emoji: string): void => {
-    client.react(scope.place.group, scope.place.channel, entry.position, emoji).catch(showError);
+    client.addReaction(scope.place.group, scope.place.channel, entry.position, emoji).catch((error) => explainReaction(error, scope));
     // The toolbar is hidden by now, so the picker cannot return the focus to it.
     if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
   };
+  const canReact = scope.canWrite && scope.permissions.includes('expand') && scope.allowedReactions?.length !== 0;
   const more = (anchor: DOMRect): void => openMenu(anchor, 'Message actions', allActions(client, entry, scope, anchor));
   return (
     <div className="tools-track">
       <div className="tools">
-        {scope.canWrite && <IconButton icon={SmilePlus} label="Add reaction" onClick={(event) => pickEmoji(event, react)} />}
+        {canReact && <IconButton icon={SmilePlus} label="Add reaction" onClick={(event) => pickEmoji(event, react, scope.allowedReactions)} />}
         {mainActions(client, entry, scope).map(
           (action) => action && <IconButton key={action.label} icon={action.icon} label={action.label} onClick={action.run} />,
         )}

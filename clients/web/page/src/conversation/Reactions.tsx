@@ -1,98 +1,173 @@
 // The reactions below a message, and the list of the users who have reacted.
-import { type Entry, type Reaction, reactions } from '@throng/client';
-import { useClient } from '@throng/client/react';
+import { canonicalReaction, type Entry, type ReactorPage, reactions, type ShownReaction, type ThrongError } from '@throng/client';
+import { useChat, useClient } from '@throng/client/react';
 import { Users } from 'lucide-react';
-import { type ReactElement, useEffect } from 'react';
+import { type ReactElement, useCallback, useEffect, useState } from 'react';
 import { plural } from '../format.ts';
 import { directoryOf } from '../people/directory.ts';
 import { Avatar, Name } from '../people/Name.tsx';
+import { AppError } from '../site.ts';
 import { useStore } from '../state/store.ts';
+import { confirm, Loading } from '../ui/Form.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
+import { useLoad } from '../ui/useLoad.ts';
 import type { MessageScope } from './actions.ts';
 import { WhileShown } from './WhileShown.tsx';
 
 /** The dialog has the rest. */
 const CHIPS_MAX = 20;
-const TOOLTIP_NAMES_MAX = 5;
+/** The protocol's limit for the keys of one change. */
+const KEYS_MAX = 20;
 
-/** A name that is too long for an extension key is stored as `~` and a hash. */
-const namesOf = ({ users }: Reaction): string[] => users.filter((user) => !user.startsWith('~'));
+const compact = new Intl.NumberFormat(undefined, { notation: 'compact' });
 
-function tooltipOf(reaction: Reaction): string {
-  const names = namesOf(reaction).slice(0, TOOLTIP_NAMES_MAX);
-  const others = reaction.count - names.length;
-  const parts = others > 0 ? [...names, plural(others, names.length > 0 ? 'other' : 'member')] : names;
-  return `${new Intl.ListFormat('en').format(parts)} reacted with ${reaction.reaction}`;
+const REFUSALS: Record<string, string> = {
+  forbidden: 'You cannot react to this message.',
+  group_limit: 'This group does not allow this reaction.',
+  not_supported: 'Reactions are not available until the server is upgraded.',
+};
+
+export function explainReaction(error: ThrongError, scope: MessageScope): void {
+  const sentence = REFUSALS[error.code];
+  if (sentence) scope.refreshAccess();
+  showError(sentence ? new AppError(sentence) : error);
 }
 
-export function Reactions({ entry, scope }: { entry: Entry; scope: MessageScope }): ReactElement {
+/** One chip: a counted reaction, together with the extension keys in which older clients store it. */
+interface Merged extends ShownReaction {
+  counted?: ShownReaction;
+  keys: string[];
+  ownKeys: string[];
+}
+
+function merge(entry: Entry, counted: readonly ShownReaction[], user: string): Merged[] {
+  const all = new Map<string, Merged>(counted.map((one) => [canonicalReaction(one.reaction), { ...one, counted: one, keys: [], ownKeys: [] }]));
+  for (const [key, value] of entry.expansion) {
+    for (const { reaction, isOwn } of reactions(new Map([[key, value]]), user)) {
+      const one = all.get(canonicalReaction(reaction)) ?? { reaction, count: 0, isOwn: false, keys: [], ownKeys: [] };
+      all.set(canonicalReaction(reaction), one);
+      if (!(isOwn && one.isOwn)) one.count += 1;
+      one.isOwn ||= isOwn;
+      one.keys.push(key);
+      if (isOwn) one.ownKeys.push(key);
+    }
+  }
+  return [...all.values()];
+}
+
+const removalOf = (keys: string[]): Record<string, undefined> => Object.fromEntries(keys.map((key) => [key, undefined]));
+
+function Chip({ of: { reaction, count }, isPressed, onClick }: { of: Merged; isPressed: boolean; onClick: () => void }): ReactElement {
+  return (
+    <button type="button" className="chip" aria-pressed={isPressed} title={`${plural(count, 'member')} reacted with ${reaction}`} onClick={onClick}>
+      <bdi>{reaction}</bdi> {compact.format(count)}
+    </button>
+  );
+}
+
+interface Props {
+  entry: Entry;
+  scope: MessageScope;
+}
+
+export function Reactions({ entry, counted, scope }: Props & { counted: readonly ShownReaction[] }): ReactElement {
   const client = useClient();
-  const { group, channel } = scope.place;
-  const own = new Set(reactions(entry.expansion, client.user).flatMap(({ reaction, isOwn }) => (isOwn ? reaction : [])));
-  const { expansionElsewhere, seq } = entry;
+  const view = client.channel(scope.place.group, scope.place.channel);
+  const { expansionElsewhere, seq, position } = entry;
   useEffect(() => {
-    if (expansionElsewhere) client.channel(group, channel).loadExpansion(seq).catch(console.warn);
-  }, [client, group, channel, expansionElsewhere, seq]);
-  const toggle = (reaction: string): Promise<unknown> =>
-    client[own.has(reaction) ? 'unreact' : 'react'](group, channel, entry.position, reaction).catch(showError);
+    if (expansionElsewhere) view.loadExpansion(seq).catch(console.warn);
+  }, [view, expansionElsewhere, seq]);
+  const toggle = ({ reaction, isOwn, counted, ownKeys }: Merged): void => {
+    if (!isOwn || counted?.isOwn) view[isOwn ? 'removeReaction' : 'addReaction'](position, reaction).catch((error) => explainReaction(error, scope));
+    if (ownKeys.length > 0) view.expand(position, removalOf(ownKeys)).catch(showError);
+  };
   const reactors = (
     <WhileShown place={scope.place} seq={seq}>
-      <Reactors entry={entry} group={group} />
+      <ReactorsDialog entry={entry} scope={scope} />
     </WhileShown>
   );
   return (
     <div className="reactions">
-      {entry.reactions.slice(0, CHIPS_MAX).map((one) => (
-        <button
-          key={one.reaction}
-          type="button"
-          className="chip"
-          aria-pressed={own.has(one.reaction)}
-          title={tooltipOf(one)}
-          onClick={() => toggle(one.reaction)}
-        >
-          {one.reaction} {one.count}
-        </button>
-      ))}
+      {merge(entry, counted, client.user)
+        .slice(0, CHIPS_MAX)
+        .map((one) => (
+          <Chip key={one.reaction} of={one} isPressed={one.isOwn} onClick={() => toggle(one)} />
+        ))}
       <IconButton icon={Users} label="See who reacted" onClick={() => openOverlay(reactors)} />
     </div>
   );
 }
 
-function Reactors({ entry, group }: { entry: Entry; group: string }): ReactElement {
+function ReactorsDialog({ entry: opened, scope }: Props): ReactElement {
+  const { user } = useClient();
+  const view = useChat(scope.place.group, scope.place.channel).channel;
+  const entry = view.timeline.get(opened.seq) ?? opened;
+  const all = merge(entry, view.reactions(entry), user);
+  const [chosen, setChosen] = useState('');
+  const current = all.find(({ reaction }) => reaction === chosen) ?? all[0];
+  const clear = ({ reaction, counted, keys }: Merged): void =>
+    confirm(`Clear ${reaction}?`, 'It is removed from this message for everyone.', 'Clear', async () => {
+      if (counted) await view.clearReaction(entry.position, reaction);
+      for (let at = 0; at < keys.length; at += KEYS_MAX) await view.expand(entry.position, removalOf(keys.slice(at, at + KEYS_MAX)));
+    });
+  return (
+    <Dialog title="Reactions">
+      <div className="reactions">
+        {all.map((one) => (
+          <Chip key={one.reaction} of={one} isPressed={one === current} onClick={() => setChosen(one.reaction)} />
+        ))}
+      </div>
+      {current && <Reactors key={current.reaction} entry={entry} scope={scope} of={current} />}
+      {current && scope.permissions.includes('delete_messages') && (
+        <button type="button" className="button" onClick={() => clear(current)}>
+          Clear this reaction
+        </button>
+      )}
+    </Dialog>
+  );
+}
+
+function Reactors({ entry, scope, of: { reaction, counted, keys } }: Props & { of: Merged }): ReactElement {
   const client = useClient();
+  const { group, channel } = scope.place;
+  const { epoch, seq } = entry.position;
+  const [earlier, setEarlier] = useState<Partial<ReactorPage>>({});
+  const isCounted = counted !== undefined;
+  const load = useCallback(async (): Promise<Partial<ReactorPage>> => {
+    if (!isCounted) return {};
+    const page = await client.reactors(group, channel, { epoch, seq }, reaction, { cursor: earlier.next });
+    return { ...page, users: [...(earlier.users ?? []), ...page.users] };
+  }, [client, group, channel, epoch, seq, reaction, isCounted, earlier]);
+  const { data, error } = useLoad(load);
+
+  // A name that is too long for a key is stored as `~` and a hash, and recognised among the known members.
   const directory = directoryOf(client, group);
   const known = useStore(directory.names);
-  // A hashed name is recognised among the known members.
-  const hashed = new Map([...entry.expansion].filter(([key]) => key.includes('/~')));
+  const hashed = new Map([...entry.expansion].filter(([key]) => keys.includes(key) && key.includes('/~')));
   useEffect(() => {
     if (hashed.size > 0) void directory.sample();
   }, [directory, hashed.size]);
-  const found = [...new Set([client.user, ...known])].flatMap((user) =>
-    reactions(hashed, user).flatMap(({ reaction, isOwn }) => (isOwn ? { reaction, user } : [])),
-  );
-  const all = entry.reactions.map((one) => ({
-    ...one,
-    users: [...namesOf(one), ...found.flatMap(({ reaction, user }) => (reaction === one.reaction ? user : []))],
-  }));
+  const found = [...new Set([client.user, ...known])].filter((user) => reactions(hashed, user).some(({ isOwn }) => isOwn));
+  const named = keys.flatMap((key) => (hashed.has(key) ? [] : key.slice(key.indexOf('/') + 1)));
   return (
-    <Dialog title="Reactions">
-      <dl className="reactors">
-        {all.map((one) => (
-          <div key={one.reaction}>
-            <dt>{one.reaction}</dt>
-            {one.users.map((user) => (
-              <dd key={user}>
-                <Avatar user={user} />
-                <Name user={user} />
-              </dd>
-            ))}
-            {one.users.length < one.count && <dd>{plural(one.count - one.users.length, 'member')} with a long name</dd>}
-          </div>
+    <>
+      <ul className="reactors">
+        {[...new Set([...named, ...found, ...(data?.users ?? [])])].map((user) => (
+          <li key={user}>
+            <Avatar user={user} />
+            <Name user={user} />
+          </li>
         ))}
-      </dl>
-    </Dialog>
+        {found.length < hashed.size && <li>{plural(hashed.size - found.length, 'member')} with a long name</li>}
+      </ul>
+      {(!data || error) && <Loading error={error} />}
+      {data?.next && (
+        <button type="button" className="button" onClick={() => setEarlier({ ...data })}>
+          Show more
+        </button>
+      )}
+    </>
   );
 }

@@ -15,6 +15,7 @@ const ASSUMED: Rights = { permissions: ['send', 'expand'], roles: [], mutedUntil
 
 export interface Access {
   permissions: readonly Permission[];
+  allowedReactions: readonly string[] | undefined;
   /** A sentence, if the user cannot write. */
   restriction: string | undefined;
   refresh: () => void;
@@ -71,5 +72,5 @@ export function useAccess({ group, channel }: Place): Access {
     return () => clearInterval(timer);
   }, [refresh, isConnected, error, restriction, refusals]);
   useAttention(refresh);
-  return { permissions: rights.permissions, restriction, refresh, revalidate };
+  return { permissions: rights.permissions, allowedReactions: rights.allowedReactions, restriction, refresh, revalidate };
 }

@@ -14,7 +14,10 @@ import { copy } from '../ui/Toasts.tsx';
 /** Everything that a message needs to know about its channel. Its identity is stable, so that messages can be memoized. */
 export interface MessageScope extends Scope {
   canWrite: boolean;
+  /** `undefined` if the group allows all. */
+  allowedReactions: readonly string[] | undefined;
   focusComposer: () => void;
+  refreshAccess: () => void;
 }
 
 const isOwn = (entry: Entry, client: Client): boolean => entry.senderNumber === client.userNumber && entry.senderNumber !== 0n;

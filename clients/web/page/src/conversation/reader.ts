@@ -218,6 +218,8 @@ export class Reader {
     const { row } = this;
     this.read = Math.max(this.read, seq);
     if (row?.epoch !== this.channel.timeline.epoch || seq <= readOf(row)) return;
+    // Publications of reaction counts extend the log but not the list. Every viewer would report each of them as read.
+    if (readOf(row) >= Math.max(row.head, this.channel.messages.at(-1)?.seq ?? 0)) return;
     this.channel.read(seq);
     this.record(row, seq);
   }
