@@ -24,6 +24,7 @@ mod moderation;
 mod operator;
 mod push;
 mod push_model;
+mod reactions;
 mod readers;
 mod report;
 mod scale;
@@ -88,6 +89,8 @@ enum Command {
     Push(push::PushArgs),
     /// Compares the push scheduler and decision with an independent model, over a trace in its own time
     PushModel(push_model::PushModelArgs),
+    /// A crowd reacts to one message: the accuracy and rate of updates, records per reaction, and the cost of the recall
+    Reactions(reactions::ReactionsArgs),
     /// The commands on session shards that many readers of a busy channel cause
     Readers(readers::ReadersArgs),
     /// The cost of a message, and the busiest node's share of it, as core nodes are added
@@ -137,6 +140,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Moderation(args) => moderation::run(&args),
         Command::Push(args) => on_tokio(push::run(args)),
         Command::PushModel(args) => push_model::run(&args),
+        Command::Reactions(args) => on_tokio(reactions::run(args)),
         Command::Readers(args) => on_tokio(readers::run(args)),
         Command::Scale(args) => scale::run(&args),
         Command::Idle(args) => on_tokio(crowd::idle::run(args)),
