@@ -18,7 +18,7 @@ use crate::summary::Counts;
 /// One seed in this many runs twice, and both traces must be equal.
 const TWICE_EVERY: u64 = 10;
 /// The number of consecutive seeds that form a block. In each block, one seed each also runs the scenarios `bans`, `notifications`,
-/// `push` and `mixed_ages`.
+/// `push`, `reactions` and `mixed_ages`.
 const SCENARIO_EVERY: u64 = 20;
 /// The scenario `lists` runs in one block out of this many.
 const LISTS_EVERY: u64 = 10;
@@ -224,6 +224,7 @@ fn checked(seed: u64) -> Report {
         (17, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::scale_out::SCENARIO),
         (19, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::shard_loss::SCENARIO),
         (18, block) if (block + 1).is_multiple_of(EVENTS_EVERY) => Some(scenario::events::SCENARIO),
+        (9, _) => Some(scenario::reactions::SCENARIO),
         (14, _) => Some(scenario::bans::SCENARIO),
         (19, _) => Some(scenario::mixed_ages::SCENARIO),
         (1 | 2, block) if (block + 1).is_multiple_of(PLANES_EVERY) => Some(scenario::planes::SCENARIO),

@@ -61,6 +61,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("kept_page_for_all", "access"),
     drilled("kick_done_early", "fence_sends", "late_fence"),
     mistake("kind_change_writes_no_reference", "inbox"),
+    mistake("last_change_unpublished", "reactions"),
     mistake("lease_forgotten", "restarted_follower"),
     mistake("limit_before_dedupe", "slow_mode"),
     mistake("limit_not_charged", "within_limits"),

@@ -1,8 +1,9 @@
 //! Scenarios: each puts its own load on a simulated cluster, and takes measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `bans`, `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push`, `scale_out` and `shard_loss` check safety
-//! under the seed's random faults, and `mixed_ages` after its random recoveries. The drills check the standard invariants in scripted situations.
+//! latencies and jitter. `bans`, `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push`, `reactions`, `scale_out` and
+//! `shard_loss` check safety under the seed's random faults, and `mixed_ages` after its random recoveries. The drills check the standard
+//! invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
@@ -22,6 +23,7 @@ pub(crate) mod notifications;
 pub(crate) mod planes;
 pub(crate) mod push;
 mod push_limits;
+pub(crate) mod reactions;
 pub(crate) mod scale_out;
 pub(crate) mod shard_loss;
 mod slow_mode;
@@ -44,6 +46,7 @@ const ALL: &[Scenario] = &[
     planes::GRANT_EXPIRY,
     push::SCENARIO,
     push_limits::SCENARIO,
+    reactions::SCENARIO,
     scale_out::SCENARIO,
     shard_loss::SCENARIO,
     slow_mode::SCENARIO,

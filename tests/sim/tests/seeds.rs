@@ -63,6 +63,11 @@ fn bans_hold_and_delete_exactly_their_users_messages_under_faults() {
 }
 
 #[test]
+fn reaction_counts_equal_the_reactors_under_faults() {
+    passes("reactions");
+}
+
+#[test]
 fn notification_settings_and_devices_survive_faults() {
     passes("notifications");
 }

@@ -105,6 +105,7 @@ impl World {
         let (target, sender) = pick_recent(&mut self.journal.lock().messages, RECENT, removes, random)?;
         let (author, any) = (self.session(sender), &self.devices.choose(random)?.sdk);
         let changed = match kind {
+            #[expect(deprecated, reason = "it covers changes of extension keys")]
             Kind::React => any.react(group, channel, target, "+1").await,
             Kind::Recall => author.recall(group, channel, target).await,
             _ => {

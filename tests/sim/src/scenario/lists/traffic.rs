@@ -204,6 +204,7 @@ impl World {
         )?;
         let author = &self.sessions[usize::from(sender.0)].sdk;
         let changed = match kind {
+            #[expect(deprecated, reason = "it covers changes of extension keys")]
             Kind::React => any.sdk.react(&group, &id, target, "+1").await,
             Kind::Recall => author.recall(&group, &id, target).await,
             Kind::Delete => any.sdk.delete(&group, &id, target).await,
