@@ -49,6 +49,8 @@ pub struct Log {
     entries: BTreeMap<u64, Entry>,
     /// The seqs of each message's changes, ascending.
     changes: BTreeMap<u64, Vec<u64>>,
+    /// The seqs of publications, which advance a version without an event.
+    publications: BTreeSet<u64>,
     /// The time of the first ack of a message's recall or deletion.
     removed: BTreeMap<u64, Instant>,
 }
@@ -235,6 +237,10 @@ impl Log {
     pub fn new(entries: Vec<Entry>) -> Self {
         let mut log = Self::default();
         for entry in entries {
+            if entry.is_publication() {
+                log.publications.insert(entry.seq.0);
+                continue;
+            }
             if event_type(entry.kind).is_none() {
                 continue;
             }
@@ -279,7 +285,10 @@ impl Log {
             .filter(|(_, entry)| entry.kind == EntryKind::Message)
         {
             found.events_state_checked += 1;
-            if !folded.get(seq).is_some_and(|message| is_final(message, exported)) {
+            if !folded
+                .get(seq)
+                .is_some_and(|message| self.is_final(message, exported))
+            {
                 let example = format!("{at}: the final state of message {seq} differs from the export");
                 found.fault(|f| &mut f.events_state_wrong, example);
             }
@@ -310,8 +319,9 @@ impl Log {
 
         let changes = self.changes.get(&seq).map_or(&[][..], Vec::as_slice);
         let (shown, later) = changes.split_at(changes.partition_point(|change| *change <= message.version));
-        require(message.version == shown.last().copied().unwrap_or(0), "version")?;
-        require(cause.seq.0 <= message.version.max(seq), "version")?;
+        let version = self.last_change(seq, message.version);
+        require(version == shown.last().copied().unwrap_or(0), "version")?;
+        require(cause.seq.0 <= version.max(seq), "version")?;
         let kind = |change: &u64| self.entries[change].kind;
         let hole = shown.iter().rev().find_map(|change| match kind(change) {
             EntryKind::Recall => Some(Hole::Recalled.name()),
@@ -325,7 +335,25 @@ impl Log {
         require(is_superseded || body == exported.body, "body")?;
         require(hole.is_none() || body.is_empty(), "body")?;
         require(message.text.as_deref() == str::from_utf8(&body).ok(), "text")?;
-        require(!later.is_empty() || is_final(message, exported), "expansion")
+        require(!later.is_empty() || self.is_final(message, exported), "expansion")
+    }
+
+    /// A version of a message or, if that is a publication, the change before it.
+    fn last_change(&self, seq: u64, version: u64) -> u64 {
+        if !self.publications.contains(&version) {
+            return version;
+        }
+        let changes = self.changes.get(&seq).into_iter().flatten().copied();
+        changes.filter(|change| *change < version).max().unwrap_or(0)
+    }
+
+    fn is_final(&self, message: &Message, exported: &Entry) -> bool {
+        let expansion: BTreeMap<String, String> = exported.expansion.iter().cloned().collect_tree();
+        let last_change = |version| self.last_change(exported.seq.0, version);
+        last_change(message.version) == last_change(exported.version.0)
+            && message.hole.as_deref() == (exported.hole != Hole::None).then(|| exported.hole.name())
+            && message.body == STANDARD.encode(&exported.body)
+            && message.expansion == expansion
     }
 }
 
@@ -347,14 +375,6 @@ fn target(entry: &Entry) -> u64 {
         EntryKind::Message => entry.seq.0,
         _ => entry.target.0,
     }
-}
-
-fn is_final(message: &Message, exported: &Entry) -> bool {
-    let expansion: BTreeMap<String, String> = exported.expansion.iter().cloned().collect_tree();
-    message.version == exported.version.0
-        && message.hole.as_deref() == (exported.hole != Hole::None).then(|| exported.hole.name())
-        && message.body == STANDARD.encode(&exported.body)
-        && message.expansion == expansion
 }
 
 fn scope(event: &Event) -> Scope<'_> {

@@ -143,6 +143,21 @@ fn a_correct_history_passes_whenever_its_messages_were_read() {
 }
 
 #[test]
+fn a_publication_advances_a_version_without_an_event() {
+    let mut publication = entry(6, EntryKind::Expand, 1, 0, Hole::None, "");
+    (publication.sender_number, publication.client_message_id) = (UserNumber(0), ClientMessageId(0));
+    let mut audit = audit();
+    let log = audit.logs.values_mut().next().unwrap();
+    let mut entries: Vec<Entry> = log.entries.values().cloned().chain([publication]).collect();
+    entries[0].version = Seq(6);
+    *log = Log::new(entries);
+    let mut read_late = events();
+    message(&mut read_late[EDITED]).version = 6;
+    assert_eq!(faults(&audit.check(&events(), &events())), json!({}));
+    assert_eq!(faults(&audit.check(&read_late, &read_late)), json!({}));
+}
+
+#[test]
 fn a_missing_event_is_found() {
     let without = |index: usize| faults_after(|events| drop(events.remove(index)));
     assert_eq!(without(FIRST_CREATED), json!({"missed": 1, "diverged": 1}));
