@@ -68,6 +68,7 @@ async fn converse([ann, kept, gone]: [&Client; 3], group: &GroupId, channels: &[
     for channel in channels {
         let greeting = OutgoingMessage::new("hello").mention_users([user(NAME), user(KEPT_NAME)]);
         let ack = ann.send_message(group, channel, greeting).await.expect("stored");
+        #[expect(deprecated, reason = "released clients put names into keys")]
         let like = vec![reactions::set("👍", NAME)];
         gone.expand(group, channel, position(&ack), like, Vec::new())
             .await

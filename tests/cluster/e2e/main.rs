@@ -57,6 +57,7 @@ mod push;
 mod python;
 mod raid;
 mod rate_limits;
+mod reactions;
 mod readiness;
 mod recover;
 mod refresh;

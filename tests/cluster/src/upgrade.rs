@@ -8,6 +8,7 @@ mod killed;
 mod limits;
 mod moderation;
 mod programs;
+mod reactions;
 mod records;
 pub mod released;
 mod replays;

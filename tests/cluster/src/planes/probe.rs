@@ -191,7 +191,7 @@ impl Actor {
             }
             Probe::Edit => _ = owner.modify(group, channel, self.message, "edited").await?,
             Probe::Recall => _ = owner.recall(group, channel, self.message).await?,
-            Probe::React => _ = member.react(group, channel, self.message, "+1").await?,
+            Probe::React => _ = member.add_reaction(group, channel, self.message, "+1").await?,
             Probe::Signal => member.signal(group, Some(channel), Signal::new("wave")).await?,
             Probe::Mention => {
                 let message = OutgoingMessage::new("hello").mention_users([member_id.clone()]);

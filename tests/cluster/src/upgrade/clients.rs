@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
 use super::report::{Clients, Report};
-use super::{Orders, PATIENCE, moderation};
+use super::{Orders, PATIENCE, moderation, reactions};
 use crate::process::{Binary, Running, succeed};
 
 /// The group and the channel of all chats.
@@ -23,6 +23,8 @@ pub async fn run(orders: &Orders, root: &Path, report: &mut Report) -> Result<()
     let mut up = new.up(&cluster, &["--edges", "1"])?;
     let clients = report.clients.insert(Clients::default());
     chat(old, new, &dir, root).context("the released chat")?;
+    let published = reactions::chat_after_publication(old, new, &cluster).await;
+    published.context("the released chat after a publication")?;
     clients.chat = true;
     tools(old, new, &dir).context("the released tools")?;
     clients.tools = true;
@@ -62,7 +64,7 @@ fn chat(old: &Binary, new: &Binary, dir: &str, root: &Path) -> Result<()> {
 }
 
 /// Waits until a chat prints a line that contains `text`.
-fn await_line(chat: &mut Running, text: &str) -> Result<()> {
+pub(super) fn await_line(chat: &mut Running, text: &str) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let patience = deadline.saturating_duration_since(Instant::now());

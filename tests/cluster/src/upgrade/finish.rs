@@ -13,7 +13,7 @@ use throng_protocol::model::Level;
 use super::replays::Replays;
 use super::report::{Finish, Report};
 use super::traffic::Traffic;
-use super::{Orders, PATIENCE, SHAPE, moderation};
+use super::{Orders, PATIENCE, SHAPE, moderation, reactions};
 use crate::ctl::{self, Ctl};
 use crate::logs;
 use crate::process::Binary;
@@ -101,6 +101,9 @@ async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut 
     status::await_whole(new, &cluster, PATIENCE)?;
     if !released.stores_bans() {
         moderation::refuses_bans(new, &cluster).await?;
+    }
+    if !released.stores_annotations() {
+        reactions::refuses_reactions(new, &cluster).await?;
     }
     // The other nodes learn of a restarted node with a short delay.
     let deadline = Instant::now() + PATIENCE;

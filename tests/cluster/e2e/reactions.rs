@@ -1,0 +1,79 @@
+//! Reactions across two edges: other devices, erasure, and the channel list of a direct chat.
+
+use serde_json::json;
+use throng_client::{Chat, Client, Seq, Timeline};
+use tokio::time::timeout;
+
+use crate::observed::processes;
+use crate::support::{Cluster, LiveList, PATIENCE, Room, TempCluster, until_shown, user};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reaction_reaches_other_devices_changes_no_list_and_is_erased_with_its_user() {
+    let cluster = TempCluster::up(2);
+    let ([phone, laptop], [bob, _]) = (cluster.devices("ann").await, cluster.devices("bob").await);
+    direct_chat(&cluster, &phone, &bob).await;
+
+    let hall @ Room { group, channel } = &Room::create("town", &phone, &[&bob]).await;
+    let message = hall.send(&phone, "news").await;
+    let chat = laptop.chat(group, channel).expect("opened");
+    until_shown(&chat, &["news"]).await;
+    for (reactor, shown) in [(&bob, (1, false)), (&phone, (2, true))] {
+        reactor
+            .add_reaction(group, channel, message, "👍")
+            .await
+            .expect("stored");
+        until_reacted(&chat, message.seq, shown).await;
+    }
+    cluster.api("DELETE", "users/bob", json!({}));
+    until_reacted(&chat, message.seq, (1, true)).await;
+}
+
+/// Bob, at the first edge, gets the count. His list gets no update for it, and needs no request for the next message.
+async fn direct_chat(cluster: &Cluster, ann: &Client, bob: &Client) {
+    cluster.api("PATCH", "settings", json!({"direct_chats": true}));
+    let (group, channel) = ann.open_direct(&user("bob")).await.expect("opened");
+    let (room, mut list) = (Room { group, channel }, LiveList::new(bob));
+    // The new row needs requests, which have ended when the second message has arrived.
+    let message = room.send(ann, "one").await;
+    list.until_row(&room, |row| row.head == message.seq).await;
+    let second = room.send(ann, "two").await;
+    list.until_row(&room, |row| row.head == second.seq).await;
+    let (mut live, before) = (room.subscribe(bob).await, list_requests(cluster));
+
+    let added = ann.add_reaction(&room.group, &room.channel, message, "👍").await;
+    added.expect("stored");
+    let publication = timeout(PATIENCE, live.recv()).await.expect("in time");
+    assert_eq!(publication.expect("delivered").target, message.seq);
+    let third = room.send(ann, "three").await;
+    list.until_row(&room, |row| row.head != second.seq).await;
+    let row = list.list.get(&room.group, &room.channel).expect("a row");
+    assert_eq!((row.head, row.unread), (third.seq, 3));
+    assert_eq!(list_requests(cluster), before);
+}
+
+/// The sample of the first edge's counter of list requests.
+fn list_requests(cluster: &Cluster) -> String {
+    let processes = processes(&cluster.dir);
+    let edge = processes.iter().find(|process| process.name == "edge-1");
+    let (_, metrics) = edge.and_then(|edge| edge.get("/metrics")).expect("metrics");
+    let series = "throng_gateway_requests_total{kind=\"ReadList\"}";
+    let sample = metrics.lines().find(|line| line.starts_with(series));
+    sample.expect("counted").to_owned()
+}
+
+/// Waits until a view shows one reaction, with this count and whether it is the user's own.
+async fn until_reacted(chat: &Chat, seq: Seq, expected: (u64, bool)) {
+    let read = |timeline: &Timeline| {
+        let reactions = timeline.reactions(seq).into_iter();
+        reactions
+            .map(|shown| (shown.count, shown.is_own))
+            .collect::<Vec<_>>()
+    };
+    let follows = async {
+        while chat.show(read) != [expected] {
+            chat.changed().await.expect("it goes on");
+        }
+    };
+    let in_time = timeout(PATIENCE, follows).await;
+    assert!(in_time.is_ok(), "{:?} and not {expected:?}", chat.show(read));
+}
