@@ -172,8 +172,11 @@ impl ChannelUpdate {
     }
 
     /// Prepends the preceding update, `earlier`. Does nothing if `earlier` is of another log, or does not end where this update begins.
+    /// The two may overlap in entries that are not listed: an update extends back over the publications that precede it.
     pub fn prepend(&mut self, mut earlier: Self) {
-        if (earlier.number, earlier.epoch, earlier.head) != (self.number, self.epoch, self.from) {
+        let adjoins = (self.from..=self.head).contains(&earlier.head)
+            && self.entries.first().is_none_or(|first| first.seq > earlier.head);
+        if (earlier.number, earlier.epoch) != (self.number, self.epoch) || !adjoins {
             return;
         }
         earlier.entries.append(&mut self.entries);

@@ -183,14 +183,17 @@ fn publications_are_rate_limited_and_cause_no_list_update_quote_notice_or_evicti
             since,
             until: shard.index,
             through: None,
-            limit: 9,
+            limit: 99,
         };
-        let update = query::channel_update(shard, C, range).expect("readable");
-        update.map(|update| (update.from.0, update.head.0))
+        query::channel_update(shard, C, range).expect("readable")
     };
-    assert_eq!(update(shard, since), None);
+    assert!(update(shard, since).is_none());
+    let earlier = update(shard, since - 1).expect("a message");
     appends(shard, &message(1, 22, "hello"));
-    assert_eq!(update(shard, shard.index - 1), Some((21, 43)));
+    let mut later = update(shard, shard.index - 1).expect("a message");
+    assert_eq!((earlier.head.0, later.from.0, later.head.0), (42, 21, 43));
+    later.prepend(earlier);
+    assert_eq!((later.from.0, later.entries.len()), (20, 2));
 }
 
 #[test]
