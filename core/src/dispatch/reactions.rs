@@ -2,6 +2,8 @@
 //!
 //! A change appends no entry to the channel: `shard::publications` publishes the counts.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use throng_protocol::cluster::blocks::BlockPair;
 use throng_protocol::cluster::reactions::{
     ReactionOperation, ReactionState, ReactionsReply, ReactionsRequest,
@@ -9,7 +11,7 @@ use throng_protocol::cluster::reactions::{
 use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Answer, By, PeerId, ReactionNotice, Refusal, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{GroupRef, UserNumber};
+use throng_protocol::ids::{ClientMessageId, GroupRef, UserNumber};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
 use throng_protocol::model::ReactionAction;
 use throng_protocol::placement::Plane;
@@ -94,6 +96,12 @@ async fn change(
     by: &By,
     command: &ReactCommand,
 ) -> Result<ReactionState, Refusal> {
+    // The channel's bucket is left out. It bounds fan-out, which publications bound already, and a crowd would empty it for edits and recalls.
+    let demand = Demand::granted(&command.claims, None, Kind::Change);
+    // An attempt that its edge has given up may still wait for a block lookup or for the lease. Later calls must not overtake it.
+    let subject = (command.channel, command.position, &command.reaction);
+    let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(subject);
+    let _attempt = ctx.attempts.begin(&demand, ClientMessageId(key)).await?;
     let dry_run = || replica.read(|view| query::forecast_reaction(view, command));
     let forecast = match dry_run()? {
         Ok(forecast) if forecast.changed => forecast,
@@ -109,8 +117,6 @@ async fn change(
     if command.action == ReactionAction::Clear {
         return commit(ctx, replica, command).await;
     }
-    // The channel's bucket is left out. It bounds fan-out, which publications bound already, and a crowd would empty it for edits and recalls.
-    let demand = Demand::granted(&command.claims, None, Kind::Change);
     let ticket = ctx.cluster.rate_limits.admit(&demand)?;
     let committing = async {
         if command.action == ReactionAction::Add {

@@ -1,7 +1,7 @@
 //! The rate-limited or moderated messages and changes that are in flight, unresolved or just refused, by idempotency key.
 //!
 //! The applied state cannot recognize their retries yet. Without this table, slow mode would refuse the retry of the very message
-//! that started its interval.
+//! that started its interval. Changes of a reaction use the table only for mutual exclusion, under a key without a channel.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -30,7 +30,7 @@ enum State {
 
 /// A user's payment for an attempt that was refused.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Payment {
+pub(in crate::dispatch) struct Payment {
     grant_version: u64,
     kind: Kind,
     is_mass_mention: bool,
@@ -68,7 +68,7 @@ pub(crate) struct Attempts(Mutex<Table>);
 
 /// The only running attempt under its key.
 #[derive(Debug)]
-pub(super) struct Attempt<'a> {
+pub(in crate::dispatch) struct Attempt<'a> {
     attempts: &'a Attempts,
     key: Key,
     /// Whether the key is charged and its outcome is open. If that holds when the attempt is dropped, the next one inherits it.
@@ -81,7 +81,7 @@ pub(super) struct Attempt<'a> {
 
 impl Attempts {
     /// Starts an attempt, after waiting for a running one under the same key.
-    pub(super) async fn begin(
+    pub(in crate::dispatch) async fn begin(
         &self,
         demand: &Demand<'_>,
         id: ClientMessageId,
@@ -96,7 +96,7 @@ impl Attempts {
             };
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + PROPOSE_TIMEOUT);
             if timeout_at(deadline, ended.cancelled()).await.is_err() {
-                let text = "an earlier attempt with the same idempotency key is still in flight";
+                let text = "an earlier attempt is still in flight";
                 return Err(refused(Code::Unavailable, text));
             }
         }
