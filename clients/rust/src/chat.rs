@@ -1,5 +1,6 @@
 //! A live view of one channel, for user interfaces.
 
+mod paging;
 mod screen;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -178,33 +179,13 @@ impl Chat {
         Ok(version)
     }
 
-    /// Loads up to 300 entries before or after `anchor`, typically when the user scrolls to a
-    /// [`Row::NotLoaded`](crate::Row::NotLoaded). Older entries that the local store has are loaded without the
-    /// network.
+    /// Loads a page of up to 300 entries before or after `anchor`, typically when the user scrolls to a
+    /// [`Row::NotLoaded`](crate::Row::NotLoaded), and up to 32 more while they have no message to show. Older entries
+    /// that the local store has are loaded without the network.
     pub async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         let screen = &self.followed.screen;
-        if direction == Direction::Before {
-            let known = screen.client.stored(
-                &screen.group,
-                &screen.channel,
-                &mut screen.timeline.lock(),
-                anchor,
-            );
-            crate::offline_cache::log_write_error(known);
-            screen.redraw();
-            // Stored messages may lack annotations.
-            screen.may_be_missing.notify_one();
-            screen.may_be_stale.notify_one();
-            let next = Seq(anchor.0.saturating_sub(1));
-            if screen.timeline.lock().gaps(next, next).is_empty() {
-                return Ok(());
-            }
-        }
-        screen.load(anchor, direction).await?;
-        screen.redraw();
-        // A skip may have overtaken the page.
-        screen.may_be_stale.notify_one();
-        Ok(())
+        screen.scroll(anchor, direction).await?;
+        screen.search(anchor, direction).await
     }
 
     /// Loads the newest entries of a gap, when the user scrolls up to it.

@@ -152,6 +152,7 @@ impl Screen {
 
     /// Keeps the view current until the subscription ends for good, and resubscribes when the options change.
     pub(super) async fn follow(self: Arc<Self>) {
+        self.search_store();
         let error = loop {
             tokio::select! {
                 biased;
@@ -262,6 +263,7 @@ impl Screen {
     /// Loads the newest page if entries were left out, the user's own messages in skipped ranges, and the annotations that the
     /// store lacks.
     async fn load_missing(&self) -> Infallible {
+        self.search_newest().await;
         loop {
             self.may_be_missing.notified().await;
             let newest = self.missing.lock().newest;
@@ -269,6 +271,7 @@ impl Screen {
                 while self.should_retry(self.load(anchor, Direction::Before).await) {
                     sleep(RETRY_PAUSE).await;
                 }
+                self.search_newest().await;
                 // Entries may have been left out again meanwhile.
                 self.missing.lock().newest.take_if(|newest| *newest == anchor);
                 self.redraw();
@@ -296,6 +299,12 @@ impl Screen {
                 }
                 self.redraw();
             }
+        }
+    }
+
+    async fn search_newest(&self) {
+        while self.should_retry(self.search(Seq(0), Direction::Before).await) {
+            sleep(RETRY_PAUSE).await;
         }
     }
 

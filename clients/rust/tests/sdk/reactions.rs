@@ -37,3 +37,18 @@ async fn a_chat_reads_own_reactions_for_loaded_messages_only_and_shows_an_ack() 
         [vec![Seq(1), Seq(2)], vec![Seq(2)]]
     );
 }
+
+#[tokio::test]
+async fn a_chat_pages_through_publications_when_it_opens_and_when_it_scrolls() {
+    let (world, (group, channel)) = (World::new(), names());
+    for message in [1, 42] {
+        world.append(&group, &channel, 1, 10);
+        (0..40).for_each(|_| world.publish(Seq(message)));
+    }
+    let client = quic_client(&world).await;
+    let chat = client.chat(&group, &channel).unwrap();
+    until_shown(&chat, 42, (2, true)).await;
+    let gaps = chat.show(|timeline| timeline.not_loaded());
+    chat.load_older(gaps[0]).await.unwrap();
+    assert!(chat.show(|timeline| timeline.message(Seq(1)).is_some()));
+}
