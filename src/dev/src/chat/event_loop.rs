@@ -133,6 +133,9 @@ impl EventLoop {
     async fn show_history(&mut self, start: Position, prefetched: Prefetched) -> Result<(), Failure> {
         let Room { group, channel } = &self.place;
         let history = History::read(&self.client, group, channel, start, prefetched).await?;
+        if let Some(stopped) = history.stopped {
+            note(format_args!("for earlier messages: /history {stopped}"));
+        }
         self.print_history(&history);
         Ok(())
     }
@@ -151,7 +154,12 @@ impl EventLoop {
     fn print_earlier(&mut self, before: Seq, history: &History) {
         let messages = history.shown();
         let Some(first) = messages.first().map(|first| &first.entry) else {
-            note(format_args!("no messages found before {before}"));
+            match history.stopped {
+                Some(stopped) => note(format_args!(
+                    "no messages found yet; to search on: /history {stopped}"
+                )),
+                None => note(format_args!("no messages found before {before}")),
+            }
             return;
         };
         // Mark changed messages by their version, because the entries that changed them may have been skipped.
@@ -160,9 +168,10 @@ impl EventLoop {
         }
         note(format_args!("history before {before}:"));
         self.print_history(history);
-        match messages.len() < MESSAGES || first.seq == Seq(1) {
-            true => note("end of history"),
-            false => note(format_args!("for earlier messages: /history {}", first.seq)),
+        let has_more = messages.len() >= MESSAGES && first.seq != Seq(1);
+        match history.stopped.or(has_more.then_some(first.seq)) {
+            Some(next) => note(format_args!("for earlier messages: /history {next}")),
+            None => note("end of history"),
         }
     }
 

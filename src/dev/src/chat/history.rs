@@ -7,6 +7,7 @@ use throng_client::{
     AnnotatedEntry, AnnotatedPage, ChannelId, Client, Direction, Epoch, GroupId, Hidden, Position, Seq,
 };
 use throng_output::failure::Failure;
+use throng_protocol::limits::PAGE_ENTRIES_MAX;
 
 use super::note;
 use super::render::is_message;
@@ -16,9 +17,9 @@ use crate::sdk;
 pub(super) const MESSAGES: usize = 20;
 
 /// The search for those messages stops after this many entries, which bounds the wait in a log of mostly reactions or hidden messages.
-const ENTRIES_MAX: usize = 3_000;
+const ENTRIES_MAX: usize = 10_000;
 
-/// Entries per history request.
+/// Entries in the first history request, which usually has enough messages.
 pub(super) const PAGE: u32 = 100;
 
 /// Timeout for reading the user's hidden messages. If it expires, the history is shown anyway and may include them.
@@ -74,6 +75,8 @@ pub(super) struct History {
     pub(super) entries: VecDeque<AnnotatedEntry>,
     /// The seqs of the hidden messages among `entries`, and possibly of hidden messages outside that range.
     pub(super) hidden: BTreeSet<Seq>,
+    /// Where the search has stopped because of [`ENTRIES_MAX`].
+    pub(super) stopped: Option<Seq>,
 }
 
 impl History {
@@ -90,13 +93,17 @@ impl History {
         let mut hides = true;
         while history.messages().count() < MESSAGES {
             if history.entries.len() >= ENTRIES_MAX {
-                note(format_args!("history before {before} was not searched"));
+                history.stopped = Some(before);
                 break;
             }
+            let limit = match history.entries.is_empty() {
+                true => PAGE,
+                false => PAGE_ENTRIES_MAX,
+            };
             let annotated = match prefetched.take_up_to(start) {
                 Some(page) => page,
                 None => client
-                    .history_annotated(group, channel, before, Direction::Before, PAGE)
+                    .history_annotated(group, channel, before, Direction::Before, limit)
                     .await
                     .map_err(|error| sdk::refused("the channel cannot be read", channel.as_str(), &error))?,
             };
