@@ -3,17 +3,26 @@ internal import ThrongFFI
 // Reactions to messages.
 extension Client {
     /// Adds the user's reaction to a message: an emoji, or a name of up to 64 bytes. Idempotent.
-    public func addReaction(_ reaction: String, to target: Place, group: String, channel: String) async throws {
+    public func addReaction(
+        _ reaction: String, to target: Place, group: String, channel: String,
+        isolation: isolated (any Actor)? = #isolation
+    ) async throws {
         _ = try await submit(.addReaction(reaction: reaction), group, channel, target)
     }
 
     /// Removes the user's reaction from a message. Idempotent.
-    public func removeReaction(_ reaction: String, from target: Place, group: String, channel: String) async throws {
+    public func removeReaction(
+        _ reaction: String, from target: Place, group: String, channel: String,
+        isolation: isolated (any Actor)? = #isolation
+    ) async throws {
         _ = try await submit(.removeReaction(reaction: reaction), group, channel, target)
     }
 
     /// Removes one reaction of all users from a message. Needs the permission `delete_messages`.
-    public func clearReaction(_ reaction: String, from target: Place, group: String, channel: String) async throws {
+    public func clearReaction(
+        _ reaction: String, from target: Place, group: String, channel: String,
+        isolation: isolated (any Actor)? = #isolation
+    ) async throws {
         _ = try await submit(.clearReaction(reaction: reaction), group, channel, target)
     }
 

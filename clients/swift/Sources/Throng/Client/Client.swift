@@ -101,7 +101,10 @@ public final class Client: Sendable {
         try await submit(.inChannel(group: group, channel: channel, command: command))
     }
 
-    func submit(_ command: MessageCommand, _ group: String, _ channel: String, _ target: Place) async throws -> Reply {
+    func submit(
+        _ command: MessageCommand, _ group: String, _ channel: String, _ target: Place,
+        isolation: isolated (any Actor)? = #isolation
+    ) async throws -> Reply {
         try await submit(.onMessage(group: group, channel: channel, target: target.native, command: command))
     }
 }
