@@ -20,13 +20,14 @@ import { type Audience, TYPING, TYPING_EVERY_MS, Typists } from './signals.ts';
 import { CHANNEL_REJECTING, CHANNEL_THROWING } from './signatures.ts';
 import type { Outgoing } from './store.ts';
 import { type Gap, type Stretch, Timeline } from './timeline.ts';
+import type { Direction } from './wire/schema.ts';
 import { change, extension, type ModifyOptions, type SendOptions, type Sent } from './writes.ts';
 
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
 const ABSENCE_MAX = 300;
 const PAGE = 60;
-/** The pages that a view reads by itself to find its first message. */
-const FIRST_PAGES_MAX = 5;
+/** The pages that one load reads to find a message. They span the publications of one hot message for an hour and a half. */
+const PAGES_MAX = 20;
 /** How often an expansion is read if its message changes meanwhile. */
 const EXPANSION_READS_MAX = 3;
 /** A page that ends without a word loses so much of what it keeps; the next one asks the cluster for it. */
@@ -67,7 +68,7 @@ export class Channel {
   private readonly listeners = new Set<() => void>();
   private readonly quotes: Quotes;
   private stop: (() => void) | undefined;
-  private loading: Promise<void> | undefined;
+  private loading: Promise<number[]> | undefined;
   /** The pages in flight. Eviction waits for them: it would drop the buffered changes that they may lack. */
   private pages = 0;
   private prev = 0;
@@ -191,7 +192,7 @@ export class Channel {
       stop();
     };
     // A refresh stops when the channel is closed, and may have left stale messages.
-    void (from ? this.refresh() : this.newest());
+    void (from ? this.refresh() : this.load(0));
   }
 
   /** Finds messages that were removed while the channel was not followed: a subscription that resumes reports none of them. */
@@ -437,21 +438,15 @@ export class Channel {
     if (now) await keep(this.client.store, [group, name], { ...now, isAnnotated: !this.reactionState.lacksAnnotations });
   }
 
-  /** Loads the newest page, and older ones while the view has no message: a page may hold only changes, such as reactions. */
-  private async newest(): Promise<void> {
-    await this.load(0);
-    for (let pages = 1; pages < FIRST_PAGES_MAX && this.messages.length === 0; pages += 1) await this.load((this.gaps.at(-1)?.to ?? 0) + 1);
-  }
-
   /** The edge may read the first page before the subscription begins at `seq`: neither has the entries in between. */
   private async closeGap(seq: number): Promise<void> {
     await this.loading?.catch(() => {});
-    if (!this.error && seq >= this.timeline.oldest && !this.timeline.isLoaded(seq)) await this.newest();
+    if (!this.error && seq >= this.timeline.oldest && !this.timeline.isLoaded(seq)) await this.load(0);
   }
 
   /** Goes on at the head after a long absence, and learns what has changed in messages from before it. */
   private async comeBack(): Promise<void> {
-    await this.newest();
+    await this.load(0);
     this.mustRevalidate = true;
     await this.refresh();
   }
@@ -506,15 +501,24 @@ export class Channel {
     this.reactionState.applied(entriesOf(page), true);
   }
 
-  /** One page at a time: what is asked for meanwhile may be in it. */
-  private async load(from: number, direction: 'Before' | 'After' = 'Before'): Promise<void> {
+  /** Loads a page, from 0 the newest, and then full ones until it finds a message: a page may hold only changes, such as publications. */
+  private async load(from: number, direction: Direction = 'Before', pagesMax = PAGES_MAX): Promise<void> {
+    for (let pages = 0, anchor = from; pages < pagesMax; pages += 1) {
+      const seqs = await this.loadPage(anchor, direction, pages ? SEQS_MAX : PAGE);
+      anchor = seqs.at(direction === 'Before' ? 0 : -1) ?? 0;
+      if (!anchor || seqs.some((seq) => this.timeline.get(seq)) || (direction === 'After' && anchor >= this.head)) return;
+    }
+  }
+
+  /** Returns the seqs that it has loaded. One page at a time: what is asked for meanwhile may be in it. */
+  private async loadPage(from: number, direction: Direction, limit: number): Promise<number[]> {
     await this.loading?.catch(() => {});
     const next = direction === 'Before' ? from - 1 : from + 1;
     // A channel that is closed to the user refuses everything.
-    if (from > 0 && (this.error || next < this.timeline.oldest || this.timeline.isLoaded(next))) return;
+    if (from > 0 && (this.error || next < this.timeline.oldest || this.timeline.isLoaded(next))) return [];
     this.pages += 1;
     this.loading = (async () => {
-      const asked = { ...this.place, anchor: from, direction, limit: PAGE };
+      const asked = { ...this.place, anchor: from, direction, limit };
       const page = await this.removed.load(this.client.request('History', asked, Number.POSITIVE_INFINITY));
       this.timeline.page(page);
       this.head = Math.max(this.head, Number(page.head));
@@ -524,15 +528,17 @@ export class Channel {
       // A skip may have overtaken the page.
       if (this.gaps.some((gap) => gap.skipped !== undefined)) void this.refresh();
       this.tell();
+      return page.entries.map(({ seq }) => Number(seq));
     })();
     try {
-      await this.loading;
+      return await this.loading;
     } catch (error) {
       const why = error as ThrongError;
       // Of a client that is closed this says nothing.
-      if (why.code === 'closed') return;
+      if (why.code === 'closed') return [];
       this.error = why;
       this.tell();
+      return [];
     } finally {
       this.pages -= 1;
     }
@@ -564,7 +570,7 @@ export class Channel {
     this.head = Math.max(this.head, this.prev);
     if (!this.pages && this.timeline.evict(this.head, this.focus)) this.quotes.evicted();
     // Entries are sure to follow only after `busy` and `overload`.
-    if (skip.reason === 'slow' || skip.reason === 'other') void this.newest();
+    if (skip.reason === 'slow' || skip.reason === 'other') void this.load(0, 'Before', 1);
     this.mustRevalidate ||= skip.revalidate || skip.changed.some((seq) => this.quotes.isOriginal(seq));
     this.isHot = true;
     void this.refresh();
@@ -575,7 +581,7 @@ export class Channel {
     if (at.epoch !== this.timeline.epoch) this.head = 0;
     this.prev = at.seq;
     this.timeline.follow(at.epoch, at.seq, []);
-    void this.newest();
+    void this.load(0);
   }
 
   private delivered(entries: Entry[]): void {

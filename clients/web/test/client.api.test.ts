@@ -231,16 +231,24 @@ test('a channel stays open until its last chat is closed', async (t) => {
   assert.deepEqual([log.count('Subscribe'), log.count('Unsubscribe')], [1, 1]);
 });
 
-test('a chat whose newest page has only changes reads on to a message', async (t) => {
-  const entries = [message(1, 'one'), message(2, '', { kind: 5, target: 1n, keys: ['👍/bob'], values: [''] })];
+test('a chat reads past pages without a message, up to a bound', async (t) => {
+  const entries = Array.from({ length: 9_000 }, (_, at) => message(at + 1, '', [7_000, 8_000].includes(at + 1) ? {} : { kind: 5, target: 1n }));
+  const limits: number[] = [];
   new Log(entries, ({ name, fields }, say) => {
     if (name !== 'History') return false;
-    const prev = fields.anchor ? 0 : 1;
-    say('Page', { ...PLACE, request: fields.request, head: 2, prev, entries: entries.slice(prev, prev + 1) });
+    limits.push(fields.limit);
+    const end = Number(fields.anchor || 9_001) - 1;
+    const prev = Math.max(0, end - fields.limit);
+    say('Page', { ...PLACE, request: fields.request, head: 9_000, prev, entries: entries.slice(prev, end) });
     return true;
   });
   const chat = open(t).chat('g', 'c');
-  await shows(chat, () => chat.messages[0]?.reactions.length === 1);
+  await shows(chat, () => chat.messages.length === 1);
+  assert.deepEqual(limits.splice(0), [60, 300, 300, 300, 300]);
+  await chat.loadOlder();
+  assert.deepEqual([chat.messages.length, limits.splice(0).length], [2, 4]);
+  await chat.loadOlder();
+  assert.deepEqual([chat.gaps.length, limits.length], [1, 20]);
 });
 
 test('snapshots keep their identity until they change, and then stay as they were', async (t) => {
