@@ -5,6 +5,8 @@ const SCALARS = { bool: 'b', ubyte: 'y', ushort: 'h', uint: 'i', ulong: 'l', str
 const TYPES = { b: 'boolean', y: 'number', h: 'number', i: 'number', l: 'bigint', s: 'string' };
 /** A semicolon, and a line continuation that is not part of the string. */
 const SEPARATOR = ';\\\n';
+/** The last field of a table as it was released. Later ones are optional in its type, because programs may construct it. Decoding sets all. */
+const LAST_REQUIRED = { Entry: 'qualities', Rights: 'muted_until_ms' };
 
 /** The text of schema.ts. */
 export function made(path) {
@@ -27,11 +29,14 @@ export function made(path) {
   }
   const [frames, nested, types] = [[], [], []];
   for (const [, name, body] of plain.matchAll(/table (\w+) \{(.*?)\}/gs)) {
+    let mark = '';
     const fields = [...body.matchAll(/(\w+): (\[?)(\w+)\]?;/g)].map(([, field, list, type]) => {
       const code = SCALARS[type] ?? (enums.has(type) ? `#${type}` : `@${type}`);
       const known = TYPES[code] ?? type;
       const one = list && code === 'y' ? 'Uint8Array' : list ? `${known}[]` : code[0] === '@' ? `${known} | null` : known;
-      return { text: `${field}:${list}${code}`.replace(/^request:l$|:l$/, ''), type: `  ${field}: ${one};` };
+      const declaration = `  ${field}${mark}: ${one};`;
+      if (field === LAST_REQUIRED[name]) mark = '?';
+      return { text: `${field}:${list}${code}`.replace(/^request:l$|:l$/, ''), type: declaration };
     });
     const layout = [name, ...fields.map((field) => field.text)].join(',');
     if (kinds.has(name)) frames[kinds.get(name)] = layout;

@@ -184,14 +184,14 @@ export const entriesOf = ({ epoch, entries }: { epoch: number; entries: WireEntr
 
 export const bodyOf = (body: Body): Uint8Array => (typeof body === 'string' ? bytes(body) : body);
 
-function annotationsOf({ edited_ms, reactions, reaction_counts, reactions_revision, reactions_cleared }: WireEntry): Annotations | undefined {
+function annotationsOf({ edited_ms, reactions, reaction_counts, reactions_revision, reactions_cleared }: Required<WireEntry>): Annotations | undefined {
   if (!(edited_ms || reactions_revision || reactions_cleared || reactions.length > 0)) return undefined;
   const counts = reactions.map((reaction, at) => ({ reaction, count: Number(reaction_counts[at]) }));
   return { editedMs: Number(edited_ms), reactions: counts, revision: Number(reactions_revision), cleared: Number(reactions_cleared) };
 }
 
 function fromWire(wire: WireEntry): StoredEntry {
-  const annotations = annotationsOf(wire);
+  const annotations = annotationsOf(wire as Required<WireEntry>);
   return {
     seq: Number(wire.seq),
     at: Number(wire.ts >> 16n),

@@ -115,3 +115,10 @@ test('the SDK’s own types are options and updates', async (t) => {
 test('Wire.Tables is a type', () => {
   assert.equal((['', ''] satisfies Wire.Tables).length, 2);
 });
+
+test('a program constructs wire types with the fields that it knows', () => {
+  const rights: Wire.Rights = { request: 1n, permissions: [], roles: [], muted_until_ms: 0n };
+  const head = { seq: 1n, ts: 0n, kind: 1, sender: 'bob', sender_number: 8n, client_message_id: 1n, body: Uint8Array.of(104, 105), target: 0n, version: 0n };
+  const entry: Wire.Entry = { ...head, hole: 0, keys: [], values: [], removed: [], keys_elsewhere: false, counted: 1n, qualities: null };
+  assert.deepEqual([rights.roles, text(entry.body)], [[], 'hi']);
+});

@@ -154,11 +154,11 @@ export interface Entry {
   keys_elsewhere: boolean;
   counted: bigint;
   qualities: Qualities | null;
-  edited_ms: bigint;
-  reactions: string[];
-  reaction_counts: bigint[];
-  reactions_revision: bigint;
-  reactions_cleared: bigint;
+  edited_ms?: bigint;
+  reactions?: string[];
+  reaction_counts?: bigint[];
+  reactions_revision?: bigint;
+  reactions_cleared?: bigint;
 }
 
 export interface Deliver {
@@ -466,8 +466,8 @@ export interface Rights {
   permissions: string[];
   roles: string[];
   muted_until_ms: bigint;
-  restricts_reactions: boolean;
-  reactions: string[];
+  restricts_reactions?: boolean;
+  reactions?: string[];
 }
 
 export interface ReadGroups {
