@@ -15,7 +15,13 @@ const dropUnusedRules = {
   name: 'drop-unused-rules',
   setup(build) {
     const entry = new RegExp(`\\[\\s*"(${UNUSED_RULES.replaceAll(' ', '|')})",\\s*\\w+(,\\s*\\[[^\\]]*\\])?\\s*\\],?`, 'g');
-    build.onLoad({ filter: /markdown-it\.mjs$/ }, ({ path }) => ({ contents: readFileSync(path, 'utf8').replace(entry, '') }));
+    build.onLoad({ filter: /markdown-it\.mjs$/ }, ({ path }) => {
+      const source = readFileSync(path, 'utf8');
+      const found = Array.from(source.matchAll(entry), ([, name]) => name).sort();
+      // In another version of the library, the pattern may miss a rule or match other code.
+      if (found.join() !== UNUSED_RULES.split(' ').sort().join()) throw new Error(`expected each unused rule of markdown-it once, found: ${found}`);
+      return { contents: source.replace(entry, '') };
+    });
   },
 };
 
