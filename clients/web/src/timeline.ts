@@ -276,7 +276,10 @@ export class Timeline {
       if (this.isRemoved(this.epoch, one.target || one.seq)) continue;
       if (one.target > 0) {
         const waiting = this.waiting.get(one.target) ?? new Map<number, Entry>();
-        this.waiting.set(one.target, waiting.set(one.seq, one));
+        // A publication supersedes the one before it. An unloaded message would otherwise collect one per second.
+        const earlier = waiting.get(one.version);
+        const supersedes = earlier && isPublication(earlier) && isPublication(one) && waiting.delete(earlier.seq);
+        this.waiting.set(one.target, waiting.set(one.seq, supersedes ? { ...one, version: earlier.version } : one));
         this.catchUp(one.target);
       } else if (one.kind === 'message') {
         const held = this.held.get(one.seq);

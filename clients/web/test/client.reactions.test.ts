@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Chat, type Client, memoryStore, type Store } from '../src/index.ts';
 import { type KeptMessages, keep } from '../src/kept.ts';
-import { storedOf } from '../src/model.ts';
-import type { Message } from '../src/wire/frames.ts';
-import type { Entry } from '../src/wire/schema.ts';
+import { entriesOf, storedOf } from '../src/model.ts';
+import { Timeline } from '../src/timeline.ts';
+import { encodeFrame, type Message } from '../src/wire/frames.ts';
+import type { Entry, Page } from '../src/wire/schema.ts';
 import { connect, edge, message, type Say, until } from './edge.ts';
+import { decodeAny } from './requests.ts';
 
 const LIMIT = { timeout: 10_000 };
 const CAPABILITIES = [109, 111, 113];
@@ -135,4 +137,14 @@ test('own reactions are read across partial responses, and reactors in pages', L
   assert.deepEqual([...(await client.ownReactions('town', 'a', 1, [4, 1]))], [[4, ['👍']]]);
   const { next } = await client.reactors('town', 'a', AT, '👍');
   assert.deepEqual(await client.reactors('town', 'a', AT, '👍', { cursor: next }), { users: ['eve'], count: 2, next: undefined });
+});
+
+test('an unloaded message keeps only its last publication, which applies to a late copy', () => {
+  const decoded = (entries: Entry[]) => entriesOf(decodeAny(encodeFrame('Page', { ...LOG, request: 1, entries }))?.fields as Page);
+  const timeline = new Timeline();
+  const publications = [2, 3, 4].map((seq) => message(seq, '', { kind: 5, target: 1n, version: BigInt(seq > 2 ? seq - 1 : 0), ...counted(seq, seq) }));
+  timeline.follow(1, 1, decoded(publications));
+  assert.equal(Reflect.get(timeline, 'waiting').get(1).size, 1);
+  timeline.follow(1, 0, decoded([message(1, 'one')]));
+  assert.deepEqual([timeline.get(1)?.version, timeline.get(1)?.annotations?.revision], [4, 4]);
 });
