@@ -31,6 +31,7 @@ fn an_unanswered_request_frees_its_slot_at_its_deadline() {
         permissions: vec!["send".to_owned()],
         roles: Vec::new(),
         muted_until_ms: 0,
+        reactions: None,
     };
     feed(&mut machine, deadline_ms + 1, rights);
     assert_eq!(answers(&events(&mut machine)), []);
