@@ -3953,6 +3953,7 @@ impl<'a> History<'a> {
   pub const VT_DIRECTION: ::flatbuffers::VOffsetT = 12;
   pub const VT_LIMIT: ::flatbuffers::VOffsetT = 14;
   pub const VT_TS: ::flatbuffers::VOffsetT = 16;
+  pub const VT_SKIP_PUBLICATIONS: ::flatbuffers::VOffsetT = 18;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -3970,6 +3971,7 @@ impl<'a> History<'a> {
     builder.add_limit(args.limit);
     if let Some(x) = args.channel { builder.add_channel(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_skip_publications(args.skip_publications);
     builder.add_direction(args.direction);
     builder.finish()
   }
@@ -4024,6 +4026,13 @@ impl<'a> History<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(History::VT_TS, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn skip_publications(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(History::VT_SKIP_PUBLICATIONS, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for History<'_> {
@@ -4039,6 +4048,7 @@ impl ::flatbuffers::Verifiable for History<'_> {
      .visit_field::<Direction>("direction", Self::VT_DIRECTION, false)?
      .visit_field::<u32>("limit", Self::VT_LIMIT, false)?
      .visit_field::<u64>("ts", Self::VT_TS, false)?
+     .visit_field::<bool>("skip_publications", Self::VT_SKIP_PUBLICATIONS, false)?
      .finish();
     Ok(())
   }
@@ -4051,6 +4061,7 @@ pub struct HistoryArgs<'a> {
     pub direction: Direction,
     pub limit: u32,
     pub ts: u64,
+    pub skip_publications: bool,
 }
 impl<'a> Default for HistoryArgs<'a> {
   #[inline]
@@ -4063,6 +4074,7 @@ impl<'a> Default for HistoryArgs<'a> {
       direction: Direction::After,
       limit: 0,
       ts: 0,
+      skip_publications: false,
     }
   }
 }
@@ -4101,6 +4113,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> HistoryBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(History::VT_TS, ts, 0);
   }
   #[inline]
+  pub fn add_skip_publications(&mut self, skip_publications: bool) {
+    self.fbb_.push_slot::<bool>(History::VT_SKIP_PUBLICATIONS, skip_publications, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> HistoryBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     HistoryBuilder {
@@ -4125,6 +4141,7 @@ impl ::core::fmt::Debug for History<'_> {
       ds.field("direction", &self.direction());
       ds.field("limit", &self.limit());
       ds.field("ts", &self.ts());
+      ds.field("skip_publications", &self.skip_publications());
       ds.finish()
   }
 }
