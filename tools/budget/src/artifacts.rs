@@ -73,7 +73,13 @@ fn build(command: &str) -> Result<Vec<Artifact>> {
 /// The size of each library's `.rmeta` file, which tracks the time of the compiler's front end.
 pub fn measure_metadata(profile: &str) -> Result<Counts> {
     let mut sizes = Counts::new();
-    for artifact in build(&format!("test --no-run --workspace --profile {profile}"))? {
+    // An optimised incremental build exports fewer inlinable functions, and its metadata is several percent smaller than that of CI.
+    let config = if profile == "dev" {
+        ""
+    } else {
+        " --config build.incremental=false"
+    };
+    for artifact in build(&format!("test --no-run --workspace --profile {profile}{config}"))? {
         if let Some((name, file)) = artifact.name().zip(artifact.file("rmeta")) {
             let bytes = file
                 .metadata()
