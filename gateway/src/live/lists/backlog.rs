@@ -99,9 +99,13 @@ impl Backlog {
         let mut was_busy = std::mem::take(&mut self.busy);
         let mut due = BTreeMap::new();
         for (name, update) in std::mem::take(&mut self.channels) {
-            let summarize = update.truncated
-                || update.head.0 - update.from.0 > LIST_BUSY_RATE * seconds
-                || update.entries.len() > NEWS_ITEMS_MAX;
+            // The range includes publications, which are no activity. Only it counts the entries that make members ask, though.
+            let count = match update.all_ask || !update.ask.is_empty() {
+                true => update.head.0 - update.from.0,
+                false => update.entries.len() as u64,
+            };
+            let summarize =
+                update.truncated || count > LIST_BUSY_RATE * seconds || update.entries.len() > NEWS_ITEMS_MAX;
             let left = was_busy.remove(&name).map_or(0, |(_, left)| left);
             due.insert(name, self.due(update, summarize, left, false));
         }
@@ -153,6 +157,7 @@ mod tests {
                 Epoch(1),
                 Seq(head),
             );
+            update.all_ask = true;
             head += entries;
             update.head = Seq(head);
             backlog.add((*entries > 0).then_some(update).into_iter().collect());
@@ -162,6 +167,16 @@ mod tests {
         let sent = sent.collect();
         assert!(backlog.is_empty());
         sent
+    }
+
+    #[test]
+    fn publications_do_not_make_a_channel_busy() {
+        let (now, hall) = (Instant::now(), ChannelId::new("hall").unwrap());
+        let mut backlog = Backlog::new(AppId::new("app").unwrap(), GroupId::new("town").unwrap(), now);
+        let mut update = ChannelUpdate::empty(hall, ChannelNumber(1), Epoch(1), Seq(1));
+        update.head = Seq(100);
+        backlog.add(vec![update]);
+        assert!(!backlog.take_due(Duration::ZERO, now)[0].summarize);
     }
 
     #[test]
