@@ -313,6 +313,7 @@ impl Place {
             direction: Direction::After,
             limit,
             ts: Ts(0),
+            skip_publications: false,
         })
     }
 }

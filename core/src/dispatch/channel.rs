@@ -1,6 +1,6 @@
 //! History reads from a channel's log on its message shard.
 
-use throng_protocol::cluster::{Answer, ChannelRequest, Grant, Refusal, Reply};
+use throng_protocol::cluster::{Anchor, Answer, ChannelRequest, Direction, Grant, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq};
 use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX};
@@ -66,6 +66,7 @@ pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelReques
         ChannelRequest::Stretch { epoch, from, to } => {
             history_cache::stretch(ctx, of, epoch, (from, to)).await
         }
+        ChannelRequest::PageBeforePublications { anchor, limit } => skipping(ctx, of, anchor, limit).await,
     }
 }
 
@@ -80,6 +81,24 @@ async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option
     })
     .await?;
     let page = page.ok_or_else(|| channel_unknown(of.channel))?;
+    ctx.cluster.counters().count_page_read(&page);
+    Ok(Reply::Page(page))
+}
+
+/// Reads the page before `anchor` and the publications that directly precede it.
+async fn skipping(ctx: &Context, of: ShardChannel, anchor: Seq, limit: u32) -> Answer {
+    let page = message::read(ctx, of, None, |view, reader| {
+        let wanted = PageWanted {
+            anchor: Anchor::Seq(query::skip_publications(view, of.channel, anchor)?),
+            direction: Direction::Before,
+            limit: limit.clamp(1, PAGE_ENTRIES_MAX),
+            bytes_target: PAGE_BYTES_TARGET,
+            fences: false,
+            reader,
+        };
+        query::page(view, of.channel, &wanted)
+    });
+    let page = page.await?.ok_or_else(|| channel_unknown(of.channel))?;
     ctx.cluster.counters().count_page_read(&page);
     Ok(Reply::Page(page))
 }

@@ -103,6 +103,7 @@ pub use rate_limits::{
 #[doc(hidden)]
 pub use reactions::{
     DuePublications, ReactorsWanted, forecast_reaction, own_reactions, publications_due, reactors,
+    skip_publications,
 };
 pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};

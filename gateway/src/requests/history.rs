@@ -1,7 +1,7 @@
 //! Handlers that read pages of a channel's log.
 
-use throng_protocol::cluster::{Anchor, Direction, Page};
-use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Seq, Ts};
+use throng_protocol::cluster::{Anchor, ChannelInfo, ChannelRequest, Direction, Entry, Hole, Page, Reply};
+use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Position, Seq, Ts};
 use throng_protocol::limits::PAGE_ENTRIES_DEFAULT;
 use throng_protocol::message::{History, Sync};
 
@@ -20,9 +20,9 @@ impl Requests {
             Ts(0) => Anchor::Seq(sync.position.seq),
             ts => Anchor::Ts(ts),
         };
-        let (channel, page) = self
-            .read(&sync.group, &sync.channel, anchor, Direction::After, sync.limit)
-            .await?;
+        let (group, name) = (&sync.group, &sync.channel);
+        let read = self.read(group, name, anchor, Direction::After, sync.limit, None);
+        let (channel, page) = read.await?;
         Ok(self.page_answer(sync.request, channel, page, Direction::After))
     }
 
@@ -33,13 +33,14 @@ impl Requests {
             (_, anchor, Ts(0)) => Anchor::Seq(anchor),
             (_, _, ts) => Anchor::Ts(ts),
         };
-        let (channel, page) = self
-            .read(&history.group, &history.channel, anchor, direction, history.limit)
-            .await?;
+        let skip = (history.skip_publications && direction == Direction::Before).then_some(history.anchor);
+        let (group, name) = (&history.group, &history.channel);
+        let read = self.read(group, name, anchor, direction, history.limit, skip);
+        let (channel, page) = read.await?;
         Ok(self.page_answer(history.request, channel, page, direction))
     }
 
-    /// Reads a page of a channel with the user's grant.
+    /// Reads a page of a channel with the user's grant. It skips the publications that directly precede the seq `skip`.
     async fn read(
         &self,
         group: &GroupId,
@@ -47,6 +48,7 @@ impl Requests {
         anchor: Anchor,
         direction: Direction,
         limit: u32,
+        skip: Option<Seq>,
     ) -> Result<(ChannelNumber, Page), Refused> {
         let by = Deadline::start();
         let (mut granted, info) = self.readable(group, channel, by).await?;
@@ -57,7 +59,47 @@ impl Requests {
             limit,
             grant: None,
         };
-        let page = self.page(&info, ask, &mut granted, by).await?;
+        let page = self.page(&info, ask.clone(), &mut granted, by).await?;
+        // A withheld entry does not show its kind.
+        let may_skip = |last: &Entry| last.is_publication() || last.hole == Hole::Targeted;
+        if let Some(skip) = skip
+            && page
+                .entries
+                .last()
+                .is_some_and(|last| last.seq.next() == skip && may_skip(last))
+            && let Some(start) = self.start_of_publications(&info, skip, by).await?
+        {
+            let anchor = Anchor::Seq(start.seq);
+            let earlier = self
+                .page(&info, PageQuery { anchor, ..ask }, &mut granted, by)
+                .await?;
+            if earlier.epoch == start.epoch {
+                return Ok((info.number, earlier));
+            }
+        }
         Ok((info.number, page))
+    }
+
+    /// The first of the publications that directly precede `anchor`; `None` if there are none, or the core is too old to have any.
+    /// Only the position is read, so that the page itself is authorized and cached like any other.
+    async fn start_of_publications(
+        &self,
+        info: &ChannelInfo,
+        anchor: Seq,
+        by: Deadline,
+    ) -> Result<Option<Position>, Refused> {
+        let request = ChannelRequest::PageBeforePublications { anchor, limit: 1 }.of(info.shard, info.number);
+        match self.context.upstream.call_shard(info.shard, &request, by).await {
+            Ok(Reply::Page(page)) => {
+                let seq = page.entries.last().map_or(page.prev, |last| last.seq).next();
+                Ok((seq < anchor).then_some(Position {
+                    epoch: page.epoch,
+                    seq,
+                }))
+            }
+            Ok(other) => Err(Refused::unexpected(&other)),
+            Err(refused) if refused.older => Ok(None),
+            Err(refused) => Err(refused),
+        }
     }
 }

@@ -411,6 +411,8 @@ pub enum ChannelRequest {
         /// The exclusive end. The reply is truncated at [`STRETCH_BYTES_MAX`](super::STRETCH_BYTES_MAX).
         to: Seq,
     },
+    /// The unfiltered page before `anchor` and the publications that directly precede it. Answered with `Page`.
+    PageBeforePublications { anchor: Seq, limit: u32 },
 }
 
 impl ChannelRequest {

@@ -372,6 +372,10 @@ fn channels() -> Vec<ChannelRequest> {
             since,
             grant: grant(),
         },
+        ChannelRequest::PageBeforePublications {
+            anchor: to,
+            limit: 50,
+        },
         ChannelRequest::Stretch {
             epoch: EPOCH,
             from: since,

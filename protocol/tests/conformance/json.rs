@@ -223,6 +223,7 @@ fn reading(message: &Message) -> Option<Value> {
         Message::History(m) => json!({
             "request": long(m.request), "group": m.group.as_str(), "channel": m.channel.as_str(),
             "anchor": long(m.anchor.0), "limit": m.limit, "ts": long(m.ts.0),
+            "skip_publications": m.skip_publications,
             "direction": match m.direction { Direction::After => "After", Direction::Before => "Before" },
         }),
         Message::Page(m) => json!({

@@ -533,6 +533,7 @@ fn pages() -> Vec<Sample> {
         direction,
         limit,
         ts: Ts(0),
+        skip_publications: direction == Direction::Before && anchor > 0,
     };
     let history_by_ts = History {
         ts: Ts::from_millis(TIME_MS),
@@ -553,6 +554,7 @@ fn pages() -> Vec<Sample> {
         ("sync_with_the_largest_limit", sync(at(1, u64::MAX), 300).into()),
         ("history_before_the_end", history(0, Direction::Before, 20).into()),
         ("history_after", history(10, Direction::After, 0).into()),
+        ("history_skipping", history(10, Direction::Before, 0).into()),
         ("page", page(0, 2, vec![entry(1, b"a"), entry(2, b"b")]).into()),
         ("page_of_nothing", page(41, 41, Vec::new()).into()),
         ("sync_behind_a_time_stamp", sync_by_ts.into()),

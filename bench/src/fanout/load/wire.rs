@@ -193,6 +193,7 @@ impl Place {
                 direction: Direction::Before,
                 limit: SCREEN_ENTRIES,
                 ts: Ts(0),
+                skip_publications: false,
             }),
         }
     }

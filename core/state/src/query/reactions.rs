@@ -14,11 +14,18 @@ use crate::keys::Reactor;
 use crate::limits::{
     MARKED_CHANNELS_LOOKED_MAX, MARKS_LOOKED_MAX, PUBLICATIONS_PER_SECOND_MAX, PUBLISHED_MAX,
 };
+use crate::message::page::before;
+use crate::message::publication::Publication;
 use crate::message::reaction::{self, ReactionForecast};
 use crate::message::report;
 use crate::outcome::{Outcome, Stop, verdict};
 use crate::record::{LogRecord, ReactionsRecord, ReactorRecord, Record as _, read, read_present};
 use crate::{ApplyError, Verdict, View, keys};
+
+/// Moves the anchor of a backward page to the first of the publications that directly precede it, if there are any.
+pub fn skip_publications(view: &dyn View, channel: ChannelNumber, anchor: Seq) -> Result<Seq, ApplyError> {
+    Ok(Publication::at(view, channel, before(anchor))?.map_or(anchor, |skip| skip.last_entry.next()))
+}
 
 /// A dry run of a command: its result, or its refusal.
 pub fn forecast_reaction(

@@ -194,6 +194,8 @@ fn publications_are_rate_limited_and_cause_no_list_update_quote_notice_or_evicti
     assert_eq!((earlier.head.0, later.from.0, later.head.0), (42, 21, 43));
     later.prepend(earlier);
     assert_eq!((later.from.0, later.entries.len()), (20, 2));
+    let skipped = |anchor| query::skip_publications(shard, C, Seq(anchor)).expect("readable");
+    assert_eq!([22, 23, 43, 44, 99].map(skipped), [22, 22, 22, 44, 99].map(Seq));
 }
 
 #[test]

@@ -519,6 +519,6 @@ fn reader(request: &ChannelRequest) -> Option<&Grant> {
         ChannelRequest::Page { grant, .. }
         | ChannelRequest::Expansion { grant, .. }
         | ChannelRequest::Messages { grant, .. } => grant.as_ref(),
-        ChannelRequest::Stretch { .. } => None,
+        ChannelRequest::Stretch { .. } | ChannelRequest::PageBeforePublications { .. } => None,
     }
 }

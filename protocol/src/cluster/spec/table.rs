@@ -161,6 +161,8 @@ impl ChannelRequest {
             }
             // It has had its turn in the edge's history cache.
             Self::Stretch { .. } => read(10, ALL, None).bytes(PAGE_BYTES_TARGET),
+            // On an edge it follows a page, which has had its turn.
+            Self::PageBeforePublications { .. } => read(12, ALL, None).bytes(PAGE_BYTES_TARGET),
         }
     }
 }

@@ -222,6 +222,8 @@ pub struct History {
     pub limit: u32,
     /// If not 0, this timestamp is the anchor instead. `anchor` must then be 0.
     pub ts: Ts,
+    /// With `Before` and an `anchor`: the page ends before the publications that directly precede the anchor. An older edge ignores it.
+    pub skip_publications: bool,
 }
 
 impl History {
@@ -247,6 +249,7 @@ impl History {
             direction,
             limit,
             ts,
+            skip_publications: false,
         }
     }
 }
@@ -406,6 +409,7 @@ impl Table for History {
             direction,
             limit: fields.limit(t.limit())?,
             ts: fields.ts_without_position(t.anchor() != 0, t.ts())?,
+            skip_publications: t.skip_publications(),
         })
     }
 
@@ -424,6 +428,7 @@ impl Table for History {
             direction,
             limit: self.limit,
             ts: self.ts.0,
+            skip_publications: self.skip_publications,
         };
         let table = v1::History::create(b, &args);
         b.finish_minimal(table);

@@ -18,6 +18,7 @@ pub const FAULTS: &[Rewrite] = &[
         set(frame, "Send", "qualities.targets", EMPTY)
     }),
     Rewrite::fault("AN-5.15-M4/", "publications are counted", |frame, _| set_in_entries(frame, "counted", 2)),
+    Rewrite::fault("AN-5.15-M6/", "nothing is skipped", |frame, _| set(frame, "History", "skip_publications", false)),
     Rewrite::fault("RE-5.16-M1/", "selectors are significant", |frame, _| {
         let spelled = frame.str("reaction").replace('\u{fe0f}', "!");
         set(frame, "React", "reaction", spelled);
@@ -43,6 +44,7 @@ pub fn cases(cases: &mut Cases) {
         "AN-5.15-M2" entries_are_current_until_a_recall;
         "AN-5.15-M3" publication_is_a_change;
         "AN-5.15-M4" publication_is_quiet;
+        "AN-5.15-M6" history_skips_publications;
         "RE-5.16-M1" selectors_are_ignored;
         "RE-5.16-M2" users_change_only_their_own;
         "RE-5.16-M3" needs_a_readable_message;
@@ -119,6 +121,17 @@ fn publication_is_a_change(t: &Scene) -> Check {
     t.fields(THIS, &t.read(&message)?, table! { version: 2 })?;
     let withheld = table! { hole: 5, reactions: EMPTY, reactions_revision: 0 };
     t.entries(&carol.history(&t.room)?, &vec![withheld; 2])
+}
+
+fn history_skips_publications(t: &Scene) -> Check {
+    let message = t.post()?;
+    for (revision, action) in [(1, ADD), (2, REMOVE)] {
+        t.ok(react(&message, LIKE, action))?;
+        published(t, &message, revision)?;
+    }
+    let request = frame!(History { anchor: 4 }).with("direction", "Before");
+    let page = t.ok(request.with("skip_publications", true))?;
+    t.entries(page.list("entries"), &[table! { seq: 1, version: 3 }])
 }
 
 fn publication_is_quiet(t: &Scene) -> Check {

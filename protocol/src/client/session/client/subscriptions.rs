@@ -447,6 +447,7 @@ impl ClientMachine {
                     direction: Direction::After,
                     limit: 1,
                     ts: Ts(0),
+                    skip_publications: false,
                 }
                 .into()
             }),
