@@ -52,6 +52,22 @@ impl Client {
         Ok(page)
     }
 
+    /// Like [`Self::history_annotated`] before a seq, but the page ends before the publications that directly precede
+    /// `before`. An older edge returns them all the same.
+    pub async fn history_skipping_publications(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        before: Seq,
+        limit: u32,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let mut read = History::at(group.clone(), channel.clone(), before, Direction::Before, limit);
+        read.skip_publications = true;
+        let page = self.read_page(read.into()).await?;
+        self.cache_page(group, channel, &page);
+        Ok(page)
+    }
+
     /// Like [`Self::sync`], with annotations.
     pub async fn sync_annotated(
         &self,

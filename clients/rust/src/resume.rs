@@ -84,7 +84,8 @@ impl Client {
     /// Loads up to 300 entries before or after `anchor` (exclusive) into a timeline.
     ///
     /// To fill a [`NotLoaded`](crate::NotLoaded) gap, load before its `before` or after its `after`, depending on the
-    /// scroll direction. A page may be short, so check [`Timeline::not_loaded`] again.
+    /// scroll direction. A page may be short, so check [`Timeline::not_loaded`] again. A page before `anchor` skips
+    /// the publications that directly precede it: see [`Timeline::skip_publications`].
     pub async fn load(
         &self,
         group: &GroupId,
@@ -104,9 +105,14 @@ impl Client {
         anchor: Seq,
         direction: Direction,
     ) -> Result<(), RequestError> {
-        let AnnotatedPage { page, annotations } = self
-            .history_annotated(group, channel, anchor, direction, PAGE_ENTRIES_MAX)
-            .await?;
+        let is_before = direction == Direction::Before;
+        let AnnotatedPage { page, annotations } = if is_before {
+            self.history_skipping_publications(group, channel, anchor, PAGE_ENTRIES_MAX)
+                .await?
+        } else {
+            self.history_annotated(group, channel, anchor, direction, PAGE_ENTRIES_MAX)
+                .await?
+        };
         timeline.with(|timeline| {
             timeline.page_annotated(
                 page.epoch,
@@ -116,6 +122,10 @@ impl Client {
                 Some(&annotations),
             );
             timeline.kept_from(page.epoch, page.oldest);
+            if is_before {
+                let last = page.entries.last().map(|entry| entry.seq);
+                timeline.skip_publications(page.epoch, last, anchor, page.head);
+            }
         });
         Ok(())
     }

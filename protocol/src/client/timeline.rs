@@ -102,6 +102,8 @@ pub struct Timeline {
     evicted: Option<Held>,
     /// The first and last seq of the pages that scrolling has loaded, newest last; at most `RECENT_PAGES_MAX`.
     recent_pages: Vec<(Seq, Seq)>,
+    /// The ranges that have only publications, and need not be loaded; at most `PUBLICATION_RUNS_MAX`.
+    publications: Stretches,
 }
 
 impl Timeline {
@@ -367,21 +369,7 @@ impl Timeline {
     /// The ranges within `from..=to` that are not loaded, ascending. Entries removed by retention are not a
     /// gap.
     pub fn gaps(&self, from: Seq, to: Seq) -> Vec<(Seq, Seq)> {
-        let mut gaps = Vec::new();
-        let mut next = from.max(self.oldest);
-        for (&first, stretch) in self.stretches.0.range(..=to) {
-            if stretch.to < next {
-                continue;
-            }
-            if first > next {
-                gaps.push((next, Seq(first.0 - 1)));
-            }
-            next = stretch.to.next();
-        }
-        if next <= to {
-            gaps.push((next, to));
-        }
-        gaps
+        self.stretches.gaps(from.max(self.oldest), to)
     }
 
     /// The ranges that may have missed changes up to `head`, ascending. A range is stale if the log is not

@@ -1,4 +1,4 @@
-//! Loads the pages of a chat. A popular message adds a publication every second, so a page may have no message at all.
+//! Loads the pages of a chat. A page may have only changes, and no message at all.
 
 use throng_protocol::ids::Seq;
 use throng_protocol::message::Direction;
@@ -8,7 +8,7 @@ use super::screen::Screen;
 use crate::error::RequestError;
 use crate::offline_cache::log_write_error;
 
-/// The most pages of one search for a message: about the publications of an hour. After that, the view shows a gap.
+/// The most pages of one search for a message, in the store and again on the edge. After that, the view shows a gap.
 const SEARCH_PAGES_MAX: usize = 32;
 
 /// The anchor of the next page, if the first row before or after `from` is a gap. Before 0 is the newest row.
@@ -41,6 +41,10 @@ impl Screen {
                 return Ok(());
             }
         }
+        self.fetch(anchor, direction).await
+    }
+
+    async fn fetch(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         self.load(anchor, direction).await?;
         self.redraw();
         // A skip may have overtaken the page.
@@ -50,15 +54,19 @@ impl Screen {
 
     /// Loads pages until the first row before or after `from` is a message.
     pub(super) async fn search(&self, from: Seq, direction: Direction) -> Result<(), RequestError> {
+        if direction == Direction::Before {
+            self.search_store(from);
+        }
+        // The store may have any number of publications, and only the edge can skip them.
         for anchor in self.anchors(from, direction) {
-            self.scroll(anchor, direction).await?;
+            self.fetch(anchor, direction).await?;
         }
         Ok(())
     }
 
-    /// Searches the local store for the newest message, so that a chat shows it while offline.
-    pub(super) fn search_store(&self) {
-        for anchor in self.anchors(Seq(0), Direction::Before) {
+    /// Searches the local store for the last message before `from`, so that a chat shows it while offline.
+    pub(super) fn search_store(&self, from: Seq) {
+        for anchor in self.anchors(from, Direction::Before) {
             self.load_stored(anchor);
         }
     }

@@ -152,7 +152,7 @@ impl Screen {
 
     /// Keeps the view current until the subscription ends for good, and resubscribes when the options change.
     pub(super) async fn follow(self: Arc<Self>) {
-        self.search_store();
+        self.search_store(Seq(0));
         let error = loop {
             tokio::select! {
                 biased;

@@ -11,8 +11,11 @@
 
 use super::Timeline;
 use crate::frames::message::Entry;
-use crate::model::ids::{Position, Seq};
+use crate::model::ids::{Epoch, Position, Seq};
 use crate::model::limits::ABSENCE_ENTRIES_MAX;
+
+/// Most runs of publications that a timeline remembers. A forgotten one is a gap again, which one request closes.
+const PUBLICATION_RUNS_MAX: usize = 1_024;
 
 /// A gap between two entries that has not been loaded yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,11 +56,42 @@ impl Timeline {
         self.last().is_none_or(|last| begins_at_head(last.seq, head))
     }
 
+    /// Records what a page before `anchor` with `skip_publications` has left out: the entries after its `last` one,
+    /// which is `None` if it is empty. Apply the page first; it was read when the log ended at `head`.
+    ///
+    /// The range is no gap to show or to fill. It is not loaded either, so earlier messages become [stale](Self::stale).
+    pub fn skip_publications(&mut self, epoch: Epoch, last: Option<Seq>, anchor: Seq, head: Seq) {
+        let from = last.unwrap_or(Seq(0)).next().max(self.forgotten);
+        let to = Seq(anchor.0.saturating_sub(1)).min(head);
+        if epoch != self.epoch || from > to {
+            return;
+        }
+        self.publications.note(from, to, to);
+        let runs = &mut self.publications.0;
+        while runs.len() > PUBLICATION_RUNS_MAX {
+            // Spare the runs near the scroll position.
+            if runs.range(..from).count() > PUBLICATION_RUNS_MAX / 2 {
+                runs.pop_first();
+            } else {
+                runs.pop_last();
+            }
+        }
+    }
+
+    /// The end of the last known run of publications; 0 if there is none.
+    pub(super) fn last_publication(&self) -> Seq {
+        self.publications
+            .0
+            .last_key_value()
+            .map_or(Seq(0), |(_, run)| run.to)
+    }
+
     /// The gaps before the last loaded entry, ascending. Ranges removed by retention or evicted by
-    /// [`Self::forget_before`] are omitted, because no page can fill them.
+    /// [`Self::forget_before`] are omitted, because no page can fill them, and so are skipped publications.
     pub fn not_loaded(&self) -> Vec<NotLoaded> {
         let last = self.last().unwrap_or_default().seq;
         let gaps = self.gaps(self.forgotten.max(Seq(1)), last).into_iter();
+        let gaps = gaps.flat_map(|(from, to)| self.publications.gaps(from, to));
         gaps.map(|(from, to)| NotLoaded {
             after: Seq(from.0 - 1),
             before: to.next(),

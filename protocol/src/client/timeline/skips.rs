@@ -103,13 +103,15 @@ impl Timeline {
     /// The last entry that is loaded or skipped; 0 if there is none.
     pub fn head(&self) -> Seq {
         let skipped = self.skipped.last().map_or(Seq(0), |range| range.to);
-        skipped.max(self.last().unwrap_or_default().seq)
+        let loaded = self.last().unwrap_or_default().seq;
+        skipped.max(loaded).max(self.last_publication())
     }
 
     /// Whether the newest entries are loaded, and no loaded message is stale at [`Self::head`].
     pub fn is_current(&self) -> bool {
         let head = self.head();
-        (head < self.forgotten.max(Seq(1)) || self.holds(head)) && self.stale(head).is_empty()
+        let has_newest = self.holds(head) || head == self.last_publication();
+        (head < self.forgotten.max(Seq(1)) || has_newest) && self.stale(head).is_empty()
     }
 
     /// The approximate number of skipped messages in a gap, for a label such as "475 messages skipped".

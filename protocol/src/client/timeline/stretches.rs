@@ -88,6 +88,27 @@ impl Stretches {
         parts
     }
 
+    /// The parts of `from..=to` outside all ranges, ascending.
+    pub(super) fn gaps(&self, from: Seq, to: Seq) -> Vec<(Seq, Seq)> {
+        let mut gaps = Vec::new();
+        let mut next = from;
+        let start = self.0.range(..=from.min(to)).next_back();
+        let start = start.map_or(Seq(0), |(first, _)| *first);
+        for (&first, stretch) in self.0.range(start..=to) {
+            if stretch.to < next {
+                continue;
+            }
+            if first > next {
+                gaps.push((next, Seq(first.0 - 1)));
+            }
+            next = stretch.to.next();
+        }
+        if next <= to {
+            gaps.push((next, to));
+        }
+        gaps
+    }
+
     /// The seq up to which the log is loaded without a gap after `since`. The change entries in that range are therefore known too.
     pub(super) fn known(&self, since: Seq) -> Seq {
         let mut known = since;

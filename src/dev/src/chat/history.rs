@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use throng_client::{
-    AnnotatedEntry, AnnotatedPage, ChannelId, Client, Direction, Epoch, GroupId, Hidden, Position, Seq,
+    AnnotatedEntry, AnnotatedPage, ChannelId, Client, Epoch, GroupId, Hidden, Position, Seq,
 };
 use throng_output::failure::Failure;
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
@@ -16,7 +16,7 @@ use crate::sdk;
 /// The maximum number of messages shown at once: about one screen.
 pub(super) const MESSAGES: usize = 20;
 
-/// The search for those messages stops after this many entries, which bounds the wait in a log of mostly reactions or hidden messages.
+/// The search for those messages stops after this many entries, which bounds the wait in a log of mostly changes or hidden messages.
 const ENTRIES_MAX: usize = 10_000;
 
 /// Entries in the first history request, which usually has enough messages.
@@ -71,7 +71,7 @@ impl Prefetched {
 /// A part of a log, up to and including a position.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// Consecutive entries in ascending order, including the changes and reactions between the messages.
+    /// Entries in ascending order, including the changes between the messages, except for skipped publications.
     pub(super) entries: VecDeque<AnnotatedEntry>,
     /// The seqs of the hidden messages among `entries`, and possibly of hidden messages outside that range.
     pub(super) hidden: BTreeSet<Seq>,
@@ -103,7 +103,7 @@ impl History {
             let annotated = match prefetched.take_up_to(start) {
                 Some(page) => page,
                 None => client
-                    .history_annotated(group, channel, before, Direction::Before, limit)
+                    .history_skipping_publications(group, channel, before, limit)
                     .await
                     .map_err(|error| sdk::refused("the channel cannot be read", channel.as_str(), &error))?,
             };

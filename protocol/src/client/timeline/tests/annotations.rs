@@ -50,3 +50,19 @@ fn own_reactions_are_read_once_for_missed_publications_and_again_after_a_reconne
     assert_eq!(timeline.take_own_reactions_wanted(), []);
     assert!(timeline.reread_own_reactions(Seq(0), 1));
 }
+
+#[test]
+fn skipped_publications_are_no_gap_but_make_earlier_messages_stale() {
+    let mut timeline = Timeline::new(EPOCH);
+    timeline.page(EPOCH, Seq(0), Seq(1), &[message(1, 0)]);
+    timeline.page(EPOCH, Seq(4), Seq(900), &[message(5, 0)]);
+    timeline.skip_publications(EPOCH, Some(Seq(5)), Seq(2_000), Seq(900));
+    let stale = timeline.stale(timeline.head());
+    assert_eq!((timeline.head(), stale.len()), (Seq(900), 1));
+    timeline.changes(EPOCH, stale[0], Seq(900), &[]);
+    assert!(timeline.is_current());
+    timeline.deliver(EPOCH, Seq(901), &[message(902, 0)]);
+    let gaps = timeline.not_loaded().into_iter();
+    let gaps: Vec<_> = gaps.map(|gap| (gap.after.0, gap.before.0)).collect();
+    assert_eq!(gaps, [(1, 5), (900, 902)]);
+}
