@@ -26,7 +26,7 @@ import { change, extension, type ModifyOptions, type SendOptions, type Sent } fr
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
 const ABSENCE_MAX = 300;
 const PAGE = 60;
-/** The pages that one load reads to find a message. They span the publications of one hot message for an hour and a half. */
+/** The pages that one load reads to find a message. Only backward paging skips publications, and an older edge skips none. */
 const PAGES_MAX = 20;
 /** How often an expansion is read if its message changes meanwhile. */
 const EXPANSION_READS_MAX = 3;
@@ -310,7 +310,7 @@ export class Channel {
     throw new ThrongError('overloaded', 'the message changes faster than its expansion can be read', true);
   }
 
-  /** The unloaded ranges, oldest first. */
+  /** The unloaded ranges that may hold messages, oldest first. */
   get gaps(): Gap[] {
     this.knownGaps = stable(this.knownGaps, this.timeline.gaps(this.head), (one, other) => one.from === other.from && one.to === other.to);
     return this.knownGaps;
@@ -441,7 +441,7 @@ export class Channel {
   /** The edge may read the first page before the subscription begins at `seq`: neither has the entries in between. */
   private async closeGap(seq: number): Promise<void> {
     await this.loading?.catch(() => {});
-    if (!this.error && seq >= this.timeline.oldest && !this.timeline.isLoaded(seq)) await this.load(0);
+    if (!this.error && seq >= this.timeline.oldest && !this.timeline.isCovered(seq)) await this.load(0);
   }
 
   /** Goes on at the head after a long absence, and learns what has changed in messages from before it. */
@@ -515,15 +515,16 @@ export class Channel {
     await this.loading?.catch(() => {});
     const next = direction === 'Before' ? from - 1 : from + 1;
     // A channel that is closed to the user refuses everything.
-    if (from > 0 && (this.error || next < this.timeline.oldest || this.timeline.isLoaded(next))) return [];
+    if (from > 0 && (this.error || next < this.timeline.oldest || this.timeline.isCovered(next))) return [];
     this.pages += 1;
     this.loading = (async () => {
-      const asked = { ...this.place, anchor: from, direction, limit };
+      const isBackward = from > 0 && direction === 'Before';
+      const asked = { ...this.place, anchor: from, direction, limit, skip_publications: isBackward };
       const page = await this.removed.load(this.client.request('History', asked, Number.POSITIVE_INFINITY));
-      this.timeline.page(page);
+      this.timeline.page(page, isBackward ? from : 0);
       this.head = Math.max(this.head, Number(page.head));
-      // Nothing before it is for the user.
-      if (from > 0 && direction === 'Before' && page.entries.length === 0) this.timeline.keepFrom(from);
+      // No message before it is for the user.
+      if (isBackward && page.entries.length === 0) this.timeline.keepFrom(from);
       this.delivered(entriesOf(page));
       // A skip may have overtaken the page.
       if (this.gaps.some((gap) => gap.skipped !== undefined)) void this.refresh();

@@ -12,7 +12,10 @@ export interface PageOptions extends CallOptions {
 }
 
 /** The options of {@link Client.history}: a sequence number or a time, which is itself excluded. `limit` is at most 300. */
-export type HistoryOptions = PageOptions & ({ before?: number | Date | undefined; after?: undefined } | { after: number | Date; before?: undefined });
+export type HistoryOptions = PageOptions & {
+  /** If `before` is a sequence number: the page ends before the publications of reaction counts that directly precede it. An older edge ignores this. */
+  skipPublications?: boolean | undefined;
+} & ({ before?: number | Date | undefined; after?: undefined } | { after: number | Date; before?: undefined });
 
 /** Entries of a log, and the log's extent when they were read. */
 export interface HistoryPage {
@@ -52,10 +55,10 @@ export const pageOf = (page: Page): HistoryPage => ({
   oldest: Number(page.oldest),
 });
 
-export async function history(client: Client, place: Place, { before, after, limit, signal }: HistoryOptions): Promise<HistoryPage> {
+export async function history(client: Client, place: Place, { before, after, limit, skipPublications, signal }: HistoryOptions): Promise<HistoryPage> {
   const isAfter = after !== undefined;
   const at = after ?? before;
-  const anchor = at instanceof Date ? { ts: timestamp(at, isAfter) } : { anchor: at };
+  const anchor = at instanceof Date ? { ts: timestamp(at, isAfter) } : { anchor: at, skip_publications: skipPublications };
   return pageOf(await client.request('History', { ...place, ...anchor, direction: isAfter ? 'After' : 'Before', limit }, { signal }));
 }
 

@@ -141,7 +141,7 @@ const sendOptions = withRule(
 const modifyOptions = optionsWith({ mentions }, {}, [...SEND_KEYS, ...OUTGOING_KEYS]);
 const limit = integer(0, SEQS_MAX);
 const historyOptions = withRule(
-  optionsWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit }),
+  optionsWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit, skipPublications: flag }),
   'with before or after, not both',
   (value) => value?.before === undefined || value.after === undefined,
 );

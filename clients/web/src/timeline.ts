@@ -31,6 +31,8 @@ const KEPT_BYTES_MAX = 300_000;
 const GAPS_MAX = 40;
 /** Eviction spares this many messages on either side of the focus, and twice as many at the end. That is several screens. */
 const SPARED = 100;
+/** The most runs of publications that are remembered. A forgotten one is a gap again. */
+const RUNS_MAX = 100;
 
 /** The messages of one channel. */
 export class Timeline {
@@ -40,6 +42,8 @@ export class Timeline {
   private stretches: Stretch[] = [];
   /** The gaps as of the last skip. */
   private skips: Gap[] = [];
+  /** Disjoint ranges that hold only publications. They are not gaps, but their changes are unknown. */
+  private runs: Range[] = [];
   private held = new Map<number, Entry>();
   private waiting = new Map<number, Map<number, Entry>>();
   private sorted: Entry[] = [];
@@ -82,7 +86,8 @@ export class Timeline {
     const spared = [...seqs.slice(Math.max(0, at - SPARED), at + SPARED), ...seqs.slice(-2 * SPARED)];
     let from = 0;
     for (const gap of gaps) {
-      if (!spared.some((seq) => from <= seq && seq < gap.from)) this.stretches = this.stretches.filter((one) => one.to < from || one.from > gap.from);
+      const stays = (one: Range): boolean => one.to < from || one.from > gap.from;
+      if (!spared.some((seq) => from <= seq && seq < gap.from)) [this.stretches, this.runs] = [this.stretches.filter(stays), this.runs.filter(stays)];
       from = gap.to;
     }
     for (const seq of seqs) if (!this.isLoaded(seq)) this.skips.push({ from: seq, to: seq, skipped: 1 });
@@ -91,11 +96,13 @@ export class Timeline {
     return true;
   }
 
-  /** @internal Applies a page of history. */
-  page(said: Page): void {
+  /** @internal Applies a page of history. `anchor` is that of a request that skips publications. */
+  page(said: Page, anchor = 0): void {
     this.enter(said.epoch);
     const last = this.take(entriesOf(said)).at(-1);
     if (last) this.hold({ from: Number(said.prev) + 1, to: last.seq, since: Number(said.head) });
+    const run = { from: (last?.seq ?? anchor) + 1, to: Math.min(anchor - 1, Number(said.head)) };
+    if (run.from <= run.to) this.runs = [...this.runs.filter((one) => !overlap(one, run)), run].slice(-RUNS_MAX);
     this.keepFrom(Number(said.oldest));
   }
 
@@ -158,22 +165,29 @@ export class Timeline {
     return this.stretches.some((one) => one.from <= seq && seq <= one.to);
   }
 
-  /** The unloaded ranges of a log that ends at `head`. */
+  /** Whether an entry needs no loading: it is loaded, or lies in a known run of publications. */
+  isCovered(seq: number): boolean {
+    return this.isLoaded(seq) || this.runs.some((one) => one.from <= seq && seq <= one.to);
+  }
+
+  /** The unloaded ranges of a log that ends at `head`, without the known runs of publications. */
   gaps(head: number): Gap[] {
     const gaps: Gap[] = [];
     const add = (from: number, to: number): void => {
       if (from > to) return;
       const gap: Gap = { from, to };
       for (const one of this.skips) {
-        const share = (Math.min(to, one.to) - Math.max(from, one.from) + 1) / (one.to - one.from + 1);
-        if (share > 0 && one.skipped !== undefined) gap.skipped = (gap.skipped ?? 0) + Math.round(one.skipped * share);
+        if (one.skipped === undefined || !overlap(gap, one)) continue;
+        // None of the skipped messages is in a run.
+        const share = overlap(gap, one) / this.runs.reduce((size, run) => size - overlap(run, one), one.to - one.from + 1);
+        gap.skipped = (gap.skipped ?? 0) + Math.round(one.skipped * share);
       }
       gaps.push(gap);
     };
     let from = this.oldest;
-    for (const one of this.stretches) {
+    for (const one of [...this.stretches, ...this.runs].sort((one, other) => one.from - other.from)) {
       add(from, one.from - 1);
-      from = one.to + 1;
+      from = Math.max(from, one.to + 1);
     }
     add(from, head);
     return gaps;
@@ -227,6 +241,7 @@ export class Timeline {
     this.oldest = 1;
     this.stretches = [];
     this.skips = [];
+    this.runs = [];
     this.drop(() => true);
   }
 
@@ -308,6 +323,9 @@ export class Timeline {
     }
   }
 }
+
+/** The number of entries that two ranges share. */
+const overlap = (one: Range, other: Range): number => Math.max(0, Math.min(one.to, other.to) - Math.max(one.from, other.from) + 1);
 
 const isGone = (one: Entry): boolean => one.hole !== 'none' && one.hole !== 'no_permission';
 

@@ -251,6 +251,23 @@ test('a chat reads past pages without a message, up to a bound', async (t) => {
   assert.deepEqual([chat.gaps.length, limits.length], [1, 20]);
 });
 
+test('a chat skips a run of publications, which is no gap and is never loaded', async (t) => {
+  const entries = Array.from({ length: 9_000 }, (_, at) => message(at + 1, '', at < 400 ? {} : { kind: 5, target: 400n }));
+  const log = new Log(entries, ({ name, fields }, say) => {
+    if (name !== 'History') return false;
+    const end = Math.min(Number(fields.anchor || 9_001) - 1, fields.skip_publications ? 400 : 9_000);
+    const prev = Math.max(0, end - fields.limit);
+    say('Page', { ...PLACE, request: fields.request, head: 9_000, prev, entries: entries.slice(prev, end) });
+    return true;
+  });
+  const client = open(t);
+  const chat = client.chat('g', 'c');
+  await shows(chat, () => chat.messages.length > 0);
+  await Promise.all([chat.channel.newer(400), chat.channel.older(5_000)]);
+  assert.deepEqual([chat.gaps, chat.channel.timeline.isLoaded(401), log.count('History')], [[{ from: 1, to: 100 }], false, 2]);
+  assert.equal((await client.history('g', 'c', { before: 5_000, limit: 1, skipPublications: true })).entries[0]?.seq, 400);
+});
+
 test('snapshots keep their identity until they change, and then stay as they were', async (t) => {
   const log = new Log([message(1, 'one'), message(2, 'two')]);
   const client = open(t);

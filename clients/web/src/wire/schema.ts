@@ -193,6 +193,7 @@ export interface History {
   direction: Direction;
   limit: number;
   ts: bigint;
+  skip_publications: boolean;
 }
 
 export interface Page {
@@ -1258,7 +1259,7 @@ Unsubscribe,,channel;\
 Deliver,channel,epoch:i,prev,entries:[@Entry,oldest;\
 ClientAck,channel,epoch:i,seq;\
 Sync,,group:s,channel:s,epoch:i,seq,limit:i,ts;\
-History,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts;\
+History,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts,skip_publications:b;\
 Page,,channel,epoch:i,prev,head,entries:[@Entry,oldest;\
 Ping,nonce;\
 Pong,nonce,time_ms;\

@@ -145,7 +145,7 @@ export class Reader {
     const { channel } = this;
     const move = ++this.moves;
     const seq = Math.max(Math.min(to.seq, this.head), this.row?.oldest ?? 1);
-    const isMissing = (): boolean => seq <= this.head && !channel.timeline.isLoaded(seq);
+    const isMissing = (): boolean => seq <= this.head && !channel.timeline.isCovered(seq);
     if (isMissing() && to.offset !== undefined) await channel.newer(Math.max(seq - CONTEXT_ENTRIES, this.row?.oldest ?? 1) - 1);
     if (isMissing()) await (to.offset === undefined ? channel.older(seq + 1) : channel.newer(seq - 1));
     // Stored messages may end just below the place, and a log that is placed at its end follows new messages.
