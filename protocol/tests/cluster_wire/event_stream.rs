@@ -3,7 +3,7 @@
 use throng_protocol::cluster::events::*;
 use throng_protocol::cluster::{ClusterIdentity, Request};
 use throng_protocol::ids::Seq;
-use throng_protocol::model::ReportReason;
+use throng_protocol::model::{ReactionName, ReportReason};
 
 use super::sample::Samples;
 use super::values::*;
@@ -142,6 +142,12 @@ fn subjects() -> Vec<EventSubject> {
     let reason = Some(ReportReason::Spam);
     vec![
         EventSubject::Message(message.clone()),
+        EventSubject::Reaction {
+            message: message.clone(),
+            reaction: ReactionName::new("👍").unwrap(),
+            revision: 5,
+            count: 3,
+        },
         EventSubject::Report { message, reason },
         EventSubject::Member {
             group: group(),
