@@ -19,6 +19,7 @@ async fn until_shown(chat: &Chat, seq: u64, expected: (u64, bool)) {
 #[tokio::test]
 async fn a_chat_reads_own_reactions_for_loaded_messages_only_and_shows_an_ack() {
     let (world, (group, channel)) = (World::new(), names());
+    world.has_capabilities.store(true, Ordering::SeqCst);
     world.append(&group, &channel, 3, 10);
     world.publish(Seq(1));
     world.publish(Seq(2));
@@ -41,6 +42,7 @@ async fn a_chat_reads_own_reactions_for_loaded_messages_only_and_shows_an_ack() 
 #[tokio::test]
 async fn a_chat_pages_through_publications_when_it_opens_and_when_it_scrolls() {
     let (world, (group, channel)) = (World::new(), names());
+    world.has_capabilities.store(true, Ordering::SeqCst);
     for message in [1, 42] {
         world.append(&group, &channel, 1, 10);
         (0..40).for_each(|_| world.publish(Seq(message)));

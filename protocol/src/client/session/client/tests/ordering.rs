@@ -232,7 +232,7 @@ fn marking_everything_as_read_keeps_its_place_among_marks_as_unread() {
 #[test]
 fn a_reaction_waits_for_the_previous_call_in_any_spelling() {
     let mut machine = machine();
-    open(&mut machine, 0);
+    open_current(&mut machine, 0);
     for name in ["❤", "❤\u{fe0f}", "👍"] {
         let react = message::React {
             request: UNSENT,
