@@ -21,7 +21,11 @@ export function leaveView(group: string, channel?: string): void {
 }
 
 async function markLastUnread(client: Client, { group, channel }: Listed): Promise<void> {
-  const { entries } = await client.history(group, channel, { limit: 100 });
+  let { entries } = await client.history(group, channel, { limit: 100 });
+  const before = entries[0]?.seq;
+  if (before && !entries.some((entry) => isCounted(entry, client))) {
+    ({ entries } = await client.history(group, channel, { before, limit: 100, skipPublications: true }));
+  }
   const last = (await withoutHidden(client, { group, channel }, entries)).findLast((entry) => isCounted(entry, client));
   if (last) await client.markUnread(group, channel, { epoch: last.position.epoch, seq: last.seq - 1 });
   else showNotice('There is no recent message from somebody else.');
