@@ -15,6 +15,7 @@ const SERIALIZABLE: &[&str] = &[
     "notify",
     "push",
     "rate_limit",
+    "reaction",
     "user_state",
 ];
 

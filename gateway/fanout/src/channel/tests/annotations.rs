@@ -1,3 +1,5 @@
+//! Annotations in the frames of the ring.
+
 use throng_protocol::message::{Annotated, Deliver};
 use throng_protocol::model::Annotations;
 
