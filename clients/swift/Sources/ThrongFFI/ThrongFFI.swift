@@ -5017,6 +5017,18 @@ public struct LogEntry: Equatable, Hashable {
      * The reactions among `expansion`.
      */
     public let reactions: [Reaction]
+    /**
+     * The time of the message's last edit, in Unix milliseconds.
+     */
+    public let editedMs: UInt64?
+    /**
+     * The message's published reaction counts, in the order of first use.
+     */
+    public let reactionCounts: [ReactionCount]
+    /**
+     * Only in a channel view: the reactions to display, which include the user's unpublished changes.
+     */
+    public let shownReactions: [ShownReaction]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5083,7 +5095,16 @@ public struct LogEntry: Equatable, Hashable {
          */isSystem: Bool, 
         /**
          * The reactions among `expansion`.
-         */reactions: [Reaction]) {
+         */reactions: [Reaction], 
+        /**
+         * The time of the message's last edit, in Unix milliseconds.
+         */editedMs: UInt64? = nil, 
+        /**
+         * The message's published reaction counts, in the order of first use.
+         */reactionCounts: [ReactionCount] = [], 
+        /**
+         * Only in a channel view: the reactions to display, which include the user's unpublished changes.
+         */shownReactions: [ShownReaction] = []) {
         self.place = place
         self.tsMs = tsMs
         self.kind = kind
@@ -5105,6 +5126,9 @@ public struct LogEntry: Equatable, Hashable {
         self.expansionIncomplete = expansionIncomplete
         self.isSystem = isSystem
         self.reactions = reactions
+        self.editedMs = editedMs
+        self.reactionCounts = reactionCounts
+        self.shownReactions = shownReactions
     }
 
     
@@ -5143,7 +5167,10 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
                 removedKeys: FfiConverterSequenceString.read(from: &buf), 
                 expansionIncomplete: FfiConverterBool.read(from: &buf), 
                 isSystem: FfiConverterBool.read(from: &buf), 
-                reactions: FfiConverterSequenceTypeReaction.read(from: &buf)
+                reactions: FfiConverterSequenceTypeReaction.read(from: &buf), 
+                editedMs: FfiConverterOptionUInt64.read(from: &buf), 
+                reactionCounts: FfiConverterSequenceTypeReactionCount.read(from: &buf), 
+                shownReactions: FfiConverterSequenceTypeShownReaction.read(from: &buf)
         )
     }
 
@@ -5169,6 +5196,9 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
         FfiConverterBool.write(value.expansionIncomplete, into: &buf)
         FfiConverterBool.write(value.isSystem, into: &buf)
         FfiConverterSequenceTypeReaction.write(value.reactions, into: &buf)
+        FfiConverterOptionUInt64.write(value.editedMs, into: &buf)
+        FfiConverterSequenceTypeReactionCount.write(value.reactionCounts, into: &buf)
+        FfiConverterSequenceTypeShownReaction.write(value.shownReactions, into: &buf)
     }
 }
 
@@ -6772,6 +6802,75 @@ public func FfiConverterTypeReaction_lower(_ value: Reaction) -> RustBuffer {
 
 
 /**
+ * A reaction with its published number of reactors.
+ */
+public struct ReactionCount: Equatable, Hashable {
+    /**
+     * An emoji, or a name that the app defines.
+     */
+    public let reaction: String
+    /**
+     * The number of reactors.
+     */
+    public let count: UInt64
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * An emoji, or a name that the app defines.
+         */reaction: String, 
+        /**
+         * The number of reactors.
+         */count: UInt64) {
+        self.reaction = reaction
+        self.count = count
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension ReactionCount: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeReactionCount: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ReactionCount {
+        return
+            try ReactionCount(
+                reaction: FfiConverterString.read(from: &buf), 
+                count: FfiConverterUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: ReactionCount, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.reaction, into: &buf)
+        FfiConverterUInt64.write(value.count, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeReactionCount_lift(_ buf: RustBuffer) throws -> ReactionCount {
+    return try FfiConverterTypeReactionCount.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeReactionCount_lower(_ value: ReactionCount) -> RustBuffer {
+    return FfiConverterTypeReactionCount.lower(value)
+}
+
+
+/**
  * An event and its ordinal in the stream.
  */
 public struct Received: Equatable, Hashable {
@@ -7262,6 +7361,85 @@ public func FfiConverterTypeShownMessage_lift(_ buf: RustBuffer) throws -> Shown
 #endif
 public func FfiConverterTypeShownMessage_lower(_ value: ShownMessage) -> RustBuffer {
     return FfiConverterTypeShownMessage.lower(value)
+}
+
+
+/**
+ * A reaction as a channel view displays it.
+ */
+public struct ShownReaction: Equatable, Hashable {
+    /**
+     * An emoji, or a name that the app defines.
+     */
+    public let reaction: String
+    /**
+     * The number of reactors.
+     */
+    public let count: UInt64
+    /**
+     * Whether this client's user is among them.
+     */
+    public let isOwn: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * An emoji, or a name that the app defines.
+         */reaction: String, 
+        /**
+         * The number of reactors.
+         */count: UInt64, 
+        /**
+         * Whether this client's user is among them.
+         */isOwn: Bool) {
+        self.reaction = reaction
+        self.count = count
+        self.isOwn = isOwn
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension ShownReaction: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeShownReaction: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ShownReaction {
+        return
+            try ShownReaction(
+                reaction: FfiConverterString.read(from: &buf), 
+                count: FfiConverterUInt64.read(from: &buf), 
+                isOwn: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: ShownReaction, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.reaction, into: &buf)
+        FfiConverterUInt64.write(value.count, into: &buf)
+        FfiConverterBool.write(value.isOwn, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeShownReaction_lift(_ buf: RustBuffer) throws -> ShownReaction {
+    return try FfiConverterTypeShownReaction.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeShownReaction_lower(_ value: ShownReaction) -> RustBuffer {
+    return FfiConverterTypeShownReaction.lower(value)
 }
 
 
@@ -7863,6 +8041,11 @@ public enum ChannelCommand: Equatable, Hashable {
      */
     case setProfile(title: String?, topic: String?
     )
+    /**
+     * Reads the user's reactions to messages, and omits those without any. Reply: `FoundOwnReactions`.
+     */
+    case readOwnReactions(epoch: UInt32, seqs: [UInt64]
+    )
 
 
 
@@ -7939,6 +8122,9 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
         case 20: return .readProfile
         
         case 21: return .setProfile(title: try FfiConverterOptionString.read(from: &buf), topic: try FfiConverterOptionString.read(from: &buf)
+        )
+        
+        case 22: return .readOwnReactions(epoch: try FfiConverterUInt32.read(from: &buf), seqs: try FfiConverterSequenceUInt64.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -8057,6 +8243,12 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
             writeInt(&buf, Int32(21))
             FfiConverterOptionString.write(title, into: &buf)
             FfiConverterOptionString.write(topic, into: &buf)
+            
+        
+        case let .readOwnReactions(epoch,seqs):
+            writeInt(&buf, Int32(22))
+            FfiConverterUInt32.write(epoch, into: &buf)
+            FfiConverterSequenceUInt64.write(seqs, into: &buf)
             
         }
     }
@@ -9037,6 +9229,10 @@ public enum GroupCommand: Equatable, Hashable {
      */
     case readReports(limit: UInt32
     )
+    /**
+     * Reads the only reactions that the group allows, if it restricts them. Reply: `FoundAllowedReactions`.
+     */
+    case readAllowedReactions
 
 
 
@@ -9112,6 +9308,8 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         
         case 21: return .readReports(limit: try FfiConverterUInt32.read(from: &buf)
         )
+        
+        case 22: return .readAllowedReactions
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -9228,6 +9426,10 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
             writeInt(&buf, Int32(21))
             FfiConverterUInt32.write(limit, into: &buf)
             
+        
+        case .readAllowedReactions:
+            writeInt(&buf, Int32(22))
+        
         }
     }
 }
@@ -9275,12 +9477,12 @@ public enum MessageCommand: Equatable, Hashable {
     case expand(set: [String: String], remove: [String]
     )
     /**
-     * Adds the user's reaction.
+     * Stores the user's reaction as an extension key. `AddReaction` supersedes it.
      */
     case react(reaction: String
     )
     /**
-     * Removes the user's reaction.
+     * Removes the key that `React` has set.
      */
     case unreact(reaction: String
     )
@@ -9297,6 +9499,26 @@ public enum MessageCommand: Equatable, Hashable {
      * Closes the message's report. Reply: `Done`.
      */
     case closeReport
+    /**
+     * Adds the user's reaction. Reply: `Done`.
+     */
+    case addReaction(reaction: String
+    )
+    /**
+     * Removes the user's reaction. Reply: `Done`.
+     */
+    case removeReaction(reaction: String
+    )
+    /**
+     * Removes one reaction of all users. Reply: `Done`.
+     */
+    case clearReaction(reaction: String
+    )
+    /**
+     * Reads a page of the users who have added a reaction. Reply: `FoundReactors`, whose `next` is the next cursor.
+     */
+    case readReactors(reaction: String, cursor: UInt64?, limit: UInt32
+    )
 
 
 
@@ -9340,6 +9562,18 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         )
         
         case 9: return .closeReport
+        
+        case 10: return .addReaction(reaction: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 11: return .removeReaction(reaction: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 12: return .clearReaction(reaction: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 13: return .readReactors(reaction: try FfiConverterString.read(from: &buf), cursor: try FfiConverterOptionUInt64.read(from: &buf), limit: try FfiConverterUInt32.read(from: &buf)
+        )
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -9391,6 +9625,28 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         case .closeReport:
             writeInt(&buf, Int32(9))
         
+        
+        case let .addReaction(reaction):
+            writeInt(&buf, Int32(10))
+            FfiConverterString.write(reaction, into: &buf)
+            
+        
+        case let .removeReaction(reaction):
+            writeInt(&buf, Int32(11))
+            FfiConverterString.write(reaction, into: &buf)
+            
+        
+        case let .clearReaction(reaction):
+            writeInt(&buf, Int32(12))
+            FfiConverterString.write(reaction, into: &buf)
+            
+        
+        case let .readReactors(reaction,cursor,limit):
+            writeInt(&buf, Int32(13))
+            FfiConverterString.write(reaction, into: &buf)
+            FfiConverterOptionUInt64.write(cursor, into: &buf)
+            FfiConverterUInt32.write(limit, into: &buf)
+            
         }
     }
 }
@@ -9746,6 +10002,12 @@ public enum Reply: Equatable, Hashable {
     )
     case foundReports(reports: [ReportedMessage]
     )
+    case foundReactors(users: [String], next: UInt64?, count: UInt64
+    )
+    case foundOwnReactions(reactions: [UInt64: [String]]
+    )
+    case foundAllowedReactions(reactions: [String]?
+    )
 
 
 
@@ -9842,6 +10104,15 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 26: return .foundReports(reports: try FfiConverterSequenceTypeReportedMessage.read(from: &buf)
+        )
+        
+        case 27: return .foundReactors(users: try FfiConverterSequenceString.read(from: &buf), next: try FfiConverterOptionUInt64.read(from: &buf), count: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 28: return .foundOwnReactions(reactions: try FfiConverterDictionaryUInt64SequenceString.read(from: &buf)
+        )
+        
+        case 29: return .foundAllowedReactions(reactions: try FfiConverterOptionSequenceString.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -9982,6 +10253,23 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         case let .foundReports(reports):
             writeInt(&buf, Int32(26))
             FfiConverterSequenceTypeReportedMessage.write(reports, into: &buf)
+            
+        
+        case let .foundReactors(users,next,count):
+            writeInt(&buf, Int32(27))
+            FfiConverterSequenceString.write(users, into: &buf)
+            FfiConverterOptionUInt64.write(next, into: &buf)
+            FfiConverterUInt64.write(count, into: &buf)
+            
+        
+        case let .foundOwnReactions(reactions):
+            writeInt(&buf, Int32(28))
+            FfiConverterDictionaryUInt64SequenceString.write(reactions, into: &buf)
+            
+        
+        case let .foundAllowedReactions(reactions):
+            writeInt(&buf, Int32(29))
+            FfiConverterOptionSequenceString.write(reactions, into: &buf)
             
         }
     }
@@ -11457,6 +11745,30 @@ fileprivate struct FfiConverterOptionTypeTransport: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionSequenceString: FfiConverterRustBuffer {
+    typealias SwiftType = [String]?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterSequenceString.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterSequenceString.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionSequenceTypeRateLimit: FfiConverterRustBuffer {
     typealias SwiftType = [RateLimit]?
 
@@ -11956,6 +12268,31 @@ fileprivate struct FfiConverterSequenceTypeReaction: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeReactionCount: FfiConverterRustBuffer {
+    typealias SwiftType = [ReactionCount]
+
+    public static func write(_ value: [ReactionCount], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeReactionCount.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [ReactionCount] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [ReactionCount]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeReactionCount.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeReportedMessage: FfiConverterRustBuffer {
     typealias SwiftType = [ReportedMessage]
 
@@ -11998,6 +12335,31 @@ fileprivate struct FfiConverterSequenceTypeShownMessage: FfiConverterRustBuffer 
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeShownMessage.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeShownReaction: FfiConverterRustBuffer {
+    typealias SwiftType = [ShownReaction]
+
+    public static func write(_ value: [ShownReaction], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeShownReaction.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [ShownReaction] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [ShownReaction]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeShownReaction.read(from: &buf))
         }
         return seq
     }
@@ -12100,6 +12462,32 @@ fileprivate struct FfiConverterSequenceTypeRow: FfiConverterRustBuffer {
             seq.append(try FfiConverterTypeRow.read(from: &buf))
         }
         return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterDictionaryUInt64SequenceString: FfiConverterRustBuffer {
+    public static func write(_ value: [UInt64: [String]], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for (key, value) in value {
+            FfiConverterUInt64.write(key, into: &buf)
+            FfiConverterSequenceString.write(value, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [UInt64: [String]] {
+        let len: Int32 = try readInt(&buf)
+        var dict = [UInt64: [String]]()
+        dict.reserveCapacity(Int(len))
+        for _ in 0..<len {
+            let key = try FfiConverterUInt64.read(from: &buf)
+            let value = try FfiConverterSequenceString.read(from: &buf)
+            dict[key] = value
+        }
+        return dict
     }
 }
 
