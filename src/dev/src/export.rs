@@ -50,6 +50,8 @@ struct EntryLine<'a> {
     hash: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     annotations: Option<AnnotationsJson>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    publication: bool,
 }
 
 /// The JSON line of a fence. A fence has no position, so `seq` and `ts` are those of the preceding entry, or 0 if there is none.
@@ -139,6 +141,7 @@ impl<W: Write> Printer<'_, W> {
             len: entry.body.len(),
             hash: hash(&entry.body),
             annotations: AnnotationsJson::of(entry),
+            publication: entry.is_publication(),
         })
     }
 
