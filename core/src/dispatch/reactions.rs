@@ -13,7 +13,7 @@ use throng_protocol::cluster::{Answer, By, PeerId, ReactionNotice, Refusal, Repl
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ClientMessageId, GroupRef, UserNumber};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
-use throng_protocol::model::ReactionAction;
+use throng_protocol::model::{ReactionAction, ReactionName};
 use throng_protocol::placement::Plane;
 use throng_protocol::rate_limit::Kind;
 use throng_state::Reply as StateReply;
@@ -135,8 +135,30 @@ async fn change(
     result
 }
 
-/// Applies the group's allowed set and, to clients, the word lists.
+/// Why a well-formed name cannot be added: readers could not see it, or a back end could not address it to clear it.
+fn unusable(reaction: &ReactionName) -> Option<&'static str> {
+    let name = reaction.canonical();
+    let is_invisible = |character: char| {
+        character.is_whitespace() || matches!(character, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+    };
+    if matches!(name.as_str(), "." | "..") {
+        Some("a reaction must not be `.` or `..`, which URLs cannot contain")
+    } else if name
+        .contains(|character| matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'))
+    {
+        Some("a reaction must not contain line separators or bidirectional controls")
+    } else {
+        name.chars()
+            .all(is_invisible)
+            .then_some("a reaction must have a visible character")
+    }
+}
+
+/// Checks a name to add: against the group's allowed set and, for clients, the word lists.
 fn check_name(ctx: &Context, peer: PeerId, by: &By, command: &ReactCommand) -> Result<(), Refusal> {
+    if let Some(text) = unusable(&command.reaction) {
+        return Err(refused(Code::InvalidField, text));
+    }
     allowed_reactions::check(by, &command.reaction)?;
     let of = GroupRef {
         app: &command.claims.app,
@@ -159,7 +181,14 @@ async fn check_blocks(
     let readers =
         replica.read(|view| query::targeted_readers(view, command.channel, command.position.seq, blocked))?;
     if !readers.is_empty() {
-        return blocks::refuse_blocked(ctx, app, blocked, &readers).await;
+        let checked = blocks::refuse_blocked(ctx, app, blocked, &readers).await;
+        return checked.map_err(|refusal| match refusal {
+            Refusal::Code {
+                code: code @ Code::Forbidden,
+                ..
+            } => refused(code, "a reader of the message has blocked the user"),
+            other => other,
+        });
     }
     let Some(blocker) = sender.filter(|sender| *sender != blocked) else {
         return Ok(());
@@ -198,4 +227,25 @@ async fn commit(ctx: &Context, replica: &Replica, command: &ReactCommand) -> Res
         list_notifier::notify_reaction(ctx, &command.claims.app, &command.claims.user, notice);
     }
     Ok(state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invisible_and_unaddressable_names_cannot_be_added() {
+        let is_usable = |text| unusable(&ReactionName::new(text).unwrap()).is_none();
+        for text in [
+            ".",
+            "..",
+            "\u{200b}",
+            "\u{200d}\u{a0}",
+            "\u{202e}ab",
+            "a\u{2028}b",
+        ] {
+            assert!(!is_usable(text), "{text:?}");
+        }
+        assert!(["...", "a b", "👩\u{200d}💻"].into_iter().all(is_usable));
+    }
 }
