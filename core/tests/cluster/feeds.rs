@@ -42,6 +42,8 @@ async fn a_feed_from_any_replica_delivers_each_message_once_and_in_order() {
     let (_, hall, grant) = edge.town().await;
     let expected: Vec<String> = (1..=100).map(|n| format!("message {n}")).collect();
     edge.append_numbered(&hall, &grant, 1..=50).await;
+    // A follower that lacks the channel redirects to the leader.
+    cluster.settled(hall.shard).await;
     let mut feeds = Vec::new();
     for index in 0..3 {
         let mut feed = edge.feed(index).await;
