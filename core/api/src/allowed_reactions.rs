@@ -21,7 +21,7 @@ use crate::replies::{Fenced, fenced};
 #[serde(deny_unknown_fields)]
 pub struct AllowedReactions {
     /// Different emoji or names, each of 1 to 64 bytes. An empty list turns reactions off.
-    #[cfg_attr(test, schema(value_type = Vec<String>, max_items = 50, example = json!(["👍", "🎉"])))]
+    #[cfg_attr(test, schema(value_type = Vec<String>, example = json!(["👍", "🎉"])))]
     allowed: Vec<ReactionName>,
 }
 
@@ -42,7 +42,8 @@ pub async fn set_allowed_reactions(
 ) -> Result<Json<Fenced>, ApiError> {
     let allowed = Some(allowed);
     let request = FenceRequest::SetReactions { allowed }.of(&caller.app, &group);
-    Ok(Json(fenced(&api, request).await?))
+    let committed = fenced(&api, request).await;
+    Ok(Json(committed.map_err(|error| error.in_fields(&["allowed"]))?))
 }
 
 /// Allow all reactions in a group

@@ -158,6 +158,7 @@ fn limits(schema: &str, field: &str) -> Value {
         (_, "place") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
         (_, "places") => not_empty(list(PAGE_ENTRIES_MAX as usize, limits("", "place"))),
         ("Mentioned", "roles" | "user_groups" | "users") => list(MENTIONS_MAX, name()),
+        ("AllowedReactions", "allowed") => list(throng_protocol::limits::REACTIONS_MAX, name()),
         ("Said", "targets") => list(TARGETS_MAX, name()),
         ("NewSignal", "users") => not_empty(list(TARGETS_MAX, name())),
         (_, "groups") => not_empty(list(100, name())),
