@@ -9,7 +9,7 @@ use super::{Cast, TOWN, contains, with};
 /// Each peer creates a capped group and writes a message. It and its neighbour react, and it edits the message.
 pub fn react_and_edit(cast: &Cast) {
     for (owner, guest) in cast.pairs() {
-        let group = format!("club-{}", owner.user);
+        let group = format!("poll-{}", owner.user);
         let at = json!({"group": group, "channel": "wall"});
         let path = format!("groups/{group}");
         owner.call("create_group", &at);
