@@ -16,7 +16,8 @@ pub fn react_and_edit(cast: &Cast) {
         owner.call("create_channel", &at);
         cast.stage.call("PATCH", &path, &json!({"members_max": 10}));
         guest.call("join", &at);
-        guest.call("subscribe", &with(&at, json!({"from": "head"})));
+        // A chat is a subscription, and a client has one per channel.
+        owner.call("subscribe", &with(&at, json!({"from": "head"})));
         guest.call("chat", &at);
         let position = send(owner, &at, json!({"text": "vote"}));
         let thumb = with(&at, json!({"target": position, "reaction": "👍"}));
@@ -30,17 +31,17 @@ pub fn react_and_edit(cast: &Cast) {
         let counts = json!({"reaction_counts": {"👍": 2}, "edited_ms": null});
         let publication = with(&counts, json!({"kind": "expand", "target": position["seq"]}));
         // `direct::chat` has opened the inbox.
-        for event in ["entry", "inbox_entry"] {
-            guest.event(&with(&at, json!({"event": event, "entry": publication})));
+        for (peer, event) in [(owner, "entry"), (guest, "inbox_entry")] {
+            peer.event(&with(&at, json!({"event": event, "entry": publication})));
         }
         let own = json!({position["seq"].to_string(): ["👍"]});
         guest.expect("own_reactions", &seqs, &own);
         list_reactors(owner, guest, &thumb);
 
         owner.call("modify", &with(&thumb, json!({"text": "poll"})));
-        let edit = guest.event(&with(&at, json!({"event": "entry", "entry": {"kind": "modify"}})));
+        let edit = owner.event(&with(&at, json!({"event": "entry", "entry": {"kind": "modify"}})));
         let edited = &edit["entry"]["edited_ms"];
-        assert!(edited.is_u64(), "{}: {edit}", guest.user);
+        assert!(edited.is_u64(), "{}: {edit}", owner.user);
         let message = with(&counts, json!({"edited_ms": edited}));
         guest.expect("messages", &seqs, &json!([message]));
 
@@ -50,7 +51,7 @@ pub fn react_and_edit(cast: &Cast) {
         guest.expect("own_reactions", &seqs, &json!({}));
         owner.call("clear_reaction", &thumb);
         shows(guest, &at, &json!([]));
-        guest.call("unsubscribe", &at);
+        owner.call("unsubscribe", &at);
 
         let empty = with(&thumb, json!({"reaction": ""}));
         guest.refused("add_reaction", &empty, "invalid_field");
