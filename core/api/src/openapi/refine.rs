@@ -5,8 +5,8 @@ use throng_protocol::cluster::moderation::{LISTS_PER_APP_MAX, WORD_BYTES_MAX, WO
 use throng_protocol::limits::{
     AVATAR_URL_BYTES_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DISPLAY_NAME_BYTES_MAX,
     EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX,
-    NAME_BYTES_MAX, PAGE_ENTRIES_MAX, PROFILE_DATA_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX,
-    TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
+    NAME_BYTES_MAX, PAGE_ENTRIES_MAX, PROFILE_DATA_BYTES_MAX, REACTIONS_MAX, SIGNAL_BODY_BYTES_MAX,
+    TARGETS_MAX, TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
 };
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
@@ -138,6 +138,11 @@ fn ascii_name() -> Value {
     json!({"pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"})
 }
 
+fn not_empty(mut list: Value) -> Value {
+    list["minItems"] = 1.into();
+    list
+}
+
 /// The limits of a request's field, beyond those in its attributes.
 fn limits(schema: &str, field: &str) -> Value {
     let text = |max: usize| json!({"maxLength": max});
@@ -148,17 +153,13 @@ fn limits(schema: &str, field: &str) -> Value {
     };
     let base64 =
         |max: usize| json!({"maxLength": max.div_ceil(3) * 4, "pattern": "^[A-Za-z0-9+/_-]*={0,2}$"});
-    let not_empty = |mut list: Value| {
-        list["minItems"] = 1.into();
-        list
-    };
     let key = json!({"type": "string", "minLength": 1, "maxLength": EXPANSION_KEY_BYTES_MAX, "pattern": name()["pattern"]});
     match (schema, field) {
         (_, "by" | "sender" | "creator" | "user" | "channel" | "device") => name(),
         (_, "place") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
         (_, "places") => not_empty(list(PAGE_ENTRIES_MAX as usize, limits("", "place"))),
         ("Mentioned", "roles" | "user_groups" | "users") => list(MENTIONS_MAX, name()),
-        ("AllowedReactions", "allowed") => list(throng_protocol::limits::REACTIONS_MAX, name()),
+        ("AllowedReactions", "allowed") => list(REACTIONS_MAX, name()),
         ("Said", "targets") => list(TARGETS_MAX, name()),
         ("NewSignal", "users") => not_empty(list(TARGETS_MAX, name())),
         (_, "groups") => not_empty(list(100, name())),
