@@ -190,7 +190,8 @@ pub(super) async fn exchange(
     let client = client.ok()?.ok()?;
     let version = client.version();
     let heartbeat = cluster::encode_at(&local_heartbeat(cluster, other), version);
-    let answer = client.call(heartbeat, time_limit).await.ok()?;
+    let call = client.call(heartbeat, time_limit).map(Result::ok);
+    let answer = cluster.peers.probing(other, call).await?;
     receive(cluster, other, version, &answer)
 }
 

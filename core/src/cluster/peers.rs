@@ -77,6 +77,8 @@ struct NodeAddress {
     /// Whether the node is alive but unreachable at `address`. It is then dialled at the source address of its newest connection,
     /// because nodes connect from their listening socket.
     moved: bool,
+    /// Whether the node counts as leaving only because its last connection to this one has ended.
+    is_presumed_gone: bool,
 }
 
 impl NodeAddress {
@@ -217,6 +219,7 @@ impl Peers {
             entry.address = from.to_string();
         }
         entry.sources.push(from);
+        entry.is_presumed_gone = false;
         self.leaving.send_if_modified(|nodes| nodes.remove(&node));
     }
 
@@ -241,8 +244,24 @@ impl Peers {
         if let Some(entry) = self.addresses.write().get_mut(&node)
             && entry.disconnected(from)
         {
-            self.mark_leaving(node);
+            entry.is_presumed_gone = true;
+            self.leaving.send_if_modified(|nodes| nodes.insert(node));
         }
+    }
+
+    /// Runs a call to a node. If it succeeds, the node is not gone, whatever the end of its connections before the call has suggested:
+    /// a live node also closes a connection attempt that it abandons, and may have no reason to connect again.
+    pub async fn probing<T>(&self, node: NodeId, call: impl Future<Output = Option<T>>) -> Option<T> {
+        let was_presumed_gone =
+            (self.addresses.read().get(&node)).is_some_and(|entry| entry.is_presumed_gone);
+        let answer = call.await?;
+        if was_presumed_gone
+            && let Some(entry) = self.addresses.write().get_mut(&node)
+            && std::mem::take(&mut entry.is_presumed_gone)
+        {
+            self.leaving.send_if_modified(|nodes| nodes.remove(&node));
+        }
+        Some(answer)
     }
 
     /// Records a node heartbeat. Raft messages are not recorded: there are too many to take a lock for each.
@@ -258,6 +277,10 @@ impl Peers {
 
     /// Records that a node is stopping and accepts no leadership.
     pub fn mark_leaving(&self, node: NodeId) {
+        let mut addresses = self.addresses.write();
+        if let Some(entry) = addresses.get_mut(&node) {
+            entry.is_presumed_gone = false;
+        }
         self.leaving.send_if_modified(|nodes| nodes.insert(node));
     }
 

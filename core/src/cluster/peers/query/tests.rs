@@ -160,6 +160,25 @@ async fn a_member_is_unreachable_until_it_connects_and_answers_at_once_then() {
 }
 
 #[tokio::test]
+async fn a_node_that_has_disconnected_is_leaving_until_it_answers_a_later_call() {
+    let Fixture { peers, address, .. } = &Fixture::new();
+    let is_leaving = || peers.watch_leaving().borrow().contains(&NODE);
+    peers.connected(NODE, *address);
+    let overlapping = async {
+        peers.disconnected(NODE, *address);
+        Some(())
+    };
+    peers.probing(NODE, overlapping).await;
+    peers.probing(NODE, ready(None::<()>)).await;
+    assert!(is_leaving());
+    peers.probing(NODE, ready(Some(()))).await;
+    assert!(!is_leaving());
+    peers.mark_leaving(NODE);
+    peers.probing(NODE, ready(Some(()))).await;
+    assert!(is_leaving(), "a draining node still answers");
+}
+
+#[tokio::test]
 async fn a_node_answers_although_it_resets_the_connection_to_its_previous_process() {
     let mut fixture = Fixture::new();
     let node = fixture.start(member());
