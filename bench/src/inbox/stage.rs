@@ -36,7 +36,7 @@ pub struct Stage {
 impl Stage {
     pub async fn start(program: &Path) -> Result<Self> {
         let cluster = Cluster::start(program, &[])?;
-        cluster.ctl.run(&["leaders", "spread"]).await?;
+        cluster.ctl.spread_leaders().await?;
         Ok(Self {
             factory: cluster.factory(1)?,
             channel: ChannelId::new(CHANNEL)?,

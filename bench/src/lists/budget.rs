@@ -124,7 +124,7 @@ pub async fn run(args: &ListsArgs, program: &Path) -> Result<Report> {
 
 /// The leader of the first client's session shard, and for each client whether that node leads its session shard.
 async fn victim(stage: &Stage) -> Result<(String, Vec<bool>)> {
-    stage.cluster.ctl.run(&["leaders", "spread"]).await?;
+    stage.cluster.ctl.spread_leaders().await?;
     let leaders = stage.cluster.ctl.leaders().await?;
     let leader_of = |number: usize| {
         let shard = stage.shards.of_user(&client_name(number));

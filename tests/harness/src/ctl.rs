@@ -7,6 +7,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures_util::future::BoxFuture;
@@ -16,6 +17,9 @@ use serde_json::Value;
 use tokio::process::Child;
 
 use crate::process::{self, Binary};
+
+/// How long the leaders may take to spread.
+const SPREAD_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The nodes of a cluster that was started by hand. Core nodes are numbered from 1.
 #[derive(Debug, Default)]
@@ -125,6 +129,17 @@ impl Ctl {
     /// Like [`Self::run`], for a command that prints JSON.
     pub async fn json(&self, args: &[&str]) -> Result<Value> {
         serde_json::from_str(&self.run(args).await?).context("parsing the output of `throng ctl`")
+    }
+
+    /// Runs `leaders spread` until it succeeds: it fails during an election, as after a start on a busy machine.
+    pub async fn spread_leaders(&self) -> Result<()> {
+        let deadline = Instant::now() + SPREAD_TIME_MAX;
+        loop {
+            let spread = self.run(&["leaders", "spread"]).await;
+            if spread.is_ok() || Instant::now() > deadline {
+                return spread.map(drop);
+            }
+        }
     }
 
     /// The leading node of each shard that has one.
