@@ -106,6 +106,7 @@ fn decode(rounds: u64) -> Result<()> {
         body: Bytes::from_static(BODY),
         push_text: String::new(),
         silent: false,
+        thread: None,
     };
     let frame = Message::from(send).encode();
     for _ in 0..rounds {

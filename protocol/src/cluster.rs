@@ -63,6 +63,8 @@ mod signal;
 #[doc(hidden)]
 pub mod spec;
 mod tally;
+#[doc(hidden)]
+pub mod threads;
 mod unread;
 mod upgrade;
 mod versions;

@@ -170,6 +170,7 @@ impl Member {
             body,
             push_text: String::new(),
             silent: false,
+            thread: None,
         };
         self.write_message(send).await
     }

@@ -300,6 +300,7 @@ impl Place {
             expansion: Vec::new(),
             push_text: String::new(),
             silent: false,
+            thread: None,
         })
     }
 
@@ -314,6 +315,7 @@ impl Place {
             limit,
             ts: Ts(0),
             skip_publications: false,
+            skip_replies: false,
         })
     }
 }

@@ -31,6 +31,7 @@ pub fn send(request: RequestId, number: u64, key: u64) -> Send {
         expansion: Vec::new(),
         push_text: String::new(),
         silent: false,
+        thread: None,
     }
 }
 

@@ -333,4 +333,7 @@ pub enum Reply {
     /// Reply to `Reactions`.
     #[doc(hidden)]
     Reactions(super::reactions::ReactionsReply),
+    /// Reply to a read of `Threads`.
+    #[doc(hidden)]
+    Indexed(Box<super::threads::IndexedPage>),
 }

@@ -69,6 +69,9 @@ pub enum Request {
     /// About reactions to messages.
     #[doc(hidden)]
     Reactions(Box<super::reactions::ReactionsRequest>),
+    /// About threads and pinned messages.
+    #[doc(hidden)]
+    Threads(Box<super::threads::ThreadsRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

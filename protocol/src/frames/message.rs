@@ -45,6 +45,8 @@ mod profile;
 #[macro_use]
 mod reaction;
 #[macro_use]
+mod receipt;
+#[macro_use]
 mod rights;
 #[macro_use]
 mod service;
@@ -56,6 +58,8 @@ mod signal;
 mod skipped;
 #[macro_use]
 mod subscription;
+#[macro_use]
+mod thread;
 #[macro_use]
 mod unread;
 #[macro_use]
@@ -92,12 +96,14 @@ pub use opening::*;
 pub use presence::*;
 pub use profile::*;
 pub use reaction::*;
+pub use receipt::*;
 pub use rights::*;
 pub use service::*;
 pub use session::*;
 pub use signal::*;
 pub use skipped::*;
 pub use subscription::*;
+pub use thread::*;
 pub use unread::*;
 pub use version::*;
 

@@ -1,6 +1,7 @@
 //! Annotations: the part of a message that the cluster owns.
 
-use super::ReactionCounts;
+use super::ids::Seq;
+use super::{ReactionCounts, ThreadSummary};
 
 /// The server-owned state of a message. Extension keys, in contrast, belong to the app.
 ///
@@ -13,6 +14,12 @@ pub struct Annotations {
     pub edited_ms: u64,
     /// The published reaction counts.
     pub reactions: ReactionCounts,
+    /// For a reply in a thread: the seq of its root. It never changes.
+    pub thread_root: Option<Seq>,
+    /// For the root of a thread: the published summary of its replies.
+    pub replies: ThreadSummary,
+    /// The time at which the message was pinned, in Unix milliseconds; 0 if it is not pinned.
+    pub pinned_ms: u64,
 }
 
 impl Annotations {
@@ -29,7 +36,7 @@ impl Annotations {
     /// An upper bound of their size in a frame, in bytes.
     pub fn size(&self) -> usize {
         /// The scalars, the headers of the vectors and the longer vtable.
-        const FIXED: usize = 96;
+        const FIXED: usize = 152;
         /// An offset, a length, a terminator with padding, and a count.
         const PER_REACTION: usize = 20;
         let names = self.reactions.counts.iter();

@@ -129,6 +129,8 @@ codes! {
     UnderReview = 410, "under_review", Retryable, false;
     /// The message already has as many different reactions as allowed.
     ReactionsFull = 411, "reactions_full", Fatal, false;
+    /// The app has not turned read receipts on, the user has opted out, or the group is not capped.
+    ReceiptsUnavailable = 412, "receipts_unavailable", Fatal, false;
     /// No leader could be reached; retry.
     Unavailable = 500, "unavailable", Retryable, false;
     /// The shard has stopped: its disk is full or its store failed an integrity check.

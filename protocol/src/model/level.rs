@@ -141,6 +141,10 @@ gates! {
     enforces_blocks_everywhere: FOURTH;
     /// Whether message shards store annotations and reactions, and management shards the reactions that a group allows.
     stores_annotations: FOURTH;
+    /// Whether message shards index threads and pinned messages.
+    indexes_threads: FOURTH;
+    /// Whether apps can turn read receipts on, and users can opt out of them.
+    shares_receipts: FOURTH;
 }
 
 impl fmt::Display for Level {

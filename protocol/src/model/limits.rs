@@ -247,6 +247,15 @@ pub const REACTIONS_MAX: usize = 50;
 /// Maximum number of users in a `Reactors`: a few screens.
 pub const REACTORS_LISTED_MAX: usize = 100;
 
+/// Maximum number of pinned messages per channel. Short ones fit into one page.
+pub const PINS_MAX: usize = 100;
+
+/// Maximum number of read receipts of a channel: the members of the largest capped group.
+pub const RECEIPTS_MAX: usize = 500;
+
+/// Maximum number of channels whose read receipts a session watches. Each costs its edge a copy of the receipts.
+pub const RECEIPT_WATCHES_MAX: usize = 16;
+
 /// FlatBuffers verifier: maximum nesting depth of tables. The schema's deepest nesting is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 

@@ -175,6 +175,7 @@ impl Place {
                 expansion: Vec::new(),
                 push_text: String::new(),
                 silent: false,
+                thread: None,
             }),
             Request::Typing => Message::from(Signal {
                 request,
@@ -194,6 +195,7 @@ impl Place {
                 limit: SCREEN_ENTRIES,
                 ts: Ts(0),
                 skip_publications: false,
+                skip_replies: false,
             }),
         }
     }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{Since, shape_by_way_of, shape_of};
 use crate::model;
 use crate::model::ids::{
-    ChannelId, ChannelNumber, Position, RoleId, ShardId, UserGroupId, UserId, UserNumber,
+    ChannelId, ChannelNumber, Position, RoleId, Seq, ShardId, UserGroupId, UserId, UserNumber,
 };
 
 #[derive(Serialize, Deserialize)]
@@ -22,6 +22,18 @@ pub struct Annotations {
     edited_ms: u64,
     #[serde(with = "ReactionCounts")]
     reactions: model::ReactionCounts,
+    thread_root: Option<Seq>,
+    #[serde(with = "ThreadSummary")]
+    replies: model::ThreadSummary,
+    pinned_ms: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "model::ThreadSummary")]
+struct ThreadSummary {
+    count: u64,
+    last: Seq,
+    last_ms: u64,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -16,6 +16,7 @@ use crate::cluster::push::{PushRequest, RecipientsRequest};
 use crate::cluster::reactions::{ReactionOperation, ReactionsRequest};
 use crate::cluster::recovery::RecoveryRequest;
 use crate::cluster::reports::{ReportChange, ReportQueue, ReportsRequest};
+use crate::cluster::threads::{ThreadOperation, ThreadsRequest};
 use crate::cluster::{
     AppsRequest, By, CappedRequest, Change, ChannelRequest, DeviceOperation, DeviceRequest, ErasureRequest,
     FenceRequest, GroupRequest, InventoryRequest, LimitsRequest, MetaRequest, NodeRequest, NodesRequest,
@@ -46,6 +47,7 @@ impl Feature {
     pub const RATE_LIMITS: Self = Self::new(Level::stores_rate_limits, "rate limits need").on_entry();
     pub const REACTIONS: Self = Self::new(Level::stores_annotations, "reactions need");
     pub const REPORTS: Self = Self::new(Level::stores_reports, "reports need");
+    pub const THREADS: Self = Self::new(Level::indexes_threads, "threads and pins need");
 }
 
 /// Edges act for users, who need their own permission in the group. The app itself uses the Server API of a core node.
@@ -74,6 +76,7 @@ impl Request {
             Self::Events(request) => request.spec(),
             Self::Reports(request) => request.spec(),
             Self::Reactions(request) => request.spec(),
+            Self::Threads(request) => request.spec(),
         }
     }
 }
@@ -436,6 +439,19 @@ impl ReactionsRequest {
                 crate::model::ReactionAction::Clear => spec.moderation(),
             },
             ReactionOperation::Reactors { .. } | ReactionOperation::Own { .. } => spec.harmless(),
+        }
+    }
+}
+
+impl ThreadsRequest {
+    fn spec(&self) -> Spec<'_> {
+        let spec = Spec::new(12, edge_if(matches!(self.by, By::Member(_))))
+            .needs(Feature::THREADS)
+            .to(Route::Shard(self.shard))
+            .paid(Payer::sender(&self.by));
+        match self.operation {
+            ThreadOperation::Pin { .. } => spec,
+            ThreadOperation::Read { .. } => spec.harmless(),
         }
     }
 }

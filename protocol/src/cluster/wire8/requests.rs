@@ -41,6 +41,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Push(_)
         | Request::Reports(_)
         | Request::Reactions(_)
+        | Request::Threads(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

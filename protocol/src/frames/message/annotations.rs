@@ -11,7 +11,7 @@ use crate::frames::frame::{self, Frame};
 use crate::frames::wire::v1;
 use crate::model::ids::Seq;
 use crate::model::limits::REACTIONS_MAX;
-use crate::model::{Annotations, ReactionCounts, ReactionName};
+use crate::model::{Annotations, ReactionCounts, ReactionName, ThreadSummary};
 
 /// The non-empty annotations of some entries of one log, by the seq of the entry that carries them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,7 +61,16 @@ impl AnnotationMap {
             let (reactions, counts) = (entry.reactions(), entry.reaction_counts());
             let (edited_ms, revision) = (entry.edited_ms(), entry.reactions_revision());
             let cleared = entry.reactions_cleared();
-            if edited_ms | revision | cleared == 0 && reactions.is_none() && counts.is_none() {
+            let (root, pinned_ms) = (entry.thread_root(), entry.pinned_ms());
+            let replies = ThreadSummary {
+                count: entry.replies(),
+                last: Seq(entry.last_reply()),
+                last_ms: entry.last_reply_ms(),
+            };
+            if edited_ms | revision | cleared | root | pinned_ms | replies.count == 0
+                && reactions.is_none()
+                && counts.is_none()
+            {
                 continue;
             }
             let reactions: Vec<ReactionName> = names(REACTIONS_MAX).read(fields, "reactions", reactions)?;
@@ -75,7 +84,14 @@ impl AnnotationMap {
                 revision,
                 cleared,
             };
-            map.insert(Seq(entry.seq()), Annotations { edited_ms, reactions });
+            let annotations = Annotations {
+                edited_ms,
+                reactions,
+                thread_root: (root != 0).then_some(Seq(root)),
+                replies,
+                pinned_ms,
+            };
+            map.insert(Seq(entry.seq()), annotations);
         }
         Ok(map)
     }
@@ -146,6 +162,12 @@ impl<'b, 'a> PreparedAnnotations<'b, 'a> {
     }
 
     pub fn add_to(&self, table: &mut v1::EntryBuilder<'b, '_, flatbuffers::DefaultAllocator>) {
+        let replies = self.annotations.replies;
+        table.add_pinned_ms(self.annotations.pinned_ms);
+        table.add_last_reply_ms(replies.last_ms);
+        table.add_last_reply(replies.last.0);
+        table.add_replies(replies.count);
+        table.add_thread_root(self.annotations.thread_root.map_or(0, |root| root.0));
         table.add_reactions_cleared(self.annotations.reactions.cleared);
         table.add_reactions_revision(self.annotations.reactions.revision);
         table.add_edited_ms(self.annotations.edited_ms);

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use flatbuffers::WIPOffset;
 
 use super::annotations::{AnnotationMap, PreparedAnnotations};
-use super::codec::{Decoded, Offsets};
+use super::codec::{Codec, Decoded, Offsets, Plain};
 use super::fields::Fields;
 use super::table::{Builder, Payload, Table, optional_string, pairs, strings};
-use super::{DecodeError, RequestId, UNSENT, quality};
+use super::{DecodeError, RequestId, UNSENT, quality, thread};
 use crate::frames::wire::v1;
 use crate::model::ids::{
     ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, Ts, UserId, UserNumber,
@@ -61,6 +61,8 @@ pub struct Send {
     pub push_text: String,
     /// Whether the message causes no push notification.
     pub silent: bool,
+    /// For a reply in a thread: its root. An edge that does not serve [`ReadIndexed`](super::ReadIndexed) would ignore it.
+    pub thread: Option<Position>,
 }
 
 /// See [`Message::Ack`](super::Message::Ack).
@@ -224,6 +226,8 @@ pub struct History {
     pub ts: Ts,
     /// With `Before` and an `anchor`: the page ends before the publications that directly precede the anchor. An older edge ignores it.
     pub skip_publications: bool,
+    /// With `skip_publications`: also skips the uncounted replies in threads among them.
+    pub skip_replies: bool,
 }
 
 impl History {
@@ -250,6 +254,7 @@ impl History {
             limit,
             ts,
             skip_publications: false,
+            skip_replies: false,
         }
     }
 }
@@ -288,6 +293,7 @@ impl Table for Send {
             expansion: fields.first_expansion(t.keys(), t.values())?,
             push_text: fields.text("push_text", t.push_text(), PUSH_TEXT_BYTES_MAX)?,
             silent: t.silent(),
+            thread: thread::root(&fields, "thread_seq", t.thread_epoch(), t.thread_seq())?,
         })
     }
 
@@ -310,6 +316,8 @@ impl Table for Send {
             values,
             push_text,
             silent: self.silent,
+            thread_epoch: self.thread.map_or(0, |root| root.epoch.0),
+            thread_seq: self.thread.map_or(0, |root| root.seq.0),
         };
         let table = v1::Send::create(b, &args);
         b.finish_minimal(table);
@@ -396,11 +404,7 @@ impl Table for History {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::History<'_>>()?;
         let fields = payload.request(t.request())?;
-        let direction = match t.direction() {
-            v1::Direction::After => Direction::After,
-            v1::Direction::Before => Direction::Before,
-            v1::Direction(other) => return Err(fields.error("direction", format!("{other} is unknown"))),
-        };
+        let direction = Codec::<Direction>::read(Plain, &fields, "direction", t.direction())?;
         Ok(Self {
             request: t.request(),
             group: fields.name("group", t.group())?,
@@ -410,16 +414,14 @@ impl Table for History {
             limit: fields.limit(t.limit())?,
             ts: fields.ts_without_position(t.anchor() != 0, t.ts())?,
             skip_publications: t.skip_publications(),
+            skip_replies: t.skip_replies(),
         })
     }
 
     fn build(&self, b: &mut Builder<'_>) {
         let group = Some(b.create_string(self.group.as_str()));
         let channel = Some(b.create_string(self.channel.as_str()));
-        let direction = match self.direction {
-            Direction::After => v1::Direction::After,
-            Direction::Before => v1::Direction::Before,
-        };
+        let direction = Plain.write(b, &self.direction);
         let args = v1::HistoryArgs {
             request: self.request,
             group,
@@ -429,6 +431,7 @@ impl Table for History {
             limit: self.limit,
             ts: self.ts.0,
             skip_publications: self.skip_publications,
+            skip_replies: self.skip_replies,
         };
         let table = v1::History::create(b, &args);
         b.finish_minimal(table);

@@ -34,6 +34,7 @@ pub(crate) fn send_of_size(request: RequestId, body_bytes: usize) -> Send {
         expansion: Vec::new(),
         push_text: String::new(),
         silent: false,
+        thread: None,
     }
 }
 

@@ -2005,6 +2005,8 @@ impl<'a> Send<'a> {
   pub const VT_VALUES: ::flatbuffers::VOffsetT = 20;
   pub const VT_PUSH_TEXT: ::flatbuffers::VOffsetT = 22;
   pub const VT_SILENT: ::flatbuffers::VOffsetT = 24;
+  pub const VT_THREAD_EPOCH: ::flatbuffers::VOffsetT = 26;
+  pub const VT_THREAD_SEQ: ::flatbuffers::VOffsetT = 28;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -2016,9 +2018,11 @@ impl<'a> Send<'a> {
     args: &'args SendArgs<'args>
   ) -> ::flatbuffers::WIPOffset<Send<'bldr>> {
     let mut builder = SendBuilder::new(_fbb);
+    builder.add_thread_seq(args.thread_seq);
     builder.add_first_attempt_ms(args.first_attempt_ms);
     builder.add_client_message_id(args.client_message_id);
     builder.add_request(args.request);
+    builder.add_thread_epoch(args.thread_epoch);
     if let Some(x) = args.push_text { builder.add_push_text(x); }
     if let Some(x) = args.values { builder.add_values(x); }
     if let Some(x) = args.keys { builder.add_keys(x); }
@@ -2108,6 +2112,20 @@ impl<'a> Send<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(Send::VT_SILENT, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn thread_epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Send::VT_THREAD_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn thread_seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Send::VT_THREAD_SEQ, Some(0)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Send<'_> {
@@ -2127,6 +2145,8 @@ impl ::flatbuffers::Verifiable for Send<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<&'_ str>>>>("values", Self::VT_VALUES, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("push_text", Self::VT_PUSH_TEXT, false)?
      .visit_field::<bool>("silent", Self::VT_SILENT, false)?
+     .visit_field::<u32>("thread_epoch", Self::VT_THREAD_EPOCH, false)?
+     .visit_field::<u64>("thread_seq", Self::VT_THREAD_SEQ, false)?
      .finish();
     Ok(())
   }
@@ -2143,6 +2163,8 @@ pub struct SendArgs<'a> {
     pub values: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>>>,
     pub push_text: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub silent: bool,
+    pub thread_epoch: u32,
+    pub thread_seq: u64,
 }
 impl<'a> Default for SendArgs<'a> {
   #[inline]
@@ -2159,6 +2181,8 @@ impl<'a> Default for SendArgs<'a> {
       values: None,
       push_text: None,
       silent: false,
+      thread_epoch: 0,
+      thread_seq: 0,
     }
   }
 }
@@ -2213,6 +2237,14 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SendBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(Send::VT_SILENT, silent, false);
   }
   #[inline]
+  pub fn add_thread_epoch(&mut self, thread_epoch: u32) {
+    self.fbb_.push_slot::<u32>(Send::VT_THREAD_EPOCH, thread_epoch, 0);
+  }
+  #[inline]
+  pub fn add_thread_seq(&mut self, thread_seq: u64) {
+    self.fbb_.push_slot::<u64>(Send::VT_THREAD_SEQ, thread_seq, 0);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SendBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     SendBuilder {
@@ -2241,6 +2273,8 @@ impl ::core::fmt::Debug for Send<'_> {
       ds.field("values", &self.values());
       ds.field("push_text", &self.push_text());
       ds.field("silent", &self.silent());
+      ds.field("thread_epoch", &self.thread_epoch());
+      ds.field("thread_seq", &self.thread_seq());
       ds.finish()
   }
 }
@@ -3039,6 +3073,11 @@ impl<'a> Entry<'a> {
   pub const VT_REACTION_COUNTS: ::flatbuffers::VOffsetT = 40;
   pub const VT_REACTIONS_REVISION: ::flatbuffers::VOffsetT = 42;
   pub const VT_REACTIONS_CLEARED: ::flatbuffers::VOffsetT = 44;
+  pub const VT_THREAD_ROOT: ::flatbuffers::VOffsetT = 46;
+  pub const VT_REPLIES: ::flatbuffers::VOffsetT = 48;
+  pub const VT_LAST_REPLY: ::flatbuffers::VOffsetT = 50;
+  pub const VT_LAST_REPLY_MS: ::flatbuffers::VOffsetT = 52;
+  pub const VT_PINNED_MS: ::flatbuffers::VOffsetT = 54;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -3050,6 +3089,11 @@ impl<'a> Entry<'a> {
     args: &'args EntryArgs<'args>
   ) -> ::flatbuffers::WIPOffset<Entry<'bldr>> {
     let mut builder = EntryBuilder::new(_fbb);
+    builder.add_pinned_ms(args.pinned_ms);
+    builder.add_last_reply_ms(args.last_reply_ms);
+    builder.add_last_reply(args.last_reply);
+    builder.add_replies(args.replies);
+    builder.add_thread_root(args.thread_root);
     builder.add_reactions_cleared(args.reactions_cleared);
     builder.add_reactions_revision(args.reactions_revision);
     builder.add_edited_ms(args.edited_ms);
@@ -3222,6 +3266,41 @@ impl<'a> Entry<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(Entry::VT_REACTIONS_CLEARED, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn thread_root(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Entry::VT_THREAD_ROOT, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn replies(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Entry::VT_REPLIES, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn last_reply(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Entry::VT_LAST_REPLY, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn last_reply_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Entry::VT_LAST_REPLY_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn pinned_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Entry::VT_PINNED_MS, Some(0)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Entry<'_> {
@@ -3251,6 +3330,11 @@ impl ::flatbuffers::Verifiable for Entry<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u64>>>("reaction_counts", Self::VT_REACTION_COUNTS, false)?
      .visit_field::<u64>("reactions_revision", Self::VT_REACTIONS_REVISION, false)?
      .visit_field::<u64>("reactions_cleared", Self::VT_REACTIONS_CLEARED, false)?
+     .visit_field::<u64>("thread_root", Self::VT_THREAD_ROOT, false)?
+     .visit_field::<u64>("replies", Self::VT_REPLIES, false)?
+     .visit_field::<u64>("last_reply", Self::VT_LAST_REPLY, false)?
+     .visit_field::<u64>("last_reply_ms", Self::VT_LAST_REPLY_MS, false)?
+     .visit_field::<u64>("pinned_ms", Self::VT_PINNED_MS, false)?
      .finish();
     Ok(())
   }
@@ -3277,6 +3361,11 @@ pub struct EntryArgs<'a> {
     pub reaction_counts: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u64>>>,
     pub reactions_revision: u64,
     pub reactions_cleared: u64,
+    pub thread_root: u64,
+    pub replies: u64,
+    pub last_reply: u64,
+    pub last_reply_ms: u64,
+    pub pinned_ms: u64,
 }
 impl<'a> Default for EntryArgs<'a> {
   #[inline]
@@ -3303,6 +3392,11 @@ impl<'a> Default for EntryArgs<'a> {
       reaction_counts: None,
       reactions_revision: 0,
       reactions_cleared: 0,
+      thread_root: 0,
+      replies: 0,
+      last_reply: 0,
+      last_reply_ms: 0,
+      pinned_ms: 0,
     }
   }
 }
@@ -3397,6 +3491,26 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> EntryBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(Entry::VT_REACTIONS_CLEARED, reactions_cleared, 0);
   }
   #[inline]
+  pub fn add_thread_root(&mut self, thread_root: u64) {
+    self.fbb_.push_slot::<u64>(Entry::VT_THREAD_ROOT, thread_root, 0);
+  }
+  #[inline]
+  pub fn add_replies(&mut self, replies: u64) {
+    self.fbb_.push_slot::<u64>(Entry::VT_REPLIES, replies, 0);
+  }
+  #[inline]
+  pub fn add_last_reply(&mut self, last_reply: u64) {
+    self.fbb_.push_slot::<u64>(Entry::VT_LAST_REPLY, last_reply, 0);
+  }
+  #[inline]
+  pub fn add_last_reply_ms(&mut self, last_reply_ms: u64) {
+    self.fbb_.push_slot::<u64>(Entry::VT_LAST_REPLY_MS, last_reply_ms, 0);
+  }
+  #[inline]
+  pub fn add_pinned_ms(&mut self, pinned_ms: u64) {
+    self.fbb_.push_slot::<u64>(Entry::VT_PINNED_MS, pinned_ms, 0);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> EntryBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     EntryBuilder {
@@ -3435,6 +3549,11 @@ impl ::core::fmt::Debug for Entry<'_> {
       ds.field("reaction_counts", &self.reaction_counts());
       ds.field("reactions_revision", &self.reactions_revision());
       ds.field("reactions_cleared", &self.reactions_cleared());
+      ds.field("thread_root", &self.thread_root());
+      ds.field("replies", &self.replies());
+      ds.field("last_reply", &self.last_reply());
+      ds.field("last_reply_ms", &self.last_reply_ms());
+      ds.field("pinned_ms", &self.pinned_ms());
       ds.finish()
   }
 }
@@ -3954,6 +4073,7 @@ impl<'a> History<'a> {
   pub const VT_LIMIT: ::flatbuffers::VOffsetT = 14;
   pub const VT_TS: ::flatbuffers::VOffsetT = 16;
   pub const VT_SKIP_PUBLICATIONS: ::flatbuffers::VOffsetT = 18;
+  pub const VT_SKIP_REPLIES: ::flatbuffers::VOffsetT = 20;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -3971,6 +4091,7 @@ impl<'a> History<'a> {
     builder.add_limit(args.limit);
     if let Some(x) = args.channel { builder.add_channel(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_skip_replies(args.skip_replies);
     builder.add_skip_publications(args.skip_publications);
     builder.add_direction(args.direction);
     builder.finish()
@@ -4033,6 +4154,13 @@ impl<'a> History<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(History::VT_SKIP_PUBLICATIONS, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn skip_replies(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(History::VT_SKIP_REPLIES, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for History<'_> {
@@ -4049,6 +4177,7 @@ impl ::flatbuffers::Verifiable for History<'_> {
      .visit_field::<u32>("limit", Self::VT_LIMIT, false)?
      .visit_field::<u64>("ts", Self::VT_TS, false)?
      .visit_field::<bool>("skip_publications", Self::VT_SKIP_PUBLICATIONS, false)?
+     .visit_field::<bool>("skip_replies", Self::VT_SKIP_REPLIES, false)?
      .finish();
     Ok(())
   }
@@ -4062,6 +4191,7 @@ pub struct HistoryArgs<'a> {
     pub limit: u32,
     pub ts: u64,
     pub skip_publications: bool,
+    pub skip_replies: bool,
 }
 impl<'a> Default for HistoryArgs<'a> {
   #[inline]
@@ -4075,6 +4205,7 @@ impl<'a> Default for HistoryArgs<'a> {
       limit: 0,
       ts: 0,
       skip_publications: false,
+      skip_replies: false,
     }
   }
 }
@@ -4117,6 +4248,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> HistoryBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(History::VT_SKIP_PUBLICATIONS, skip_publications, false);
   }
   #[inline]
+  pub fn add_skip_replies(&mut self, skip_replies: bool) {
+    self.fbb_.push_slot::<bool>(History::VT_SKIP_REPLIES, skip_replies, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> HistoryBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     HistoryBuilder {
@@ -4142,6 +4277,7 @@ impl ::core::fmt::Debug for History<'_> {
       ds.field("limit", &self.limit());
       ds.field("ts", &self.ts());
       ds.field("skip_publications", &self.skip_publications());
+      ds.field("skip_replies", &self.skip_replies());
       ds.finish()
   }
 }
@@ -21728,6 +21864,1216 @@ impl ::core::fmt::Debug for ReactionChanged<'_> {
       ds.field("own", &self.own());
       ds.field("revision", &self.revision());
       ds.field("count", &self.count());
+      ds.finish()
+  }
+}
+pub enum PinMessageOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct PinMessage<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for PinMessage<'a> {
+  type Inner = PinMessage<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> PinMessage<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_EPOCH: ::flatbuffers::VOffsetT = 10;
+  pub const VT_SEQ: ::flatbuffers::VOffsetT = 12;
+  pub const VT_PINNED: ::flatbuffers::VOffsetT = 14;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    PinMessage { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args PinMessageArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<PinMessage<'bldr>> {
+    let mut builder = PinMessageBuilder::new(_fbb);
+    builder.add_seq(args.seq);
+    builder.add_request(args.request);
+    builder.add_epoch(args.epoch);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_pinned(args.pinned);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(PinMessage::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(PinMessage::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(PinMessage::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(PinMessage::VT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(PinMessage::VT_SEQ, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn pinned(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(PinMessage::VT_PINNED, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for PinMessage<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
+     .visit_field::<u64>("seq", Self::VT_SEQ, false)?
+     .visit_field::<bool>("pinned", Self::VT_PINNED, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct PinMessageArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub epoch: u32,
+    pub seq: u64,
+    pub pinned: bool,
+}
+impl<'a> Default for PinMessageArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    PinMessageArgs {
+      request: 0,
+      group: None,
+      channel: None,
+      epoch: 0,
+      seq: 0,
+      pinned: false,
+    }
+  }
+}
+
+pub struct PinMessageBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> PinMessageBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(PinMessage::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(PinMessage::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(PinMessage::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_epoch(&mut self, epoch: u32) {
+    self.fbb_.push_slot::<u32>(PinMessage::VT_EPOCH, epoch, 0);
+  }
+  #[inline]
+  pub fn add_seq(&mut self, seq: u64) {
+    self.fbb_.push_slot::<u64>(PinMessage::VT_SEQ, seq, 0);
+  }
+  #[inline]
+  pub fn add_pinned(&mut self, pinned: bool) {
+    self.fbb_.push_slot::<bool>(PinMessage::VT_PINNED, pinned, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> PinMessageBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    PinMessageBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<PinMessage<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for PinMessage<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("PinMessage");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("epoch", &self.epoch());
+      ds.field("seq", &self.seq());
+      ds.field("pinned", &self.pinned());
+      ds.finish()
+  }
+}
+pub enum ReadIndexedOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadIndexed<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadIndexed<'a> {
+  type Inner = ReadIndexed<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadIndexed<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_INDEX: ::flatbuffers::VOffsetT = 10;
+  pub const VT_ROOT_EPOCH: ::flatbuffers::VOffsetT = 12;
+  pub const VT_ROOT_SEQ: ::flatbuffers::VOffsetT = 14;
+  pub const VT_ANCHOR: ::flatbuffers::VOffsetT = 16;
+  pub const VT_DIRECTION: ::flatbuffers::VOffsetT = 18;
+  pub const VT_LIMIT: ::flatbuffers::VOffsetT = 20;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadIndexed { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadIndexedArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReadIndexed<'bldr>> {
+    let mut builder = ReadIndexedBuilder::new(_fbb);
+    builder.add_anchor(args.anchor);
+    builder.add_root_seq(args.root_seq);
+    builder.add_request(args.request);
+    builder.add_limit(args.limit);
+    builder.add_root_epoch(args.root_epoch);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_direction(args.direction);
+    builder.add_index(args.index);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadIndexed::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadIndexed::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadIndexed::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn index(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(ReadIndexed::VT_INDEX, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn root_epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(ReadIndexed::VT_ROOT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn root_seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadIndexed::VT_ROOT_SEQ, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn anchor(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadIndexed::VT_ANCHOR, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn direction(&self) -> Direction {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<Direction>(ReadIndexed::VT_DIRECTION, Some(Direction::After)).unwrap()}
+  }
+  #[inline]
+  pub fn limit(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(ReadIndexed::VT_LIMIT, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadIndexed<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u8>("index", Self::VT_INDEX, false)?
+     .visit_field::<u32>("root_epoch", Self::VT_ROOT_EPOCH, false)?
+     .visit_field::<u64>("root_seq", Self::VT_ROOT_SEQ, false)?
+     .visit_field::<u64>("anchor", Self::VT_ANCHOR, false)?
+     .visit_field::<Direction>("direction", Self::VT_DIRECTION, false)?
+     .visit_field::<u32>("limit", Self::VT_LIMIT, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadIndexedArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub index: u8,
+    pub root_epoch: u32,
+    pub root_seq: u64,
+    pub anchor: u64,
+    pub direction: Direction,
+    pub limit: u32,
+}
+impl<'a> Default for ReadIndexedArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReadIndexedArgs {
+      request: 0,
+      group: None,
+      channel: None,
+      index: 0,
+      root_epoch: 0,
+      root_seq: 0,
+      anchor: 0,
+      direction: Direction::After,
+      limit: 0,
+    }
+  }
+}
+
+pub struct ReadIndexedBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadIndexedBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadIndexed::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadIndexed::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadIndexed::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_index(&mut self, index: u8) {
+    self.fbb_.push_slot::<u8>(ReadIndexed::VT_INDEX, index, 0);
+  }
+  #[inline]
+  pub fn add_root_epoch(&mut self, root_epoch: u32) {
+    self.fbb_.push_slot::<u32>(ReadIndexed::VT_ROOT_EPOCH, root_epoch, 0);
+  }
+  #[inline]
+  pub fn add_root_seq(&mut self, root_seq: u64) {
+    self.fbb_.push_slot::<u64>(ReadIndexed::VT_ROOT_SEQ, root_seq, 0);
+  }
+  #[inline]
+  pub fn add_anchor(&mut self, anchor: u64) {
+    self.fbb_.push_slot::<u64>(ReadIndexed::VT_ANCHOR, anchor, 0);
+  }
+  #[inline]
+  pub fn add_direction(&mut self, direction: Direction) {
+    self.fbb_.push_slot::<Direction>(ReadIndexed::VT_DIRECTION, direction, Direction::After);
+  }
+  #[inline]
+  pub fn add_limit(&mut self, limit: u32) {
+    self.fbb_.push_slot::<u32>(ReadIndexed::VT_LIMIT, limit, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadIndexedBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadIndexedBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadIndexed<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadIndexed<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadIndexed");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("index", &self.index());
+      ds.field("root_epoch", &self.root_epoch());
+      ds.field("root_seq", &self.root_seq());
+      ds.field("anchor", &self.anchor());
+      ds.field("direction", &self.direction());
+      ds.field("limit", &self.limit());
+      ds.finish()
+  }
+}
+pub enum ReadReceiptsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadReceipts<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadReceipts<'a> {
+  type Inner = ReadReceipts<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadReceipts<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_WATCH: ::flatbuffers::VOffsetT = 10;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadReceipts { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadReceiptsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReadReceipts<'bldr>> {
+    let mut builder = ReadReceiptsBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_watch(args.watch);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadReceipts::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadReceipts::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadReceipts::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn watch(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadReceipts::VT_WATCH, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadReceipts<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<bool>("watch", Self::VT_WATCH, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadReceiptsArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub watch: bool,
+}
+impl<'a> Default for ReadReceiptsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReadReceiptsArgs {
+      request: 0,
+      group: None,
+      channel: None,
+      watch: false,
+    }
+  }
+}
+
+pub struct ReadReceiptsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadReceiptsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadReceipts::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadReceipts::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadReceipts::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_watch(&mut self, watch: bool) {
+    self.fbb_.push_slot::<bool>(ReadReceipts::VT_WATCH, watch, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadReceiptsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadReceiptsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadReceipts<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadReceipts<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadReceipts");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("watch", &self.watch());
+      ds.finish()
+  }
+}
+pub enum ReceiptOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Receipt<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Receipt<'a> {
+  type Inner = Receipt<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Receipt<'a> {
+  pub const VT_USER: ::flatbuffers::VOffsetT = 4;
+  pub const VT_SEQ: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Receipt { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReceiptArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Receipt<'bldr>> {
+    let mut builder = ReceiptBuilder::new(_fbb);
+    builder.add_seq(args.seq);
+    if let Some(x) = args.user { builder.add_user(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn user(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Receipt::VT_USER, None)}
+  }
+  #[inline]
+  pub fn seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Receipt::VT_SEQ, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Receipt<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
+     .visit_field::<u64>("seq", Self::VT_SEQ, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReceiptArgs<'a> {
+    pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub seq: u64,
+}
+impl<'a> Default for ReceiptArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReceiptArgs {
+      user: None,
+      seq: 0,
+    }
+  }
+}
+
+pub struct ReceiptBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReceiptBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_user(&mut self, user: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Receipt::VT_USER, user);
+  }
+  #[inline]
+  pub fn add_seq(&mut self, seq: u64) {
+    self.fbb_.push_slot::<u64>(Receipt::VT_SEQ, seq, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReceiptBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReceiptBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Receipt<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Receipt<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Receipt");
+      ds.field("user", &self.user());
+      ds.field("seq", &self.seq());
+      ds.finish()
+  }
+}
+pub enum ReceiptsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Receipts<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Receipts<'a> {
+  type Inner = Receipts<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Receipts<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_EPOCH: ::flatbuffers::VOffsetT = 6;
+  pub const VT_RECEIPTS: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Receipts { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReceiptsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Receipts<'bldr>> {
+    let mut builder = ReceiptsBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.receipts { builder.add_receipts(x); }
+    builder.add_epoch(args.epoch);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Receipts::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Receipts::VT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn receipts(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Receipt<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Receipt>>>>(Receipts::VT_RECEIPTS, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Receipts<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Receipt>>>>("receipts", Self::VT_RECEIPTS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReceiptsArgs<'a> {
+    pub request: u64,
+    pub epoch: u32,
+    pub receipts: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Receipt<'a>>>>>,
+}
+impl<'a> Default for ReceiptsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReceiptsArgs {
+      request: 0,
+      epoch: 0,
+      receipts: None,
+    }
+  }
+}
+
+pub struct ReceiptsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReceiptsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Receipts::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_epoch(&mut self, epoch: u32) {
+    self.fbb_.push_slot::<u32>(Receipts::VT_EPOCH, epoch, 0);
+  }
+  #[inline]
+  pub fn add_receipts(&mut self, receipts: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Receipt<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Receipts::VT_RECEIPTS, receipts);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReceiptsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReceiptsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Receipts<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Receipts<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Receipts");
+      ds.field("request", &self.request());
+      ds.field("epoch", &self.epoch());
+      ds.field("receipts", &self.receipts());
+      ds.finish()
+  }
+}
+pub enum ReceiptsChangedOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReceiptsChanged<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReceiptsChanged<'a> {
+  type Inner = ReceiptsChanged<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReceiptsChanged<'a> {
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 4;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 6;
+  pub const VT_EPOCH: ::flatbuffers::VOffsetT = 8;
+  pub const VT_RECEIPTS: ::flatbuffers::VOffsetT = 10;
+  pub const VT_ENDED: ::flatbuffers::VOffsetT = 12;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReceiptsChanged { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReceiptsChangedArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReceiptsChanged<'bldr>> {
+    let mut builder = ReceiptsChangedBuilder::new(_fbb);
+    if let Some(x) = args.receipts { builder.add_receipts(x); }
+    builder.add_epoch(args.epoch);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_ended(args.ended);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReceiptsChanged::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReceiptsChanged::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(ReceiptsChanged::VT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn receipts(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Receipt<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Receipt>>>>(ReceiptsChanged::VT_RECEIPTS, None)}
+  }
+  #[inline]
+  pub fn ended(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReceiptsChanged::VT_ENDED, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReceiptsChanged<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Receipt>>>>("receipts", Self::VT_RECEIPTS, false)?
+     .visit_field::<bool>("ended", Self::VT_ENDED, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReceiptsChangedArgs<'a> {
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub epoch: u32,
+    pub receipts: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Receipt<'a>>>>>,
+    pub ended: bool,
+}
+impl<'a> Default for ReceiptsChangedArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReceiptsChangedArgs {
+      group: None,
+      channel: None,
+      epoch: 0,
+      receipts: None,
+      ended: false,
+    }
+  }
+}
+
+pub struct ReceiptsChangedBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReceiptsChangedBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReceiptsChanged::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReceiptsChanged::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_epoch(&mut self, epoch: u32) {
+    self.fbb_.push_slot::<u32>(ReceiptsChanged::VT_EPOCH, epoch, 0);
+  }
+  #[inline]
+  pub fn add_receipts(&mut self, receipts: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Receipt<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReceiptsChanged::VT_RECEIPTS, receipts);
+  }
+  #[inline]
+  pub fn add_ended(&mut self, ended: bool) {
+    self.fbb_.push_slot::<bool>(ReceiptsChanged::VT_ENDED, ended, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReceiptsChangedBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReceiptsChangedBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReceiptsChanged<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReceiptsChanged<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReceiptsChanged");
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("epoch", &self.epoch());
+      ds.field("receipts", &self.receipts());
+      ds.field("ended", &self.ended());
+      ds.finish()
+  }
+}
+pub enum ShareReceiptsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ShareReceipts<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ShareReceipts<'a> {
+  type Inner = ShareReceipts<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ShareReceipts<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_CHANGE: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ShareReceipts { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ShareReceiptsArgs
+  ) -> ::flatbuffers::WIPOffset<ShareReceipts<'bldr>> {
+    let mut builder = ShareReceiptsBuilder::new(_fbb);
+    builder.add_request(args.request);
+    builder.add_change(args.change);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ShareReceipts::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn change(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(ShareReceipts::VT_CHANGE, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ShareReceipts<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<u8>("change", Self::VT_CHANGE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ShareReceiptsArgs {
+    pub request: u64,
+    pub change: u8,
+}
+impl<'a> Default for ShareReceiptsArgs {
+  #[inline]
+  fn default() -> Self {
+    ShareReceiptsArgs {
+      request: 0,
+      change: 0,
+    }
+  }
+}
+
+pub struct ShareReceiptsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ShareReceiptsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ShareReceipts::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_change(&mut self, change: u8) {
+    self.fbb_.push_slot::<u8>(ShareReceipts::VT_CHANGE, change, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ShareReceiptsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ShareReceiptsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ShareReceipts<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ShareReceipts<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ShareReceipts");
+      ds.field("request", &self.request());
+      ds.field("change", &self.change());
+      ds.finish()
+  }
+}
+pub enum ReceiptSharingOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReceiptSharing<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReceiptSharing<'a> {
+  type Inner = ReceiptSharing<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReceiptSharing<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_ENABLED: ::flatbuffers::VOffsetT = 6;
+  pub const VT_SHARING: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReceiptSharing { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReceiptSharingArgs
+  ) -> ::flatbuffers::WIPOffset<ReceiptSharing<'bldr>> {
+    let mut builder = ReceiptSharingBuilder::new(_fbb);
+    builder.add_request(args.request);
+    builder.add_sharing(args.sharing);
+    builder.add_enabled(args.enabled);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReceiptSharing::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn enabled(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReceiptSharing::VT_ENABLED, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn sharing(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReceiptSharing::VT_SHARING, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReceiptSharing<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<bool>("enabled", Self::VT_ENABLED, false)?
+     .visit_field::<bool>("sharing", Self::VT_SHARING, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReceiptSharingArgs {
+    pub request: u64,
+    pub enabled: bool,
+    pub sharing: bool,
+}
+impl<'a> Default for ReceiptSharingArgs {
+  #[inline]
+  fn default() -> Self {
+    ReceiptSharingArgs {
+      request: 0,
+      enabled: false,
+      sharing: false,
+    }
+  }
+}
+
+pub struct ReceiptSharingBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReceiptSharingBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReceiptSharing::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_enabled(&mut self, enabled: bool) {
+    self.fbb_.push_slot::<bool>(ReceiptSharing::VT_ENABLED, enabled, false);
+  }
+  #[inline]
+  pub fn add_sharing(&mut self, sharing: bool) {
+    self.fbb_.push_slot::<bool>(ReceiptSharing::VT_SHARING, sharing, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReceiptSharingBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReceiptSharingBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReceiptSharing<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReceiptSharing<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReceiptSharing");
+      ds.field("request", &self.request());
+      ds.field("enabled", &self.enabled());
+      ds.field("sharing", &self.sharing());
       ds.finish()
   }
 }

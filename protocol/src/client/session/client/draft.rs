@@ -126,6 +126,7 @@ impl Draft {
             expansion: self.expansion,
             push_text: String::new(),
             silent: false,
+            thread: None,
         }
     }
 }

@@ -448,6 +448,7 @@ impl ClientMachine {
                     limit: 1,
                     ts: Ts(0),
                     skip_publications: false,
+                    skip_replies: false,
                 }
                 .into()
             }),

@@ -1,0 +1,35 @@
+//! Threads and pins, which are indexes over a channel's log.
+
+use serde::{Deserialize, Serialize};
+
+use super::ids::{Position, Seq};
+
+/// The replies to a message, without recalled and deleted ones. All fields are 0 if there are none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ThreadSummary {
+    /// The number of replies.
+    pub count: u64,
+    /// The seq of the last reply.
+    pub last: Seq,
+    /// The time of the last reply, in Unix milliseconds.
+    pub last_ms: u64,
+}
+
+impl ThreadSummary {
+    /// The summary of `count` replies, the last of which has the given seq and time.
+    pub fn new(count: u64, last: Seq, last_ms: u64) -> Self {
+        Self { count, last, last_ms }
+    }
+}
+
+/// An index over the messages of a channel. Its key orders the pages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MessageIndex {
+    /// The replies to this root, keyed by their seqs.
+    Replies(Position),
+    /// The roots that have replies, keyed by [`ThreadSummary::last`] as published.
+    Threads,
+    /// The pinned messages, keyed by their seqs.
+    Pins,
+}
