@@ -198,8 +198,11 @@ fn kills_of_leaders_edges_shards_and_connections_lose_nothing() {
 #[test]
 fn a_moved_and_an_added_shard_lose_nothing_and_end_on_three_of_four_nodes() {
     let flags = "--core-nodes=4 --replicas=3 --observers=3 --chaos=shard-move=1 --chaos=shard-add=1";
-    let (code, report) = embedded(800, 4, flags);
+    let (code, report) = embedded(800, 4, &format!("{flags} --threads"));
     assert_eq!(code, Some(0), "{report}");
+    // Each channel has one topic: its list, its replies, and the summary at each observer.
+    assert_eq!(report["threads_checked"], 6 * (2 + 3), "{report}");
+    assert_eq!(report["threads_wrong"], 0, "{report}");
     let copies = report["placement"]["copies"].as_object().expect("a placement");
     assert!(
         copies.contains_key("106") && copies.values().all(|count| *count == 3),
@@ -270,6 +273,8 @@ fn conflicting_flags_are_usage_errors() {
         "--events --cluster data",
         "--moderation --cluster data",
         "--moderation --embedded --record data",
+        "--threads --embedded --changes=0.2",
+        "--embedded --group-kind=capped --threads",
         "--embedded --group-kind=capped --unread-cases",
         "--embedded --group-kind=capped --skipping=0.5",
         "--embedded --group-kind=capped --observers=499",

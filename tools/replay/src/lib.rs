@@ -24,6 +24,7 @@
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
 //! | capped groups (`--group-kind capped`) | `topics` | `audit`, `fences`, `readers::recount` |
+//! | threads (`--threads`) | `threads` | `threads` |
 //! | skipping (`--skipping`) | `screens` | `screens::verdict`, `fences` |
 //! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
 //! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
@@ -62,6 +63,7 @@ mod rotation;
 mod screens;
 mod senders;
 mod shards;
+mod threads;
 mod topics;
 mod trace;
 
@@ -165,6 +167,10 @@ pub struct Options {
     /// Let a pre-send hook on loopback reject a tenth of the messages and rewrite a tenth, and audit the result; needs --embedded
     #[arg(long, conflicts_with = "record")]
     moderation: bool,
+    /// Play each topic as a thread, and audit the summaries, the pages of replies and the lists of threads
+    #[arg(long, conflicts_with_all = ["programs", "record", "changes", "skipping", "unread_cases", "notify_cases"])]
+    #[arg(conflicts_with_all = ["push", "events", "moderation"])]
+    threads: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -214,6 +220,7 @@ impl Replay {
     /// Checks the options against the trace and schedules the faults. Needs no cluster, so a usage error is reported before one starts.
     pub fn new(options: Options, trace: Trace) -> Result<Self, Error> {
         let trace = match options.group_kind {
+            GroupKind::Super if options.threads => trace.with_threads(),
             GroupKind::Super => trace,
             GroupKind::Capped => topics::prepare(&options, trace)?,
         };
@@ -353,6 +360,8 @@ async fn play(
         true => Some(Screens::start(&context, args.skipping, args.rate.0, args.seed).await?),
         false => None,
     };
+    let viewers = OptionFuture::from(args.threads.then(|| threads::Viewers::start(&context, &names)));
+    let viewers = viewers.await.transpose()?;
     let readers = readers::start(&context, args.seed).await?;
     let Played {
         ack_times,
@@ -369,6 +378,10 @@ async fn play(
         record.finish()?;
     }
     let mut report = summary(&context, &observed, &received, &ack_times);
+    // Before the recount, which needs the seqs of the publications.
+    if let Some(viewers) = viewers {
+        report.threads = Some(viewers.check(&context).await?);
+    }
     if let Some(readers) = readers {
         report.unread = Some(readers.check(&context).await?);
     }
@@ -724,6 +737,7 @@ fn summary(
         moderation: None,
         skipping: None,
         topics: None,
+        threads: None,
         placement: None,
         wall_s: 0.0,
     };

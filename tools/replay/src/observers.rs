@@ -301,6 +301,8 @@ impl Observer {
         let index = self.index_of.get(&delivery.client_message_id.0).copied();
         let line = index.map(|index| &self.context.trace.lines[index]);
         if let (Some(index), Behavior::Stays) = (index, self.behavior)
+            // The key of a publication may equal a number of the trace.
+            && delivery.kind == EntryKind::Message.number()
             && let Some(took) = self.context.elapsed_us(index)
         {
             self.observed.times.saturating_record(took.max(1));

@@ -15,6 +15,7 @@ use super::readers::verdict::UnreadReport;
 use super::rotation::RotationReport;
 use super::screens::SkipReport;
 use super::shards::PlacementReport;
+use super::threads::ThreadReport;
 use super::topics::TopicReport;
 
 /// The result of a replay. [`Self::failures`] lists its failed checks.
@@ -76,6 +77,9 @@ pub struct Report {
     /// The result of `--group-kind capped`; absent without it.
     #[serde(flatten)]
     pub topics: Option<TopicReport>,
+    /// The result of `--threads`; absent without it.
+    #[serde(flatten)]
+    pub threads: Option<ThreadReport>,
     /// The placement of the shards; absent without `--replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementReport>,
@@ -225,6 +229,7 @@ impl Report {
         failures.extend(self.events.iter().flat_map(EventReport::failures));
         failures.extend(self.moderation.as_ref().and_then(|one| one.failure(self.sent)));
         failures.extend(self.topics.as_ref().and_then(TopicReport::failure));
+        failures.extend(self.threads.as_ref().and_then(ThreadReport::failure));
         failures.extend(self.skipping.as_ref().and_then(SkipReport::failure));
         failures.extend(
             self.placement
@@ -242,6 +247,7 @@ impl Report {
             self.moderation.as_ref().map(ModerationReport::line),
             self.skipping.as_ref().map(SkipReport::line),
             self.topics.as_ref().map(TopicReport::line),
+            self.threads.as_ref().map(ThreadReport::line),
             self.placement.as_ref().map(PlacementReport::line),
         ];
         lines.into_iter().flatten().collect()
@@ -359,6 +365,7 @@ mod tests {
             moderation: None,
             skipping: None,
             topics: None,
+            threads: None,
             placement: None,
             wall_s: 1.0,
         }
@@ -367,7 +374,8 @@ mod tests {
     #[test]
     fn a_report_passes_only_if_every_check_does() {
         assert!(report().passed());
-        let broken: [fn(&mut Report); 14] = [
+        let broken: [fn(&mut Report); 15] = [
+            |r| r.threads = Some(ThreadReport::default()),
             |r| r.moderation.get_or_insert_default().moderation_wrong = 1,
             |r| r.events.get_or_insert_default().findings.events_missed = 1,
             |r| r.topics.get_or_insert_default().inbox_wrong = 1,

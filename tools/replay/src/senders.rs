@@ -1,7 +1,7 @@
 //! Sends the messages of the trace, each as its own user.
 //!
 //! Sends start in trace order, within a bounded window. A message waits for the ack of its sender's previous message in the same
-//! channel, and of the message that it quotes.
+//! channel, of the message that it quotes, and of the root of its thread.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::audit::Acked;
 use super::context::Context;
 use super::members::Member;
 use super::record::{Record, SendLine, now_us};
-use crate::Error;
+use crate::{Error, threads};
 
 /// The maximum number of messages in flight: enough to fill every shard's group commit, but few enough that a fault does not hit thousands.
 const WINDOW: usize = 512;
@@ -92,10 +92,9 @@ fn take(
 
 /// Sends one message after its dependencies. Returns its latency in microseconds, or `None` if it was rejected or abandoned.
 async fn send(context: &Context, index: usize, record: Option<&Record>) -> Result<Option<u64>, Error> {
-    for earlier in [context.trace.previous[index], context.trace.quoted[index]]
-        .into_iter()
-        .flatten()
-    {
+    let trace = &context.trace;
+    let dependencies = [trace.previous[index], trace.quoted[index], trace.root(index)];
+    for earlier in dependencies.into_iter().flatten() {
         context.acked(earlier).await;
     }
     let Some(user) = context.offline.get(&context.trace.lines[index].u) else {
@@ -178,6 +177,7 @@ async fn send_as(
             Some(moderation) => moderation.message(index, draft),
             None => OutgoingMessage::from(draft),
         };
+        let message = threads::as_reply(context, index, message);
         let trying = match member {
             Some(member) => Some(member.try_send().await),
             None => None,

@@ -67,6 +67,7 @@ pub fn prepare(options: &Options, trace: Trace) -> Result<Trace, Error> {
         ("--unread-cases", options.unread_cases),
         ("--notify-cases", options.notify_cases),
         ("--push", options.push),
+        ("--threads", options.threads),
     ];
     if let Some((flag, _)) = conflicts.into_iter().find(|(_, is_set)| *is_set) {
         let what = format!("{flag} works only with one super group");

@@ -8,6 +8,9 @@ use throng_client::ChannelId;
 
 use crate::collect::CollectTree as _;
 
+/// With `--threads`, one reply in this many is also sent to the channel.
+const IN_CHANNEL_ONE_IN: usize = 10;
+
 /// One message of a trace. Other fields of the line are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Line {
@@ -38,6 +41,8 @@ pub struct Trace {
     pub quoted: Vec<Option<usize>>,
     /// The indices of each channel's messages.
     by_channel: BTreeMap<ChannelId, Vec<usize>>,
+    /// With `--threads`: the index of each reply's root, by the index of the reply.
+    roots: BTreeMap<usize, usize>,
 }
 
 impl Trace {
@@ -59,7 +64,28 @@ impl Trace {
             previous,
             quoted,
             by_channel,
+            roots: BTreeMap::new(),
         }
+    }
+
+    /// Makes the first message of each topic a root, and the others its replies.
+    pub(crate) fn with_threads(mut self) -> Self {
+        let mut first = BTreeMap::new();
+        for (index, line) in self.lines.iter().enumerate() {
+            let root = *first.entry((&line.ch, line.topic.to_string())).or_insert(index);
+            self.roots.extend((root != index).then_some((index, root)));
+        }
+        self
+    }
+
+    /// For a reply: the index of its root.
+    pub(crate) fn root(&self, index: usize) -> Option<usize> {
+        self.roots.get(&index).copied()
+    }
+
+    /// Whether a message is a reply that is not also sent to the channel.
+    pub(crate) fn is_only_in_thread(&self, index: usize) -> bool {
+        self.root(index).is_some() && !index.is_multiple_of(IN_CHANNEL_ONE_IN)
     }
 
     /// The channels, sorted.

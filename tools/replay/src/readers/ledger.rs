@@ -84,15 +84,17 @@ impl Ledger {
         for (index, line) in context.trace.lines.iter().enumerate() {
             let Some(ack) = context.ack(index) else { continue };
             let for_push = context.push.as_ref().and_then(|push| push.mentioned(index));
+            let is_only_in_thread = context.trace.is_only_in_thread(index);
             let entry = LogEntry {
                 seq: ack.seq,
                 sender: line.u.clone(),
-                audience: match context.scenario.is_uncounted(index) {
+                audience: match is_only_in_thread || context.scenario.is_uncounted(index) {
                     true => Audience::Uncounted,
                     false => Audience::Everybody,
                 },
                 mentioned: for_push.unwrap_or_else(|| context.changes.mentioned(index)),
-                stored: Some(context.span(index)),
+                // Such a reply changes no list row, so a later row need not cover it.
+                stored: (!is_only_in_thread).then(|| context.span(index)),
             };
             records.entry(line.ch.clone()).or_default().entries.push(entry);
         }

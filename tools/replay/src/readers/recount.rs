@@ -99,7 +99,7 @@ pub struct LogEntry {
     pub sender: String,
     pub audience: Audience,
     pub mentioned: Mentioned,
-    /// The span of its write; `None` for an entry that the cluster has generated.
+    /// The span of its write; `None` for an entry that the cluster has generated, or that a later response need not cover.
     pub stored: Option<Span>,
 }
 
