@@ -26,6 +26,7 @@ mod push;
 mod push_model;
 mod reactions;
 mod readers;
+mod receipts;
 mod report;
 mod scale;
 mod trace;
@@ -93,6 +94,8 @@ enum Command {
     Reactions(reactions::ReactionsArgs),
     /// The commands on session shards that many readers of a busy channel cause
     Readers(readers::ReadersArgs),
+    /// The delay, the frames and the Raft entries of live read receipts in a full capped group
+    Receipts(receipts::ReceiptsArgs),
     /// The cost of a message, and the busiest node's share of it, as core nodes are added
     Scale(scale::ScaleArgs),
     /// Memory per idle connection, as the slope between two connection counts
@@ -142,6 +145,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::PushModel(args) => push_model::run(&args),
         Command::Reactions(args) => on_tokio(reactions::run(args)),
         Command::Readers(args) => on_tokio(readers::run(args)),
+        Command::Receipts(args) => on_tokio(receipts::run(args)),
         Command::Scale(args) => scale::run(&args),
         Command::Idle(args) => on_tokio(crowd::idle::run(args)),
         Command::Hold(args) => on_tokio(crowd::hold::run(args)),
