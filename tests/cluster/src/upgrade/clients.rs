@@ -25,6 +25,8 @@ pub async fn run(orders: &Orders, root: &Path, report: &mut Report) -> Result<()
     chat(old, new, &dir, root).context("the released chat")?;
     let published = reactions::chat_after_publication(old, new, &cluster).await;
     published.context("the released chat after a publication")?;
+    let replied = reactions::chat_after_reply(old, new, &cluster).await;
+    replied.context("the released chat after a reply")?;
     clients.chat = true;
     tools(old, new, &dir).context("the released tools")?;
     clients.tools = true;

@@ -76,7 +76,7 @@ pub struct Killed {
 /// The result of [`Phase::Clients`].
 #[derive(Debug, Default, Serialize)]
 pub struct Clients {
-    /// Whether the released chat receives and sends, also after a publication of reactions.
+    /// Whether the released chat receives and sends, also after publications and a reply in a thread.
     pub chat: bool,
     /// Whether the released tools work, and the new ones print all of their fields.
     pub tools: bool,
