@@ -63,7 +63,7 @@ fn bans_hold_and_delete_exactly_their_users_messages_under_faults() {
 }
 
 #[test]
-fn reaction_counts_equal_the_reactors_under_faults() {
+fn reactions_threads_and_pins_match_their_calls_under_faults() {
     passes("reactions");
 }
 

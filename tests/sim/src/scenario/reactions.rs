@@ -2,7 +2,9 @@
 //! erases a user. A round ends with a leader kill between an ack and its publication.
 //!
 //! Acks carry the message's revision, which orders them. The reactors must be those of the last acked calls, and the counts in every
-//! view and page must equal the reactors.
+//! view and page must equal the reactors. The same messages get replies and pins, which [`threads`] audits.
+
+mod threads;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use throng_protocol::limits::PAGE_ENTRIES_MAX;
 use throng_protocol::model::ReactionAction::{self, Add, Clear, Remove};
 use throng_protocol::placement::PlacementKey;
 
+use self::threads::Reply;
 use super::kit::{ANY_EDGE, Env, MS, Operations, SDK_DEADLINE, SECOND, Stage, Traffic, extend, wait};
 use super::{Findings, Options, Scenario};
 use crate::history::User;
@@ -73,6 +76,14 @@ struct World {
     devices: Mutex<Vec<Arc<Device>>>,
     messages: Vec<Position>,
     calls: Mutex<Vec<Call>>,
+    replies: Mutex<Vec<Reply>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Operation {
+    React(ReactionAction),
+    Reply,
+    ChangeReply,
 }
 
 extend!(World, env: Env);
@@ -137,10 +148,15 @@ fn play(stage: &mut Stage, world: &Arc<World>) -> Result<()> {
 }
 
 impl Operations for World {
-    type Kind = ReactionAction;
+    type Kind = Operation;
     type Channel = Position;
 
-    async fn perform(&self, action: ReactionAction, message: Position, random: &mut StdRng) -> Option<()> {
+    async fn perform(&self, operation: Operation, message: Position, random: &mut StdRng) -> Option<()> {
+        let action = match operation {
+            Operation::React(action) => action,
+            Operation::Reply => return self.reply(message, random).await,
+            Operation::ChangeReply => return self.change_reply(random).await,
+        };
         let mut devices = self.devices.lock().clone();
         devices.retain(|device| action != Clear || device.user == CREATOR);
         let (device, reaction) = (devices.choose(random)?, *REACTIONS[..2].choose(random)?);
@@ -184,16 +200,21 @@ impl World {
             devices: Mutex::new(devices),
             messages,
             calls: Mutex::default(),
+            replies: Mutex::default(),
         }))
     }
 
-    /// Random calls, and in their second half a recall and an erasure.
+    /// Random calls, and in their second half an erasure, a pin of each message and a recall.
     async fn round(self: Arc<Self>, messages: Vec<Position>, erased: User, duration: Us) -> Result<()> {
         let recalled = messages[MESSAGES - 1];
+        let reactions = [vec![Add; 7], vec![Remove; 4], vec![Clear]].concat();
+        let mut kinds: Vec<_> = reactions.into_iter().map(Operation::React).collect();
+        kinds.extend([Operation::Reply; 3]);
+        kinds.extend([Operation::ChangeReply; 2]);
         let traffic = Traffic::<Self> {
-            kinds: [vec![Add; 7], vec![Remove; 4], vec![Clear]].concat(),
-            channels: messages,
-            pause: 5 * MS..=60 * MS,
+            kinds,
+            channels: messages.clone(),
+            pause: 5 * MS..=45 * MS,
             duration,
         };
         let traffic = tokio::spawn(traffic.run(&self));
@@ -207,6 +228,11 @@ impl World {
             messages: false,
         });
         self.back_end.insist(&erase).await;
+        for message in messages {
+            self.owner
+                .pin_message(&self.group, &self.channel, message)
+                .await?;
+        }
         self.owner.recall(&self.group, &self.channel, recalled).await?;
         traffic.await?;
         let removals = [(Some(recalled.seq), None), (None, Some(erased))];
@@ -268,10 +294,10 @@ impl World {
             audit = self.audit().await;
         }
         let seen = || format!("{audit:?}");
-        self.check("calls, reactors and counts agree", audit.is_ok(), seen);
+        self.check("calls, indexes and annotations agree", audit.is_ok(), seen);
     }
 
-    /// Fails at the first difference between the calls, the reactors and the counts.
+    /// Fails at the first difference between the calls, the reactors and the counts, and then audits the threads.
     async fn audit(&self) -> Result<()> {
         let (group, channel, mut due) = (&self.group, &self.channel, Vec::new());
         for &message in &self.messages {
@@ -297,7 +323,7 @@ impl World {
                 ensure!(paged == *due, "{user} reads {paged:?} for {seq}, not {due:?}");
             }
         }
-        Ok(())
+        self.audit_threads().await
     }
 
     async fn reactors(&self, message: Position, reaction: &str) -> Result<Vec<UserId>> {
