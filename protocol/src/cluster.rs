@@ -52,6 +52,8 @@ mod rate_limits;
 #[doc(hidden)]
 pub mod reactions;
 #[doc(hidden)]
+pub mod receipts;
+#[doc(hidden)]
 pub mod recovery;
 mod reply;
 #[doc(hidden)]

@@ -18,6 +18,7 @@ mod push;
 mod push_options;
 mod rate_limits;
 mod reactions;
+mod receipts;
 mod recovery;
 mod replies;
 mod reports;
@@ -71,6 +72,7 @@ fn samples(version: u16) -> Samples {
     recovery::add(&mut samples);
     reports::add(&mut samples);
     reactions::add(&mut samples);
+    receipts::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

@@ -160,12 +160,12 @@ records! {
     DeviceRecord: THIRD 1;
     SignOutRecord: THIRD 1;
     TokenOwnerRecord: THIRD 1;
-    AppSettingsRecord: THIRD 1;
+    AppSettingsRecord: THIRD 1, FOURTH 2;
     ProfileRecord: THIRD 1;
     HeadingRecord: THIRD 1;
     ProfileChangeRecord: THIRD 1;
     GroupDefaultsRecord: THIRD 1;
-    UserSettingsRecord: THIRD 1;
+    UserSettingsRecord: THIRD 1, FOURTH 2;
     GroupSettingsRecord: THIRD 1;
     FollowerRecord: THIRD 1;
     RateLimitsChangedRecord: THIRD 1;

@@ -94,7 +94,7 @@
 //! | 0x85 | session    | app, user, channel u64       | `ReadRecord`            | read positions |
 //! | 0x86 | session    | app, user                    | `ReadAllRecord`         | "mark all as read" positions |
 //! | 0x87 | session    | app, user, channel u64       | `KeptChannelRecord`     | pins, hidden channels and drafts |
-//! | 0x88 | session    | user number u64              | `UserSettingsRecord`    | global notification levels and quiet hours |
+//! | 0x88 | session    | user number u64              | `UserSettingsRecord`    | global levels, quiet hours and opt-outs of receipts |
 //! | 0x89 | session    | user number u64, app, group  | `GroupSettingsRecord`   | notification levels of groups and channels |
 //! | 0x8a | session    | app, group, user number u64  | `FollowerRecord`        | the index of those with `all`, by group |
 //! | 0x8c | session    | channel u64, app, user       | `ChannelMarkRecord`     | the index of 0x87 by channel |

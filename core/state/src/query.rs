@@ -32,6 +32,8 @@ mod push_state;
 mod rate_limits;
 mod reactions;
 mod reads;
+#[doc(hidden)]
+pub mod receipts;
 mod references;
 mod reports;
 mod unread;

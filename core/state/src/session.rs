@@ -56,6 +56,9 @@ pub(crate) fn apply(
         SessionCommand::Inbox(command) => inbox::apply(view, index, command, effects),
         SessionCommand::Forget(step) => forget::step(view, step, effects),
         SessionCommand::ChangeNotifySettings(command) => notifications::change(view, command, effects),
+        SessionCommand::ShareReceipts { number, sharing, .. } => {
+            notifications::share_receipts(view, *number, *sharing, effects)
+        }
         SessionCommand::Read { reads } => read_positions::read(view, index, reads, effects),
         SessionCommand::ReadAll { app, user, shards } => {
             read_positions::read_all(view, index, UserRef { app, user }, shards, effects)

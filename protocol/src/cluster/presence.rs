@@ -152,6 +152,9 @@ pub enum PresenceRequest {
         /// The users who have become idle.
         idle: Vec<UserNumber>,
     },
+    /// Requests [`PresenceEvent::ReadsChanged`] for the rest of the lane. Sent only from wire version
+    /// [`RECEIPTS_SINCE`](super::receipts::RECEIPTS_SINCE) on.
+    FollowReads,
 }
 
 /// A message from the session shard's leader on a presence lane.
@@ -184,6 +187,8 @@ pub enum PresenceEvent {
     Inbox(Box<super::inbox::InboxUpdate>),
     /// Changed reactions of online users. Sent only from wire version [`REACTION_NOTICES_SINCE`] on.
     Reacted(Vec<ReactionNotice>),
+    /// Changes of all the shard's users, online or not. Only after [`PresenceRequest::FollowReads`]; the first is incomplete.
+    ReadsChanged(super::receipts::ReadChanges),
 }
 
 /// The mark of a group: a 64-bit hash that identifies it in list updates, and is the same on every node. Collisions are assumed not to

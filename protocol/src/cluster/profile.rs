@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::cluster::encoding::Since;
 use crate::cluster::placement::{ClusterMap, PlacementKey};
 use crate::model::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use crate::model::limits::PROFILES_MAX;
@@ -104,6 +105,9 @@ pub struct AppSettings {
     pub direct_chats: bool,
     /// Whether shards record [events](super::events).
     pub events: bool,
+    /// Whether members of direct chats and capped groups see read receipts.
+    #[serde(with = "Since::<4>")]
+    pub read_receipts: bool,
 }
 
 /// A partial update of [`AppSettings`]: `None` keeps a setting.
@@ -119,6 +123,9 @@ pub struct AppSettingsUpdate {
     pub direct_chats: Option<bool>,
     /// See [`AppSettings::events`].
     pub events: Option<bool>,
+    /// See [`AppSettings::read_receipts`].
+    #[serde(with = "Since::<4>")]
+    pub read_receipts: Option<bool>,
 }
 
 impl AppSettingsUpdate {
@@ -130,6 +137,7 @@ impl AppSettingsUpdate {
             notification_level: self.notification_level.unwrap_or(old.notification_level),
             direct_chats: self.direct_chats.unwrap_or(old.direct_chats),
             events: self.events.unwrap_or(old.events),
+            read_receipts: self.read_receipts.unwrap_or(old.read_receipts),
         }
     }
 }

@@ -336,4 +336,7 @@ pub enum Reply {
     /// Reply to a read of `Threads`.
     #[doc(hidden)]
     Indexed(Box<super::threads::IndexedPage>),
+    /// Reply to `Receipts`.
+    #[doc(hidden)]
+    Receipts(Box<super::receipts::ReceiptsReply>),
 }

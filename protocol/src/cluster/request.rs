@@ -72,6 +72,9 @@ pub enum Request {
     /// About threads and pinned messages.
     #[doc(hidden)]
     Threads(Box<super::threads::ThreadsRequest>),
+    /// About read receipts.
+    #[doc(hidden)]
+    Receipts(Box<super::receipts::ReceiptsRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

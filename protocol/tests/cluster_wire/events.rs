@@ -34,6 +34,7 @@ pub fn add(samples: &mut Samples) {
             active: vec![NUMBER],
             idle: Vec::new(),
         },
+        PresenceRequest::FollowReads,
     ]);
     samples.messages(vec![
         PresenceEvent::Opened,
@@ -48,6 +49,11 @@ pub fn add(samples: &mut Samples) {
         PresenceEvent::SignedOut(vec![(NUMBER, 9)]),
         PresenceEvent::Inbox(Box::new(super::inbox::update())),
         PresenceEvent::Reacted(super::reactions::notices()),
+        PresenceEvent::ReadsChanged(receipts::ReadChanges {
+            channels: [CHANNEL].into(),
+            users: [NUMBER].into(),
+            is_incomplete: true,
+        }),
         PresenceEvent::Rows(vec![RowChange {
             user: NUMBER,
             channel: (group(), channel()),

@@ -12,6 +12,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     notification_level: Some(Some(NotifyLevel::Named)),
     direct_chats: Some(true),
     events: Some(true),
+    read_receipts: Some(false),
 };
 
 pub fn add(samples: &mut Samples) {
@@ -68,6 +69,13 @@ fn requests() -> Vec<ProfileRequest> {
         ProfileRequest::SetSettings {
             app: app(),
             update: SETTINGS,
+        },
+        ProfileRequest::SetSettings {
+            app: app(),
+            update: AppSettingsUpdate {
+                read_receipts: Some(true),
+                ..SETTINGS
+            },
         },
     ]
 }

@@ -50,6 +50,9 @@ pub fn add(samples: &mut Samples) {
         vec![push::PushReply::Saved { superseded: false }.into()],
         vec![events::EventsReply::Ahead.into()],
         vec![super::reports::reply()],
+        vec![super::receipts::reply(
+            receipts::ReceiptsReply::Blocks(Vec::new()),
+        )],
         vec![Reply::Reactions(super::reactions::changed())],
     ];
     samples.answers(replies.concat(), Ok);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::KeepChange;
 use throng_protocol::encoding::Since;
 use throng_protocol::fair::Priority;
-use throng_protocol::ids::{AppId, ChannelNumber, Epoch, Position, Seq, ShardId, UserId};
+use throng_protocol::ids::{AppId, ChannelNumber, Epoch, Position, Seq, ShardId, UserId, UserNumber};
 use throng_protocol::model::Level;
 
 use super::spec::Spec;
@@ -75,6 +75,12 @@ pub enum SessionCommand {
     ChangeNotifySettings(ChangeNotifySettings),
     /// Changes users' inboxes. From cluster version 3 on.
     Inbox(InboxCommand),
+    /// Opts a user in to or out of read receipts. Reply: `Done`. From cluster version 4 on.
+    ShareReceipts {
+        app: AppId,
+        number: UserNumber,
+        sharing: bool,
+    },
 }
 
 impl SessionCommand {
@@ -92,6 +98,7 @@ impl SessionCommand {
                 DeviceChange::SignOut => Spec::app(Level::THIRD, &command.app).priority(Priority::Moderation),
             },
             Self::ChangeNotifySettings(change) => Spec::app(Level::THIRD, &change.app),
+            Self::ShareReceipts { app, .. } => Spec::app(Level::FOURTH, app),
         }
     }
 }

@@ -88,7 +88,7 @@ fn since_ms(ask: &UnreadAsk, now_ms: u64) -> u64 {
 
 /// The last entry applied up to the log index `index`, but at least `read` and the last entry that retention has removed. 0 if `index` is 0
 /// or no retained entry follows `read`.
-fn place_of(
+pub(super) fn place_of(
     view: &dyn View,
     channel: ChannelNumber,
     tail: &TailRecord,

@@ -23,6 +23,9 @@ pub struct UserSettingsRecord {
     /// The global level.
     pub global: Option<NotifySetting>,
     pub quiet_hours: Option<QuietHours>,
+    /// Whether the user has opted out of read receipts.
+    #[serde(with = "Since::<4>")]
+    pub hides_receipts: bool,
 }
 
 /// Session: a user's settings in one group, which may have been deleted since.

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use throng_protocol::cluster::NotifyChange;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, GroupId};
+use throng_protocol::ids::{ChannelNumber, GroupId, UserNumber};
 use throng_protocol::notify::{CHANNEL_SETTINGS_MAX, GroupSettings, NotifyLevel, NotifySetting};
 
 use super::{forget, inbox};
@@ -20,11 +20,7 @@ use crate::{Reply, View, erasure, keys};
 
 /// Applies a change. One that leaves the setting as it is has no effect.
 pub(super) fn change(view: &dyn View, command: &ChangeNotifySettings, effects: &mut Effects) -> Outcome {
-    if erasure::is_erased(view, command.number)? {
-        return Err(Stop::refused(Code::Forbidden, "the user was erased"));
-    }
-    let key = keys::user_settings(command.number);
-    let old: UserSettingsRecord = read(view, &key)?.unwrap_or_default();
+    let old = stored(view, command.number)?;
     let mut new = old.clone();
     match &command.change {
         NotifyChange::Global(setting) => new.global = unexpired(*setting, command.proposed_ms)?,
@@ -49,13 +45,38 @@ pub(super) fn change(view: &dyn View, command: &ChangeNotifySettings, effects: &
             }
         }
     }
+    store(command.number, &old, &new, effects);
+    Ok(Reply::Done)
+}
+
+/// Opts a user in to or out of read receipts. The choice shares the record of the global settings, and so is erased with it.
+pub(super) fn share_receipts(
+    view: &dyn View,
+    number: UserNumber,
+    sharing: bool,
+    effects: &mut Effects,
+) -> Outcome {
+    let old = stored(view, number)?;
+    let mut new = old.clone();
+    new.hides_receipts = !sharing;
+    store(number, &old, &new, effects);
+    Ok(Reply::Done)
+}
+
+fn stored(view: &dyn View, number: UserNumber) -> Outcome<UserSettingsRecord> {
+    if erasure::is_erased(view, number)? {
+        return Err(Stop::refused(Code::Forbidden, "the user was erased"));
+    }
+    Ok(read(view, &keys::user_settings(number))?.unwrap_or_default())
+}
+
+fn store(number: UserNumber, old: &UserSettingsRecord, new: &UserSettingsRecord, effects: &mut Effects) {
     if new != old {
-        match new == UserSettingsRecord::default() {
-            true => effects.delete(key),
-            false => effects.put(key, &new),
+        match *new == UserSettingsRecord::default() {
+            true => effects.delete(keys::user_settings(number)),
+            false => effects.put(keys::user_settings(number), new),
         }
     }
-    Ok(Reply::Done)
 }
 
 /// Refuses a setting whose end has passed, or is so far ahead that its unit must be wrong.

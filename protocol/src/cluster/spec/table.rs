@@ -14,6 +14,7 @@ use crate::cluster::placement::META_SHARD;
 use crate::cluster::placement::PlacementKey::{Directory, Group, Session};
 use crate::cluster::push::{PushRequest, RecipientsRequest};
 use crate::cluster::reactions::{ReactionOperation, ReactionsRequest};
+use crate::cluster::receipts::{Purpose, ReceiptsRequest};
 use crate::cluster::recovery::RecoveryRequest;
 use crate::cluster::reports::{ReportChange, ReportQueue, ReportsRequest};
 use crate::cluster::threads::{ThreadOperation, ThreadsRequest};
@@ -46,6 +47,7 @@ impl Feature {
     pub const PUSH: Self = Self::new(Level::supports_push, "push needs");
     pub const RATE_LIMITS: Self = Self::new(Level::stores_rate_limits, "rate limits need").on_entry();
     pub const REACTIONS: Self = Self::new(Level::stores_annotations, "reactions need");
+    pub const RECEIPTS: Self = Self::new(Level::shares_receipts, "read receipts need");
     pub const REPORTS: Self = Self::new(Level::stores_reports, "reports need");
     pub const THREADS: Self = Self::new(Level::indexes_threads, "threads and pins need");
 }
@@ -77,6 +79,7 @@ impl Request {
             Self::Reports(request) => request.spec(),
             Self::Reactions(request) => request.spec(),
             Self::Threads(request) => request.spec(),
+            Self::Receipts(request) => request.spec(),
         }
     }
 }
@@ -303,6 +306,9 @@ impl ProfileRequest {
             }
             Self::Changes { shard, .. } => read(11, ALL).to(Route::Shard(*shard)),
             Self::Settings { .. } => read(11, NOT_EDGE).to(META).leaf(),
+            Self::SetSettings { update, .. } if update.read_receipts == Some(true) => {
+                row(12, NOT_EDGE).needs(Feature::RECEIPTS).to(META)
+            }
             Self::SetSettings { .. } => row(11, NOT_EDGE).to(META),
         }
     }
@@ -423,6 +429,23 @@ impl ReportsRequest {
                 ReportQueue::Group(by) => row(peers(by), *shard).harmless().paid(Payer::sender(by)),
                 ReportQueue::App(app) => row(NOT_EDGE, *shard).harmless().paid(Payer::App(app)),
             },
+        }
+    }
+}
+
+impl ReceiptsRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |peers| Spec::new(12, peers).needs(Feature::RECEIPTS);
+        let leaf = row(NOT_EDGE).harmless().leaf();
+        match self {
+            Self::Channel(info, purpose) => row(edge_if(*purpose != Purpose::App))
+                .harmless()
+                .to(Route::Shard(info.shard))
+                .paid(Payer::Group(&info.app, &info.group))
+                .low_if(*purpose == Purpose::Watch),
+            Self::Sharing { app, user, .. } => row(ALL).at(Session(app, user)),
+            Self::Members(info) => leaf.at(Group(&info.app, &info.group)),
+            Self::Positions(shard, ..) | Self::Blocks(shard, _) => leaf.to(Route::Shard(*shard)),
         }
     }
 }

@@ -42,6 +42,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Reports(_)
         | Request::Reactions(_)
         | Request::Threads(_)
+        | Request::Receipts(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

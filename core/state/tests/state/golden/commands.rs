@@ -26,6 +26,7 @@ fn name(command: &Command) -> String {
         Command::Session(SessionCommand::Hide { .. }) => "session hide".to_owned(),
         Command::Session(SessionCommand::Read { .. }) => "session read".to_owned(),
         Command::Session(SessionCommand::ReadAll { .. }) => "session read all".to_owned(),
+        Command::Session(SessionCommand::ShareReceipts { .. }) => "session share receipts".to_owned(),
         Command::Session(SessionCommand::ChangeNotifySettings(command)) => {
             format!(
                 "session notifications {}",

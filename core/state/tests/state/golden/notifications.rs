@@ -65,6 +65,7 @@ pub fn records() -> Vec<Sample> {
         of(UserSettingsRecord {
             global: Some(setting()),
             quiet_hours: Some(quiet_hours()),
+            hides_receipts: true,
         }),
         of(GroupSettingsRecord {
             settings: GroupSettings {

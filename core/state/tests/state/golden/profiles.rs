@@ -5,7 +5,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::ids::UserNumber;
 use throng_state::Command;
-use throng_state::command::{ManagementCommand, MetaCommand, SetHeading, SetProfile};
+use throng_state::command::{ManagementCommand, MetaCommand, SessionCommand, SetHeading, SetProfile};
 use throng_state::record::{AppSettingsRecord, HeadingRecord, ProfileChangeRecord, ProfileRecord};
 
 use super::records::{Sample, of};
@@ -17,6 +17,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     notification_level: Some(Some(throng_protocol::notify::NotifyLevel::Named)),
     direct_chats: Some(true),
     events: Some(true),
+    read_receipts: Some(true),
 };
 
 fn profile() -> UserProfileUpdate {
@@ -53,6 +54,11 @@ pub fn commands() -> Vec<Command> {
             by: Some(UserNumber(300)),
             update: heading(),
         })),
+        Command::Session(SessionCommand::ShareReceipts {
+            app: app(),
+            number: UserNumber(300),
+            sharing: false,
+        }),
     ]
 }
 

@@ -1,0 +1,105 @@
+//! The parts of read receipts that each plane holds.
+
+use throng_protocol::cluster::receipts::{ReadMark, Users};
+use throng_protocol::cluster::{BLOCKS_PER_SHARD_MAX, CAPPED_MEMBERS_MAX, ChannelInfo};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserId, UserNumber, UserRef};
+
+use super::member_index::member;
+use super::unread::place_of;
+use crate::management::access::MemberAccess;
+use crate::record::{
+    ChannelRecord, GroupRecord, LogRecord, ReadRecord, TailRecord, UserSettingsRecord, read,
+};
+use crate::{ApplyError, View, keys};
+
+/// Management: the members who can access a channel of a capped group, ascending by number, or the code of the refusal.
+pub fn members(view: &dyn View, info: &ChannelInfo) -> Result<Result<Users, Code>, ApplyError> {
+    let of = info.group_ref();
+    let group = read::<GroupRecord>(view, &keys::group(of.app, of.group))?;
+    let channel = read::<ChannelRecord>(view, &keys::channel(of.app, of.group, &info.channel))?;
+    let Some((group, channel)) = group.zip(channel.filter(|channel| channel.info.number == info.number))
+    else {
+        return Ok(Err(Code::ChannelUnknown));
+    };
+    if !group.kind.is_capped() {
+        return Ok(Err(Code::ReceiptsUnavailable));
+    }
+    let can_access = |number: UserNumber| match MemberAccess::of(view, of, number)? {
+        Some(access) => access.can_access(&channel),
+        None => Ok(false),
+    };
+    let (from, to) = keys::members_after(of.app, of.group, UserNumber(0));
+    let mut members = Vec::new();
+    for (key, _) in view.scan(&from, &to, CAPPED_MEMBERS_MAX as usize)? {
+        if let Some(number) = keys::member_number(&key)
+            && let Some(record) = member(view, of, number)?
+            && (channel.access.private == 0 || can_access(number)?)
+        {
+            members.push((record.name, number));
+        }
+    }
+    Ok(Ok(members))
+}
+
+/// Management: the indexes of those of `users`, who are ascending, whom `blocker` has blocked on this shard. Unlike a lookup of pairs,
+/// a scan per user does not grow with the square of the group.
+pub fn blocked_by(
+    view: &dyn View,
+    blocker: UserNumber,
+    users: &[UserNumber],
+) -> Result<Vec<usize>, ApplyError> {
+    let (from, to) = keys::blocked_users_after([blocker, UserNumber(0)]);
+    let blocks = view.scan(&from, &to, BLOCKS_PER_SHARD_MAX)?;
+    let blocked = blocks.iter().filter_map(|(key, _)| keys::last_number(key));
+    Ok(blocked
+        .filter_map(|number| users.binary_search(&UserNumber(number)).ok())
+        .collect())
+}
+
+/// Session: whether a user gives and sees receipts.
+pub fn is_sharing(view: &dyn View, number: UserNumber) -> Result<bool, ApplyError> {
+    let settings = read::<UserSettingsRecord>(view, &keys::user_settings(number))?;
+    Ok(settings.is_none_or(|settings| !settings.hides_receipts))
+}
+
+/// Session: how far a user has read a channel; `None` if the user has opted out.
+pub fn read_mark(
+    view: &dyn View,
+    info: &ChannelInfo,
+    (user, number): &(UserId, UserNumber),
+) -> Result<Option<ReadMark>, ApplyError> {
+    if !is_sharing(view, *number)? {
+        return Ok(None);
+    }
+    let app = &info.app;
+    let record = read::<ReadRecord>(view, &keys::read_up_to(app, user, info.number))?;
+    let all = super::read_all(view, UserRef { app, user })?;
+    // A later "mark as unread" exempts the channel.
+    let applies = record.is_none_or(|record| record.back < all.changed);
+    let of_shard = all.shards.iter().find(|(id, _)| applies && *id == info.shard);
+    Ok(Some(ReadMark {
+        position: record.map(|record| record.position),
+        all: of_shard.map_or(0, |(_, index)| *index),
+    }))
+}
+
+/// Message: the last entry that a mark covers in the log of `epoch`; 0 for none.
+pub fn read_seq(
+    view: &dyn View,
+    channel: ChannelNumber,
+    epoch: Epoch,
+    mark: ReadMark,
+) -> Result<Seq, ApplyError> {
+    let Some(tail) = read::<TailRecord>(view, &keys::tail(channel))? else {
+        return Ok(Seq(0));
+    };
+    let position = mark.position.filter(|position| position.epoch == epoch);
+    let seq = position.map_or(Seq(0), |position| position.seq).min(tail.head);
+    Ok(seq.max(place_of(view, channel, &tail, seq, mark.all)?))
+}
+
+/// Message: the epoch of a channel's log.
+pub fn epoch(view: &dyn View, channel: ChannelNumber) -> Result<Option<Epoch>, ApplyError> {
+    Ok(read::<LogRecord>(view, &keys::log(channel))?.map(|log| log.epoch))
+}
