@@ -50,6 +50,7 @@ mod profiles;
 pub(crate) mod push;
 mod rate_limits;
 mod reactions;
+mod receipts;
 pub(crate) mod recovery;
 mod reports;
 mod signal;
@@ -144,6 +145,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Push(request) => push::execute(ctx, *request).await,
         Request::Events(request) => events::execute(ctx, *request).await,
         Request::Reports(request) => reports::execute(ctx, *request).await,
+        Request::Receipts(request) => receipts::execute(ctx, *request).await,
         Request::Reactions(request) => reactions::execute(ctx, peer, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }

@@ -29,6 +29,8 @@ pub struct Settings {
     direct_chats: bool,
     /// Whether events are recorded for `GET /v1/events` and webhooks.
     events: bool,
+    /// Whether members of direct chats and capped groups see read receipts.
+    read_receipts: bool,
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
@@ -51,6 +53,9 @@ pub struct SettingsPatch {
     /// Whether events are recorded for `GET /v1/events` and webhooks; default `false`. Changes from before are not recorded.
     #[serde(default, deserialize_with = "clearable")]
     events: Option<bool>,
+    /// Whether members of direct chats and capped groups see read receipts; default `false`. `true` needs cluster version 4.
+    #[serde(default, deserialize_with = "clearable")]
+    read_receipts: Option<bool>,
 }
 
 /// Get the settings of the app
@@ -83,6 +88,7 @@ pub async fn update_settings(
         notification_level: patch.notification_level.map(|level| level.map(|level| level.0)),
         direct_chats: patch.direct_chats,
         events: patch.events,
+        read_receipts: patch.read_receipts,
     };
     let reader = Reader::new(api.cluster.clone(), app.clone());
     let settings = settings(&api, ProfileRequest::SetSettings { app, update }).await?;
@@ -100,6 +106,7 @@ async fn settings(api: &Api, request: ProfileRequest) -> Result<Json<Settings>, 
             notification_level: settings.notification_level.map(NotificationLevel),
             direct_chats: settings.direct_chats,
             events: settings.events,
+            read_receipts: settings.read_receipts,
         })),
         other => Err(unexpected(&Reply::Profile(other))),
     }

@@ -67,6 +67,9 @@ async fn leader(ctx: &Context, request: &ProfileRequest) -> Result<Arc<Replica>,
         _ => replica.linearize().await?,
     }
     upgrade::require(ctx, &replica, Feature::PROFILES)?;
+    if matches!(request, ProfileRequest::SetSettings { update, .. } if update.read_receipts == Some(true)) {
+        upgrade::require(ctx, &replica, Feature::RECEIPTS)?;
+    }
     Ok(replica)
 }
 

@@ -47,6 +47,7 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
         .iter()
         .map(|read| (read.number, read.name.clone()))
         .collect();
+    let channels: Vec<ChannelNumber> = stored.iter().map(|read| read.channel).collect();
     let read = |read: UserRead| command::UserRead {
         app: read.app,
         user: read.user,
@@ -74,6 +75,7 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
                 }
             }
             ctx.presence.notify_rows_changed(shard, &rows);
+            ctx.presence.notify_reads_changed(shard, &channels, &[]);
             ctx.presence.notify_list_changed(shard, &unnamed);
             let mut positions = positions.into_iter();
             let positions = echoes

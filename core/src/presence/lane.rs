@@ -178,6 +178,7 @@ impl Users<'_> {
                 self.presence
                     .forward_reads(self.shard, &self.edge_presence, &reads)
             }
+            PresenceRequest::FollowReads => self.edge_presence.follow_reads(),
             PresenceRequest::At(place) => {
                 if place.address.as_ref().map_or(0, String::len) > ADDRESS_BYTES_MAX {
                     return Err(PresenceError::AddressTooLong);
@@ -219,7 +220,7 @@ impl Users<'_> {
         Ok(InboxUpdate::hints(versions))
     }
 
-    /// Writes all queued events: sign-outs, read positions, list changes, reactions and signals.
+    /// Writes all queued events: sign-outs, read positions, list changes, changes for receipts, reactions and signals.
     async fn write_events(&self, writer: &mut LaneWriter, version: u16) -> Result<(), LaneWriteError> {
         let sign_outs = self.edge_presence.take_sign_outs();
         for some in sign_outs
@@ -237,6 +238,10 @@ impl Users<'_> {
             writer.write_one(cluster::encode_at(&event, version)).await?;
         }
         for event in list_changes.into_events(version) {
+            writer.write_one(cluster::encode_at(&event, version)).await?;
+        }
+        if let Some(changes) = self.edge_presence.take_read_changes() {
+            let event = PresenceEvent::ReadsChanged(changes);
             writer.write_one(cluster::encode_at(&event, version)).await?;
         }
         let reactions = self.edge_presence.take_reactions();

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 use throng_protocol::cluster::inbox::InboxUpdate;
+use throng_protocol::cluster::receipts::ReadChanges;
 use throng_protocol::cluster::{
     DeviceRead, DeviceReads, EdgePlace, FedSignal, OnlineAt, PeerId, ReactionNotice, RowChange,
 };
-use throng_protocol::ids::{GroupId, ShardId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, GroupId, ShardId, UserNumber};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -36,6 +37,8 @@ pub(super) struct EdgePresence {
     reads: Mutex<DeviceReads>,
     /// At most [`REACTION_NOTICES_MAX`].
     reactions: Mutex<Vec<ReactionNotice>>,
+    /// `None` unless the edge follows them, for its watches of read receipts.
+    read_changes: Mutex<Option<ReadChanges>>,
     notify: Notify,
 }
 
@@ -51,6 +54,7 @@ impl EdgePresence {
             list_changes: Mutex::default(),
             reads: Mutex::default(),
             reactions: Mutex::default(),
+            read_changes: Mutex::default(),
             notify: Notify::new(),
         }
     }
@@ -197,6 +201,18 @@ impl EdgePresence {
         std::mem::take(&mut *self.reactions.lock())
     }
 
+    /// Starts to queue the changes that may affect read receipts. The edge may have missed any earlier one.
+    pub fn follow_reads(&self) {
+        self.read_changes.lock().get_or_insert_default().is_incomplete = true;
+        self.notify.notify_one();
+    }
+
+    /// Takes the queued changes that may affect read receipts.
+    pub fn take_read_changes(&self) -> Option<ReadChanges> {
+        let changes = self.read_changes.lock().as_mut().map(std::mem::take);
+        changes.filter(|changes| *changes != ReadChanges::default())
+    }
+
     /// Takes the queued list changes.
     pub fn take_list_changes(&self) -> ListChanges {
         std::mem::take(&mut *self.list_changes.lock())
@@ -281,6 +297,21 @@ impl Presence {
     pub fn notify_list_changed(&self, shard: ShardId, users: &[UserNumber]) {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
         edges.iter().for_each(|edge| edge.queue_list_changes(users, &[]));
+        // "Mark all as read", and changes of membership and access, affect receipts too.
+        if !users.is_empty() {
+            self.notify_reads_changed(shard, &[], users);
+        }
+    }
+
+    /// Tells the edges that follow reads that the receipts in some channels, or of some users, may have changed.
+    pub fn notify_reads_changed(&self, shard: ShardId, channels: &[ChannelNumber], users: &[UserNumber]) {
+        let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
+        for edge in edges {
+            if let Some(changes) = edge.read_changes.lock().as_mut() {
+                changes.add(channels, users);
+                edge.notify.notify_one();
+            }
+        }
     }
 
     /// Like [`Self::notify_list_changed`], for changes of single rows.

@@ -80,6 +80,7 @@ impl State {
             | Request::Profile(_)
             | Request::Devices(_)
             | Request::Push(_)
+            | Request::Receipts(_)
             | Request::Reports(_)
             | Request::Events(_) => Ok(Reply::Done),
         }

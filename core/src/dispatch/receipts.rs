@@ -1,0 +1,254 @@
+//! Read receipts: the scatter-gather on the leader of a channel's shard, its parts on the other shards, and users' opt-outs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::try_join_all;
+use throng_protocol::cluster::receipts::{
+    ChannelReceipts, Purpose, ReadMark, Reader, ReceiptsReply, ReceiptsRequest, Users,
+};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{
+    Answer, CAPPED_MEMBERS_MAX, ChannelInfo, Refusal, Reply, Request, direct_group,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
+use throng_protocol::placement::{META_SHARD, PlacementKey, Plane};
+use throng_state::command::{Command, SessionCommand};
+use throng_state::query::{self, receipts};
+use throng_state::{ApplyError, View};
+use tokio::task::yield_now;
+
+use super::message::channel_unknown;
+use super::{Context, forward, outage, profiles, upgrade};
+use crate::refusal::refused;
+use crate::shard::replica::Replica;
+
+/// The number of users in one read, which blocks `apply`: about a millisecond.
+const USERS_AT_ONCE: usize = 50;
+
+/// Up to this many members, only the shards of their pairs are asked for blocks. More have pairs on nearly every shard.
+const PAIRED_MEMBERS_MAX: usize = 10;
+
+pub(super) async fn execute(ctx: &Context, request: ReceiptsRequest) -> Answer {
+    let reply = match request {
+        ReceiptsRequest::Channel(info, purpose) => ReceiptsReply::Channel(gather(ctx, &info, purpose).await?),
+        ReceiptsRequest::Sharing {
+            app,
+            user,
+            number,
+            change,
+        } => sharing(ctx, &app, &user, number, change).await?,
+        ReceiptsRequest::Members(info) => {
+            let replica = ctx.cluster.group_replica(&info.app, &info.group)?;
+            replica.linearize().await?;
+            let members = replica.read(|view| receipts::members(view, &info))?;
+            ReceiptsReply::Members(members.map_err(|code| match code {
+                Code::ChannelUnknown => channel_unknown(info.number),
+                _ => refused(code, "only direct chats and capped groups have read receipts"),
+            })?)
+        }
+        ReceiptsRequest::Positions(shard, info, users) => {
+            let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
+            replica.linearize().await?;
+            let marks = read_each(&replica, users.len(), |view, at| {
+                receipts::read_mark(view, &info, &users[at])
+            });
+            ReceiptsReply::Positions(marks.await?)
+        }
+        ReceiptsRequest::Blocks(shard, users) => {
+            let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
+            // A lease read suffices, as for other checks of blocks.
+            replica.check_lease().await?;
+            let blocked = read_each(&replica, users.len(), |view, at| {
+                receipts::blocked_by(view, users[at], &users)
+            });
+            let mut pairs = Vec::new();
+            for (one, others) in blocked.await?.into_iter().enumerate() {
+                // `read_each` has bounded the indexes.
+                let pair = |other: usize| (one.min(other) as u16, one.max(other) as u16);
+                pairs.extend(others.into_iter().map(pair));
+            }
+            ReceiptsReply::Blocks(pairs)
+        }
+    };
+    Ok(Reply::Receipts(Box::new(reply)))
+}
+
+/// Runs a query for each index of `count` users, and yields in between.
+async fn read_each<T>(
+    replica: &Replica,
+    count: usize,
+    query: impl Fn(&dyn View, usize) -> Result<T, ApplyError>,
+) -> Result<Vec<T>, Refusal> {
+    if count > CAPPED_MEMBERS_MAX as usize {
+        let text = format!("a request has at most {CAPPED_MEMBERS_MAX} users, not {count}");
+        return Err(refused(Code::InvalidField, text));
+    }
+    let mut found = Vec::with_capacity(count);
+    while found.len() < count {
+        let some = found.len()..count.min(found.len() + USERS_AT_ONCE);
+        let some: Vec<T> = replica.read(|view| some.map(|at| query(view, at)).collect())?;
+        found.extend(some);
+        yield_now().await;
+    }
+    Ok(found)
+}
+
+async fn sharing(
+    ctx: &Context,
+    app: &AppId,
+    user: &UserId,
+    number: UserNumber,
+    change: Option<bool>,
+) -> Result<ReceiptsReply, Refusal> {
+    let replica = ctx.cluster.replica(session_shard(ctx, app, user)?)?;
+    replica.linearize().await?;
+    upgrade::require(ctx, &replica, Feature::RECEIPTS)?;
+    if let Some(sharing) = change {
+        let app = app.clone();
+        let command = Command::Session(SessionCommand::ShareReceipts { app, number, sharing });
+        upgrade::commit(ctx, &replica, Feature::RECEIPTS, command).await?;
+        ctx.presence.notify_reads_changed(replica.shard(), &[], &[number]);
+    }
+    let sharing = replica.read(|view| receipts::is_sharing(view, number))?;
+    let enabled = profiles::settings(ctx, app).await?.read_receipts;
+    Ok(ReceiptsReply::Sharing { enabled, sharing })
+}
+
+async fn gather(ctx: &Context, info: &ChannelInfo, purpose: Purpose) -> Result<ChannelReceipts, Refusal> {
+    let (app, number) = (&info.app, info.number);
+    let replica = ctx.cluster.replica_of(info.shard, Plane::Message)?;
+    replica.must_lead()?;
+    upgrade::require(ctx, &replica, Feature::RECEIPTS)?;
+    // The local copy may lag, so only the leader's answer ends a watch.
+    let is_enabled = purpose == Purpose::Watch && is_enabled_here(ctx, app);
+    if !is_enabled && !profiles::settings(ctx, app).await?.read_receipts {
+        let text = "read receipts are off; the app can enable `read_receipts` with `PATCH /v1/settings`";
+        return Err(refused(Code::ReceiptsUnavailable, text));
+    }
+    let ReceiptsReply::Members(members) = call(ctx, ReceiptsRequest::Members(info.clone())).await? else {
+        return Err(unexpected_reply());
+    };
+    let blocking: Vec<UserNumber> = match purpose {
+        Purpose::App => Vec::new(),
+        Purpose::Request | Purpose::Watch => members.iter().map(|(_, number)| *number).collect(),
+    };
+    let (marks, blocks) = tokio::try_join!(positions(ctx, info, members), blocks(ctx, app, blocking))?;
+    // After the positions were read, so that the log has every entry that they name.
+    replica.linearize().await?;
+    let epoch = replica.read(|view| receipts::epoch(view, number))?;
+    let epoch = epoch.ok_or_else(|| channel_unknown(number))?;
+    let readers = read_each(&replica, marks.len(), |view, at| {
+        let (reader, mark) = &marks[at];
+        let read = mark
+            .map(|mark| receipts::read_seq(view, number, epoch, mark))
+            .transpose()?;
+        Ok(Reader {
+            read,
+            ..reader.clone()
+        })
+    });
+    let readers = readers.await?;
+    Ok(ChannelReceipts {
+        epoch,
+        readers,
+        blocks,
+    })
+}
+
+fn is_enabled_here(ctx: &Context, app: &AppId) -> bool {
+    let meta = ctx.cluster.replica(META_SHARD);
+    let settings = meta.and_then(|meta| meta.read(|view| query::app_settings(view, app)));
+    settings.is_ok_and(|settings| settings.read_receipts)
+}
+
+/// The members with their marks, ascending by number. It takes one request per session shard.
+async fn positions(
+    ctx: &Context,
+    info: &ChannelInfo,
+    members: Users,
+) -> Result<Vec<(Reader, Option<ReadMark>)>, Refusal> {
+    let mut by_shard = BTreeMap::<ShardId, Users>::new();
+    for member in members {
+        let shard = session_shard(ctx, &info.app, &member.0)?;
+        by_shard.entry(shard).or_default().push(member);
+    }
+    let mut calls = Vec::new();
+    for (&shard, users) in &by_shard {
+        let request = ReceiptsRequest::Positions(shard, info.clone(), users.clone());
+        calls.push(call(ctx, request));
+    }
+    let replies = try_join_all(calls).await?;
+    let mut found = Vec::new();
+    for ((shard, users), reply) in by_shard.into_iter().zip(replies) {
+        let ReceiptsReply::Positions(marks) = reply else {
+            return Err(unexpected_reply());
+        };
+        let read = None;
+        let readers = users.into_iter().map(|(user, number)| Reader {
+            user,
+            number,
+            shard,
+            read,
+        });
+        found.extend(readers.zip(marks));
+    }
+    found.sort_unstable_by_key(|(reader, _)| reader.number);
+    Ok(found)
+}
+
+/// The blocks among users. A pair's blocks are on the shard of its direct chat.
+async fn blocks(ctx: &Context, app: &AppId, users: Vec<UserNumber>) -> Result<BTreeSet<(u16, u16)>, Refusal> {
+    let mut shards = BTreeSet::new();
+    if users.len() > PAIRED_MEMBERS_MAX {
+        shards.extend(ctx.cluster.state()?.map.shard_ids(Plane::Management));
+    } else {
+        for (at, one) in users.iter().enumerate() {
+            for other in &users[..at] {
+                let chat = direct_group([*one, *other]);
+                shards.insert(ctx.cluster.shard_of(PlacementKey::Group(app, &chat))?);
+            }
+        }
+    }
+    let mut calls = Vec::new();
+    for shard in shards {
+        calls.push(call(ctx, ReceiptsRequest::Blocks(shard, users.clone())));
+    }
+    let mut found = BTreeSet::new();
+    for reply in try_join_all(calls).await? {
+        let ReceiptsReply::Blocks(pairs) = reply else {
+            return Err(unexpected_reply());
+        };
+        found.extend(pairs);
+    }
+    Ok(found)
+}
+
+async fn call(ctx: &Context, request: ReceiptsRequest) -> Result<ReceiptsReply, Refusal> {
+    let request = Request::from(request);
+    let shard = forward::shard_for(ctx, request.spec())?;
+    let no_leader = || refused(Code::Unavailable, format!("shard {shard} has no leader"));
+    if outage::is_down(ctx, shard) {
+        return Err(no_leader());
+    }
+    match forward::call(ctx, shard, &request).await {
+        Ok(Reply::Receipts(reply)) => Ok(*reply),
+        Ok(_) => Err(unexpected_reply()),
+        // The caller would take it for a redirect within its own shard.
+        Err(Refusal::NotLeader { .. }) => Err(no_leader()),
+        Err(refusal) => Err(refusal),
+    }
+}
+
+fn session_shard(ctx: &Context, app: &AppId, user: &UserId) -> Result<ShardId, Refusal> {
+    let state = ctx.cluster.state()?;
+    let shard = state
+        .map
+        .shard_of(PlacementKey::Session(app, user))
+        .map(|shard| shard.id);
+    shard.ok_or_else(|| refused(Code::NotSupported, "read receipts need session shards"))
+}
+
+fn unexpected_reply() -> Refusal {
+    refused(Code::Internal, "unexpected reply to a read of receipts")
+}
