@@ -542,6 +542,20 @@ pub(crate) const LIST_EXPIRY_WAIT_MAX: Duration = Duration::from_secs(24 * 3_600
 /// How often management shards are polled for changed profiles while sessions watch some.
 pub(crate) const PROFILE_POLL: Duration = Duration::from_secs(1);
 
+/// The minimum time between two reads of a watched channel's receipts, and so between two `ReceiptsChanged`.
+pub(crate) const RECEIPTS_SPACING: Duration = Duration::from_secs(1);
+
+/// The longest wait for a notice before watched receipts are read anyway. Blocks and the app's setting have no notice, and must show
+/// within 30 s.
+pub(crate) const RECEIPTS_REFRESH: Duration = Duration::from_secs(27);
+
+/// The same after a read has failed.
+pub(crate) const RECEIPTS_RETRY: Duration = Duration::from_secs(4);
+
+/// The maximum number of concurrent reads of watched receipts, which spreads those after a leader change. At a round trip of 50 ms
+/// it allows 10,000 a second, twice what 100,000 idle channels need.
+pub(crate) const RECEIPT_READS_MAX: usize = 512;
+
 /// Time between two sessions' notices of changed profiles. Each causes a linearizable read, so the watchers of a large group's title must
 /// not come all at once: an edge notifies 5,000 a second.
 pub(crate) const PROFILE_NOTICE_STEP: Duration = Duration::from_micros(200);

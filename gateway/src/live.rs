@@ -9,6 +9,7 @@ pub(crate) mod member;
 pub(crate) mod page;
 mod presence;
 pub(crate) mod profiles;
+pub(crate) mod receipts;
 
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ use channels::Channels;
 use lists::{Budget, Lists};
 use presence::Presence;
 use profiles::ProfileWatches;
+use receipts::ReceiptWatches;
 
 /// The live state of one incarnation of the cluster.
 #[derive(Debug)]
@@ -33,6 +35,7 @@ pub(crate) struct Live {
     pub lists: Lists,
     pub presence: Presence,
     pub profiles: ProfileWatches,
+    pub receipts: Arc<ReceiptWatches>,
 }
 
 impl Live {
@@ -57,18 +60,21 @@ impl Live {
             region: config.region.clone(),
             address: config.address(),
         };
+        let receipts = Arc::new(ReceiptWatches::new(Arc::clone(upstream)));
         Self {
             directory: Arc::clone(&caches.directory),
             channels: Arc::new(channels),
             lists: Lists::new(Arc::clone(upstream), list_budget),
-            presence: Presence::new(clock, Arc::clone(upstream), place),
+            presence: Presence::new(clock, Arc::clone(upstream), place, Arc::clone(&receipts)),
             profiles: ProfileWatches::new(Arc::clone(upstream)),
+            receipts,
         }
     }
 
-    /// Ends all feeds and presence lanes.
+    /// Ends all feeds, presence lanes and reads of watched receipts.
     pub fn stop(&self) {
         self.channels.stop();
         self.presence.stop();
+        self.receipts.stop();
     }
 }

@@ -23,6 +23,7 @@ mod presence;
 mod profiles;
 mod reactions;
 mod read_batches;
+mod receipts;
 mod reports;
 mod send;
 mod signal;

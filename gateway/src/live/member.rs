@@ -245,6 +245,7 @@ impl Drop for Member {
             .lists
             .leave(&self.who.app, self.seat.session, &self.watch);
         self.live.profiles.leave(self.seat.session);
+        self.live.receipts.registry().leave(self.seat.session);
         for (_, held) in self.subscriptions.get_mut().drain() {
             held.channel.unsubscribe(self.seat);
         }

@@ -13,12 +13,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use throng_protocol::cluster::{DeviceRead, EdgePlace};
 use throng_protocol::ids::{AppId, SessionId, ShardId, UserId, UserNumber};
-use throng_protocol::placement::{META_SHARD, PlacementKey};
+use throng_protocol::placement::{META_SHARD, PlacementKey, Plane};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::lists::Watch;
 use super::member::Member;
+use super::receipts::ReceiptWatches;
 use crate::cache::directory::Identity;
 use crate::clock::Clock;
 use crate::live::lists::Revocation;
@@ -33,21 +34,28 @@ pub(crate) struct Presence {
     upstream: Arc<Upstream>,
     /// This edge's location, which is reported on each lane.
     place: Arc<EdgePlace>,
+    receipts: Arc<ReceiptWatches>,
     /// The edge's main runtime. Lanes run there, even if a worker starts them.
     runtime: Handle,
     /// Ends all lanes.
     stop: CancellationToken,
-    /// The users by session shard; a shard's lane starts with its first user. Without session shards, all are under [`META_SHARD`],
-    /// which has no lane.
+    /// The users by session shard; a shard's lane starts with its first user, or the first watch of receipts. Without session shards,
+    /// all are under [`META_SHARD`], which has no lane.
     shards: Mutex<BTreeMap<ShardId, Arc<Online>>>,
 }
 
 impl Presence {
-    pub fn new(clock: Clock, upstream: Arc<Upstream>, place: EdgePlace) -> Self {
+    pub fn new(
+        clock: Clock,
+        upstream: Arc<Upstream>,
+        place: EdgePlace,
+        receipts: Arc<ReceiptWatches>,
+    ) -> Self {
         Self {
             clock,
             upstream,
             place: Arc::new(place),
+            receipts,
             runtime: Handle::current(),
             stop: CancellationToken::new(),
             shards: Mutex::default(),
@@ -79,6 +87,16 @@ impl Presence {
     pub fn has_read(&self, who: &Identity, session: SessionId, device_read: DeviceRead) {
         if let Some(online) = self.of_user(who) {
             online.has_read(device_read, session);
+        }
+    }
+
+    /// Requests the changes that may affect read receipts from all session shards, from now on.
+    pub fn follow_reads(&self) {
+        let Some(map) = self.upstream.current_map() else {
+            return;
+        };
+        for shard in map.shard_ids(Plane::Session) {
+            self.of_shard(shard).follow_reads();
         }
     }
 
@@ -156,7 +174,8 @@ impl Presence {
                 return online;
             }
             let (upstream, place) = (Arc::clone(&self.upstream), Arc::clone(&self.place));
-            let lane = Lane::new(self.clock, upstream, place, shard, Arc::clone(&online));
+            let receipts = Arc::clone(&self.receipts);
+            let lane = Lane::new(self.clock, upstream, place, shard, Arc::clone(&online), receipts);
             self.runtime
                 .spawn(self.stop.clone().run_until_cancelled_owned(lane.run()));
             online

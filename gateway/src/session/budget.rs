@@ -46,8 +46,8 @@ impl Budget {
     }
 
     /// Charges a request. One rate covers subscriptions, opening direct chats, reports, and reads of the inbox, members, bans, reactions,
-    /// presence, profiles, notification settings, devices and blocks. Writes of the last four share another rate. Other requests are not
-    /// charged here.
+    /// receipts, presence, profiles, notification settings, devices and blocks. Writes of the last four, and `ShareReceipts`, share another
+    /// rate. Other requests are not charged here.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
@@ -60,6 +60,7 @@ impl Budget {
             | ServerRequest::OpenDirect(_)
             | ServerRequest::ReadBans(_)
             | ServerRequest::ReadBlocks(_)
+            | ServerRequest::ReadReceipts(_)
             | ServerRequest::ReadReactors(_)
             | ServerRequest::ReadOwnReactions(_)
             | ServerRequest::ReadGroupProfile(_)
@@ -73,6 +74,7 @@ impl Budget {
             | ServerRequest::SetNotifications(_)
             | ServerRequest::SetQuietHours(_)
             | ServerRequest::SetBlock(_)
+            | ServerRequest::ShareReceipts(_)
             | ServerRequest::RegisterDevice(_)
             | ServerRequest::RemoveDevice(_) => {
                 return self.writes.get_or_insert_default().setting_writes.owe(

@@ -16,7 +16,7 @@ use throng_protocol::limits::{
     AUTHENTICATE_TIMEOUT_MS, BODY_BYTES_MAX, IDEMPOTENCY_WINDOW_MS, PING_INTERVAL_MS, REQUESTS_IN_FLIGHT_MAX,
     SUBSCRIPTIONS_MAX,
 };
-use throng_protocol::message::{Done, InboxNews, ListChanged, Service, Welcome};
+use throng_protocol::message::{Done, InboxNews, ListChanged, Message, Service, Welcome};
 use throng_protocol::session::server::{Reason, ServerEvent, ServerRequest, ServerSession};
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, Step};
 use tokio::sync::watch;
@@ -189,6 +189,7 @@ impl Connection {
                 Notification::ListChanged(channels) => self.session.rows_changed(ListChanged { channels }),
                 Notification::News(frames) => self.session.list_news(frames),
                 Notification::Profiles => self.profiles_changed(),
+                Notification::Receipts => self.receipts_changed(),
                 Notification::Revoked(revocation) => self.session.close(revocation.code(), revocation.text()),
             },
             Ok(()) = self.drain.changed() => self.draining(),
@@ -293,6 +294,18 @@ impl Connection {
         if let Some(notice) = session.and_then(|session| self.context.live.profiles.take_notice(session)) {
             self.session.profiles_changed(notice);
         }
+    }
+
+    fn receipts_changed(&mut self) {
+        let Some(Requests { member, .. }) = &self.requests else {
+            return;
+        };
+        let receipts = &self.context.live.receipts;
+        let changes = receipts
+            .registry()
+            .take_changes(member.seat.session, member.who.number);
+        let frames = changes.into_iter().map(|changed| Message::from(changed).encode());
+        self.session.list_news(frames);
     }
 
     fn inbox_changed(&mut self, news: InboxNews) {

@@ -113,7 +113,7 @@ impl Presence {
                 all.retain(|user| !idle.contains(user));
             }),
             // Read positions are meant for a user's other edges, and there are none here.
-            PresenceRequest::Read(_) => {}
+            PresenceRequest::Read(_) | PresenceRequest::FollowReads => {}
         });
         reply
     }

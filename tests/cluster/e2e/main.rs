@@ -59,6 +59,7 @@ mod raid;
 mod rate_limits;
 mod reactions;
 mod readiness;
+mod receipts;
 mod recover;
 mod refresh;
 mod removals;

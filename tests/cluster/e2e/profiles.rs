@@ -1,4 +1,5 @@
-//! Profiles, titles and their watches across two edges, in a cluster that starts at version 2. `direct_chats` and `policies` share it.
+//! Profiles, titles and their watches across two edges, in a cluster that starts at version 2. `direct_chats`, `policies` and `receipts`
+//! share it.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use throng_cluster::system::blocking;
 use tokio::time::timeout;
 
 use crate::support::{Cluster, Room, assert_refused, user};
-use crate::{direct_chats, policies, steady, throng};
+use crate::{direct_chats, policies, receipts, steady, throng};
 
 /// How long a notice may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -50,6 +51,7 @@ async fn profiles_need_version_3_and_the_consent_of_the_app_and_notify_their_rea
     policies::delivery(&cluster, &ann, &bob).await;
     policies::presence(&cluster, &ann, &bob).await;
     erasure(&cluster, &bob).await;
+    receipts::watch(&cluster).await;
 }
 
 async fn refused_at_version_2(cluster: &Cluster, ann: &Client) {

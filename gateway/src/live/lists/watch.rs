@@ -1,5 +1,5 @@
-//! Per-session state of list updates: the pending updates and when to send them. It also wakes the session for profile notices
-//! and for the revocation of its token.
+//! Per-session state of list updates: the pending updates and when to send them. It also wakes the session for profile notices,
+//! for receipts and for the revocation of its token.
 
 mod admission;
 mod frames;
@@ -59,6 +59,8 @@ struct State {
     expiry: Option<Instant>,
     /// When to notify the client that profiles which it watches have changed.
     profiles: Option<Instant>,
+    /// Whether watched receipts may have changed.
+    receipts: bool,
     notices: Notices,
     prompt: Prompt,
     news: Frames,
@@ -99,6 +101,8 @@ pub(crate) enum Notification {
     News(VecDeque<Bytes>),
     /// Watched profiles have changed.
     Profiles,
+    /// Watched receipts may have changed.
+    Receipts,
     /// The token is revoked, and the connection closes.
     Revoked(Revocation),
 }
@@ -239,6 +243,11 @@ impl Watch {
         self.changed.notify_one();
     }
 
+    pub fn receipts_changed(&self) {
+        self.state.lock().receipts = true;
+        self.changed.notify_one();
+    }
+
     pub fn want_details(&self) {
         self.state.lock().details = true;
     }
@@ -315,6 +324,9 @@ impl Watch {
                 }
                 if state.profiles.take_if(|due| *due <= now).is_some() {
                     return Notification::Profiles;
+                }
+                if std::mem::take(&mut state.receipts) {
+                    return Notification::Receipts;
                 }
                 let notice = state.notices.poll(now, &self.turns.budget, &self.changed);
                 [notice, state.news_due, state.profiles, state.expiry]

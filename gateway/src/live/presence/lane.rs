@@ -8,6 +8,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use throng_fanout::Signal;
+use throng_protocol::cluster::receipts::RECEIPTS_SINCE;
 use throng_protocol::cluster::{
     self, DEVICE_READS_PER_FRAME, EDGE_PLACE_SINCE, EdgePlace, PRESENCE_LANE, PresenceEvent, PresenceRequest,
     SIGN_OUTS_SINCE,
@@ -23,6 +24,7 @@ use super::online::Online;
 use super::users::PresenceReport;
 use crate::clock::Clock;
 use crate::limits::{FOLLOW_BACKOFF_MAX, FOLLOW_BACKOFF_MIN, ONLINE_PER_FRAME_MAX, PRESENCE_SILENCE};
+use crate::live::receipts::ReceiptWatches;
 use crate::upstream::{Upstream, jittered};
 
 /// Why a lane has ended.
@@ -59,6 +61,7 @@ pub(super) struct Lane {
     place: Arc<EdgePlace>,
     shard: ShardId,
     online: Arc<Online>,
+    receipts: Arc<ReceiptWatches>,
     /// Attempts since a lane last opened.
     attempts: u32,
     /// Changes when a leader changes or a silent node recovers.
@@ -72,6 +75,7 @@ impl Lane {
         place: Arc<EdgePlace>,
         shard: ShardId,
         online: Arc<Online>,
+        receipts: Arc<ReceiptWatches>,
     ) -> Self {
         Self {
             clock,
@@ -80,6 +84,7 @@ impl Lane {
             place,
             shard,
             online,
+            receipts,
             attempts: 0,
         }
     }
@@ -160,6 +165,7 @@ impl Lane {
     /// Reports the online and active users, then every change of them, and their read positions.
     async fn report(&self, mut writer: LaneWriter, version: u16) -> Result<Infallible, LaneEnd> {
         let sends_reads = version >= EDGE_PLACE_SINCE;
+        let mut may_follow = version >= RECEIPTS_SINCE;
         let mut report = self.online.begin();
         self.online.all_listed();
         loop {
@@ -189,6 +195,10 @@ impl Lane {
             for reads in reads.chunks(DEVICE_READS_PER_FRAME).filter(|_| sends_reads) {
                 write(&mut writer, version, &PresenceRequest::Read(reads.to_vec())).await?;
             }
+            if may_follow && self.online.follows_reads() {
+                may_follow = false;
+                write(&mut writer, version, &PresenceRequest::FollowReads).await?;
+            }
             self.online.changes().await;
             report = self.online.take();
         }
@@ -217,6 +227,9 @@ impl Lane {
                 PresenceEvent::Inbox(update) => self.online.inboxes_changed(&update),
                 PresenceEvent::Reacted(notices) => {
                     notices.into_iter().for_each(|notice| self.online.reacted(notice))
+                }
+                PresenceEvent::ReadsChanged(changes) => {
+                    self.receipts.registry().changed(self.shard, &changes)
                 }
                 PresenceEvent::Leading => {}
                 PresenceEvent::Opened => {

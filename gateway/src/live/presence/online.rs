@@ -1,6 +1,7 @@
 //! This edge's online users on one session shard, and the delivery of that shard's events to their sessions.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -26,6 +27,8 @@ pub(super) struct Online {
     reads: Mutex<DeviceReads>,
     /// The times of recent sign-outs, also of users who have left.
     sign_outs: Cache<UserNumber, u64>,
+    /// Whether the lane requests the changes that may affect read receipts.
+    follows_reads: AtomicBool,
     changed: Notify,
 }
 
@@ -35,6 +38,7 @@ impl Default for Online {
             users: Mutex::default(),
             reads: Mutex::default(),
             sign_outs: Cache::new(SIGN_OUTS_CACHED_MAX),
+            follows_reads: AtomicBool::new(false),
             changed: Notify::new(),
         }
     }
@@ -112,6 +116,16 @@ impl Online {
         if self.users.lock().has_lane() && self.reads.lock().push(device_read) {
             self.changed.notify_one();
         }
+    }
+
+    pub fn follow_reads(&self) {
+        if !self.follows_reads.swap(true, Ordering::AcqRel) {
+            self.changed.notify_one();
+        }
+    }
+
+    pub fn follows_reads(&self) -> bool {
+        self.follows_reads.load(Ordering::Acquire)
     }
 
     /// Takes the read positions that have yet to be sent to the shard.

@@ -1,0 +1,115 @@
+//! Handlers for read receipts.
+//!
+//! A watch is reserved or ended before the first await, so in the order of the requests. It is armed after the last, by the task that
+//! also sends its changes, so they never overtake the response that they refine.
+
+use std::collections::BTreeMap;
+
+use throng_protocol::cluster::receipts::{Purpose, ReceiptsReply, ReceiptsRequest};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::limits::RECEIPT_WATCHES_MAX;
+use throng_protocol::message::{Message, ReadReceipts, ReceiptSharing, Receipts, ShareReceipts};
+
+use super::{Answer, Requests, carry_out};
+use crate::live::receipts::{differences, visible};
+use crate::refused::Refused;
+use crate::upstream::{Deadline, final_refusal};
+
+carry_out! {
+    ReadReceipts by read_receipts,
+    ShareReceipts by share_receipts,
+}
+
+impl Requests {
+    async fn read_receipts(&self, read: ReadReceipts) -> Result<Answer, Refused> {
+        let (session, name) = (
+            self.member.seat.session,
+            (read.group.clone(), read.channel.clone()),
+        );
+        let watches = &self.context.live.receipts;
+        if !read.watch {
+            watches.registry().end(session, &name);
+        } else if !watches.registry().reserve(session, &name, read.request) {
+            let text = format!("a session watches the receipts of at most {RECEIPT_WATCHES_MAX} channels");
+            return Err(Refused::new(Code::TooManySubscriptions, text));
+        }
+        self.receipts(&read).await.map_err(|refused| {
+            watches.registry().release(session, &name, read.request);
+            needing_receipts(refused)
+        })
+    }
+
+    async fn receipts(&self, read: &ReadReceipts) -> Result<Answer, Refused> {
+        let (by, live) = (Deadline::start(), &self.context.live);
+        let (mut granted, info) = self.readable(&read.group, &read.channel, by).await?;
+        // First, so that no other error reveals a private channel.
+        self.check_access(&info, &mut granted, by).await?;
+        let all = live.receipts.read(&info, Purpose::Request, by).await?;
+        let receipts = match visible(&all, self.member.who.number) {
+            Ok(visible) => differences(&BTreeMap::new(), &visible),
+            Err(Some(_)) => {
+                let text = "the user has opted out of read receipts";
+                return Err(Refused::new(Code::ReceiptsUnavailable, text));
+            }
+            Err(None) => {
+                // The fence is still on its way. Management's refusal tells a departure from a lost channel.
+                self.context
+                    .directory
+                    .fresh_grant(&self.member.who, &read.group, by)
+                    .await?;
+                return Err(Refused::channel_unknown());
+            }
+        };
+        let (request, epoch) = (read.request, all.epoch);
+        if read.watch {
+            live.presence.follow_reads();
+        }
+        live.receipts.arm(&self.member, info, all);
+        Ok(Message::from(Receipts {
+            request,
+            epoch,
+            receipts,
+        })
+        .into())
+    }
+
+    async fn share_receipts(&self, share: ShareReceipts) -> Result<Answer, Refused> {
+        let (who, upstream, by) = (&self.member.who, &self.context.upstream, Deadline::start());
+        if !upstream.places(self.session_key(), by).await? {
+            return Err(Refused::new(
+                Code::NotSupported,
+                "read receipts need session shards",
+            ));
+        }
+        let request = Request::from(ReceiptsRequest::Sharing {
+            app: who.app.clone(),
+            user: who.user.clone(),
+            number: who.number,
+            change: share.sharing,
+        });
+        let reply = upstream.call_key(self.session_key(), &request, by).await;
+        let reply = reply.map_err(needing_receipts)?;
+        if let Reply::Receipts(answer) = &reply
+            && let ReceiptsReply::Sharing { enabled, sharing } = **answer
+        {
+            let request = share.request;
+            return Ok(Message::from(ReceiptSharing {
+                request,
+                enabled,
+                sharing,
+            })
+            .into());
+        }
+        Err(Refused::unexpected(&reply))
+    }
+}
+
+/// Nodes that cannot decode a request are below cluster version 4 too.
+fn needing_receipts(refused: Refused) -> Refused {
+    match refused.older {
+        true => final_refusal(Feature::RECEIPTS.refusal(None), false),
+        false => refused,
+    }
+}
