@@ -90,6 +90,7 @@ pub enum InboxEvent {
 
 /// An output of a [`Receiver`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "nearly every step is an event")]
 pub enum Step {
     /// For the application.
     Event(InboxEvent),
