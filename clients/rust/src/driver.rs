@@ -306,6 +306,7 @@ impl Driver {
         machine_config.operations_max = config.requests_max.max(1);
         let mut machine = ClientMachine::new(machine_config);
         machine.move_first();
+        machine.keep_annotations();
         if let Some(wait) = config.store.sends_wait() {
             machine.let_sends_wait(u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
         }

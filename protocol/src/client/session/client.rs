@@ -215,6 +215,7 @@ pub struct ClientMachine {
     /// The capabilities of this connection's edge; empty if the edge is too old to send any.
     capabilities: Capabilities,
     sends_wait_ms: u64,
+    keeps_annotations: bool,
     /// Make-before-break: the shell establishes the next link before it leaves this one.
     moves_first: bool,
     /// The draining connection is kept open for the shell's next link, even if no request is in flight.
@@ -240,6 +241,7 @@ impl ClientMachine {
         Self {
             jitter: Jitter::new(config.seed),
             sends_wait_ms: config.request_deadline_ms,
+            keeps_annotations: false,
             config,
             phase: Phase::Disconnected,
             phase_since_ms: 0,

@@ -155,7 +155,7 @@ pub enum Answer {
     Sent(Ack),
     /// The subscription has started.
     Subscribed(SubscribedAt),
-    /// A page of entries without annotations. One with annotations is a [`Message::AnnotatedPage`] in [`Self::Other`].
+    /// A page of entries. See [`keep_annotations`](super::ClientMachine::keep_annotations) for their annotations.
     Page(Page),
     /// The result of a revocation, such as a kick or a mute.
     Fenced(Fenced),

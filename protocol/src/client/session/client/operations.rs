@@ -218,6 +218,12 @@ impl ClientMachine {
         self.sends_wait_ms = wait_ms;
     }
 
+    /// Answers pages that have annotations as a [`Message::AnnotatedPage`] in [`Answer::Other`]. By default, every page is an
+    /// [`Answer::Page`], which has none.
+    pub fn keep_annotations(&mut self) {
+        self.keeps_annotations = true;
+    }
+
     /// Whether there is capacity for another command.
     pub fn has_room(&self) -> bool {
         self.operations.all.len() < self.config.operations_max
@@ -320,7 +326,11 @@ impl ClientMachine {
         if let Message::ReadUpTo(read) = &answer {
             self.operations.pass_generation_on(op, read);
         }
-        self.answer(op, Ok(answer.into()));
+        let answer = match answer {
+            Message::AnnotatedPage(page) if !self.keeps_annotations => Answer::Page(page.frame),
+            other => other.into(),
+        };
+        self.answer(op, Ok(answer));
         if let Some(group) = left {
             self.group_left(&group);
         }

@@ -270,3 +270,38 @@ fn annotations_pass_the_reorder_buffer_and_gap_repair_with_their_entries() {
     both.append(edited(13));
     assert!(matches!(&events(&mut machine)[..], [ClientEvent::Entries(batch)] if batch.annotations == both));
 }
+
+#[test]
+fn a_page_is_answered_with_its_annotations_only_on_request() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let mut annotations = message::AnnotationMap::default();
+    let pinned = crate::model::Annotations {
+        pinned_ms: 1,
+        ..Default::default()
+    };
+    annotations.insert(Seq(1), pinned);
+    for is_kept in [false, true] {
+        let read = machine.messages(0, (group(), channel("a")), Epoch(1), vec![Seq(1)]);
+        let [Message::ReadMessages(message::ReadMessages { request, .. })] = sent(&mut machine)[..] else {
+            panic!("one read is due");
+        };
+        let page = Page {
+            request,
+            channel: ChannelNumber(7),
+            epoch: Epoch(1),
+            prev: Seq(0),
+            head: Seq(1),
+            entries: vec![entry(1)],
+            oldest: Seq(1),
+        };
+        let annotated = Message::AnnotatedPage(Annotated::new(page.clone(), annotations.clone()));
+        feed(&mut machine, 1, annotated.clone());
+        let expected = if is_kept { annotated } else { page.into() };
+        assert_eq!(
+            answers(&events(&mut machine)),
+            [(read.unwrap(), Ok(expected.into()))]
+        );
+        machine.keep_annotations();
+    }
+}
