@@ -28,6 +28,7 @@
 
 mod absence;
 mod annotations;
+mod indexes;
 mod reactions;
 mod skips;
 mod stretches;
@@ -37,7 +38,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::frames::message::{AnnotationMap, Entry};
 use crate::model::ids::{Epoch, Seq};
-use crate::model::{Annotations, EntryKind, Hole};
+use crate::model::{Annotations, EntryKind, Hole, MessageIndex};
 use crate::util::vec_map::VecMap;
 
 use annotations::{Extras, carried, is_publication, replaces_annotations};
@@ -102,8 +103,14 @@ pub struct Timeline {
     evicted: Option<Held>,
     /// The first and last seq of the pages that scrolling has loaded, newest last; at most `RECENT_PAGES_MAX`.
     recent_pages: Vec<(Seq, Seq)>,
-    /// The ranges that have only publications, and need not be loaded; at most `PUBLICATION_RUNS_MAX`.
+    /// The ranges that need not be loaded; at most `PUBLICATION_RUNS_MAX`. They have only publications or, with `index`, no further
+    /// message of that index.
     publications: Stretches,
+    /// The ranges that need not be loaded while replies are hidden; at most `PUBLICATION_RUNS_MAX`.
+    replies: Stretches,
+    hides_replies: bool,
+    /// If set, only the messages of this index are listed.
+    index: Option<MessageIndex>,
 }
 
 impl Timeline {
@@ -204,7 +211,11 @@ impl Timeline {
 
     fn enter(&mut self, epoch: Epoch) {
         if epoch != self.epoch {
-            *self = Self::new(epoch);
+            let index = self.index;
+            *self = Self {
+                index,
+                ..Self::new(epoch)
+            };
         }
     }
 
@@ -360,10 +371,10 @@ impl Timeline {
         before.is_some_and(|(_, stretch)| stretch.to >= seq)
     }
 
-    /// The loaded messages in ascending order, excluding those that the user has hidden.
+    /// The loaded messages in ascending order, excluding those that the user has hidden and those that the view omits.
     pub fn messages(&self) -> impl Iterator<Item = &Entry> {
         let held = self.messages.values();
-        held.filter(|entry| !self.hidden.contains(&entry.seq))
+        held.filter(|entry| !self.hidden.contains(&entry.seq) && self.lists(entry))
     }
 
     /// The ranges within `from..=to` that are not loaded, ascending. Entries removed by retention are not a

@@ -388,6 +388,7 @@ impl ClientMachine {
             Message::ProfilesChanged(changed) => self.events.push_back(ClientEvent::ProfilesChanged(changed)),
             Message::InboxNews(news) => self.events.push_back(ClientEvent::InboxNews(news)),
             Message::ReactionChanged(changed) => self.events.push_back(ClientEvent::ReactionChanged(changed)),
+            Message::ReceiptsChanged(changed) => self.events.push_back(ClientEvent::ReceiptsChanged(changed)),
             Message::Service(service) => self.handle_service(now_ms, service),
             Message::Drain(drain) => {
                 if self.phase == Phase::Open {

@@ -11,6 +11,7 @@
 
 use super::Timeline;
 use crate::frames::message::Entry;
+use crate::model::MessageIndex;
 use crate::model::ids::{Epoch, Position, Seq};
 use crate::model::limits::ABSENCE_ENTRIES_MAX;
 
@@ -61,13 +62,30 @@ impl Timeline {
     ///
     /// The range is no gap to show or to fill. It is not loaded either, so earlier messages become [stale](Self::stale).
     pub fn skip_publications(&mut self, epoch: Epoch, last: Option<Seq>, anchor: Seq, head: Seq) {
+        self.skip_run(false, epoch, last, anchor, head);
+    }
+
+    /// Like [`Self::skip_publications`]. If the page `has_skipped_replies` too, the range stays a gap for views that show replies.
+    #[doc(hidden)]
+    pub fn skip_run(
+        &mut self,
+        has_skipped_replies: bool,
+        epoch: Epoch,
+        last: Option<Seq>,
+        anchor: Seq,
+        head: Seq,
+    ) {
         let from = last.unwrap_or(Seq(0)).next().max(self.forgotten);
         let to = Seq(anchor.0.saturating_sub(1)).min(head);
         if epoch != self.epoch || from > to {
             return;
         }
-        self.publications.note(from, to, to);
-        let runs = &mut self.publications.0;
+        let runs = match has_skipped_replies {
+            true => &mut self.replies,
+            false => &mut self.publications,
+        };
+        runs.note(from, to, to);
+        let runs = &mut runs.0;
         while runs.len() > PUBLICATION_RUNS_MAX {
             // Spare the runs near the scroll position.
             if runs.range(..from).count() > PUBLICATION_RUNS_MAX / 2 {
@@ -89,9 +107,16 @@ impl Timeline {
     /// The gaps before the last loaded entry, ascending. Ranges removed by retention or evicted by
     /// [`Self::forget_before`] are omitted, because no page can fill them, and so are skipped publications.
     pub fn not_loaded(&self) -> Vec<NotLoaded> {
+        if self.index == Some(MessageIndex::Pins) {
+            return Vec::new();
+        }
         let last = self.last().unwrap_or_default().seq;
         let gaps = self.gaps(self.forgotten.max(Seq(1)), last).into_iter();
         let gaps = gaps.flat_map(|(from, to)| self.publications.gaps(from, to));
+        let gaps = gaps.flat_map(|(from, to)| match self.hides_replies {
+            true => self.replies.gaps(from, to),
+            false => vec![(from, to)],
+        });
         gaps.map(|(from, to)| NotLoaded {
             after: Seq(from.0 - 1),
             before: to.next(),
@@ -100,9 +125,12 @@ impl Timeline {
     }
 
     /// The loaded messages and the gaps between them, ascending, excluding messages that the user has hidden.
+    /// A view of the pins has the latest pin first.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         let mut gaps = self.not_loaded().into_iter().peekable();
-        let mut messages = self.messages().peekable();
+        let pins = self.sorted_pins();
+        let ascending = self.messages().skip(pins.len());
+        let mut messages = pins.into_iter().chain(ascending).peekable();
         std::iter::from_fn(move || {
             let next = messages.peek().map(|message| message.seq);
             let gap = gaps.next_if(|gap| next.is_none_or(|next| gap.before <= next));

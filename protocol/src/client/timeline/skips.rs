@@ -202,7 +202,22 @@ impl Timeline {
         }
     }
 
-    fn evict(&mut self, from: Seq, to: Seq) {
+    /// Spares the messages of an index: their range is no gap, so nothing would load them again.
+    fn evict(&mut self, mut from: Seq, to: Seq) {
+        while self.index.is_some()
+            && from <= to
+            && let Some((&kept, _)) = self
+                .messages
+                .range(from..=to)
+                .find(|(_, entry)| self.lists(entry))
+        {
+            self.evict_all(from, Seq(kept.0.saturating_sub(1)));
+            from = kept.next();
+        }
+        self.evict_all(from, to);
+    }
+
+    fn evict_all(&mut self, from: Seq, to: Seq) {
         if from > to {
             return;
         }

@@ -1,5 +1,6 @@
 mod absence;
 mod annotations;
+mod indexes;
 mod skips;
 mod versions;
 

@@ -107,7 +107,13 @@ impl Capabilities {
 
     /// Whether a client may send this request to the edge.
     pub fn serves(&self, request: &Request) -> bool {
-        request.kind() < NEGOTIATED_KINDS_FROM || self.requests.contains(&request.kind().into())
+        /// The type byte of `ReadIndexed`. An edge without it would store a reply as an ordinary message.
+        const THREADS_KIND: u8 = 117;
+        let kind = match request {
+            Request::Send(send) if send.thread.is_some() => THREADS_KIND,
+            other => other.kind(),
+        };
+        kind < NEGOTIATED_KINDS_FROM || self.requests.contains(&kind.into())
     }
 }
 

@@ -119,6 +119,12 @@ impl Send {
         if self.push_text.len() > PUSH_TEXT_BYTES_MAX {
             return Err(invalid("push_text", "is over the limit of 1024 bytes"));
         }
+        if self
+            .thread
+            .is_some_and(|root| root.epoch.0 == 0 || root.seq.0 == 0)
+        {
+            return Err(invalid("thread", "the root needs both an epoch and a seq"));
+        }
         check_message(
             &self.body,
             self.qualities.as_deref(),

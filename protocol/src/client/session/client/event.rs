@@ -116,6 +116,8 @@ pub enum ClientEvent {
     InboxNews(message::InboxNews),
     /// The user has added or removed a reaction, usually on another device. Best effort.
     ReactionChanged(message::ReactionChanged),
+    /// Watched read receipts have changed. A watch ends with its session.
+    ReceiptsChanged(message::ReceiptsChanged),
     /// The edge's availability has changed. The connection stays open and pending commands are kept either way.
     Service {
         /// Whether the edge can serve requests.

@@ -288,10 +288,11 @@ impl ClientMachine {
             && !self.capabilities.serves(request)
         {
             // An older edge would skip the frame, and the caller would wait until the deadline.
-            let text = format!(
-                "{} is not supported: the edge runs an older release of throng",
-                request.name()
-            );
+            let name = match request {
+                Request::Send(_) => "a reply in a thread",
+                other => other.name(),
+            };
+            let text = format!("{name} is not supported: the edge runs an older release of throng");
             self.operation_refused(now_ms, op, message::Error::new(UNSENT, Code::NotSupported, text));
             return true;
         }

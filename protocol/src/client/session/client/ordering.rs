@@ -35,6 +35,12 @@ pub(super) enum OrderingKey {
     Report(Key, Position),
     /// Changes of one reaction to a message, of which the last wins.
     Reaction(Key, Position, ReactionName),
+    /// Whether a message is pinned.
+    PinMessage(Key, Position),
+    /// Reads of a channel's receipts, of which the last decides whether they are watched.
+    Receipts(Key),
+    /// Writes and reads of whether the user shares receipts.
+    ReceiptSharing,
     /// Creating, joining and leaving a group, which change the user's own membership.
     Own(GroupId),
     /// Whether a channel is pinned.
@@ -85,6 +91,11 @@ impl Operations {
                 let key = (react.group.clone(), react.channel.clone());
                 OrderingKey::Reaction(key, react.position, react.reaction.clone())
             }
+            Request::PinMessage(pin) => {
+                OrderingKey::PinMessage((pin.group.clone(), pin.channel.clone()), pin.position)
+            }
+            Request::ReadReceipts(read) => OrderingKey::Receipts((read.group.clone(), read.channel.clone())),
+            Request::ShareReceipts(_) => OrderingKey::ReceiptSharing,
             Request::CreateGroup(CreateGroup { group, .. })
             | Request::Join(Join { group, .. })
             | Request::Leave(Leave { group, .. }) => OrderingKey::Own(group.clone()),

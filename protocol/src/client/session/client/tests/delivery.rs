@@ -300,7 +300,7 @@ fn a_page_is_answered_with_its_annotations_only_on_request() {
         let expected = if is_kept { annotated } else { page.into() };
         assert_eq!(
             answers(&events(&mut machine)),
-            [(read.unwrap(), Ok(expected.into()))]
+            [(read.unwrap(), Ok(Answer::from(expected)))]
         );
         machine.keep_annotations();
     }

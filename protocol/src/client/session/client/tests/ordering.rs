@@ -246,3 +246,23 @@ fn a_reaction_waits_for_the_previous_call_in_any_spelling() {
     }
     assert!(matches!(&sent(&mut machine)[..], [_, Message::React(last)] if last.reaction.as_str() == "👍"));
 }
+
+#[test]
+fn a_reply_is_not_retried_at_an_edge_without_threads_and_the_next_send_follows() {
+    let mut machine = machine();
+    open_current(&mut machine, 0);
+    let mut reply = Draft::from("hi").into_request((group(), channel("a")), ClientMessageId(1));
+    reply.thread = Some(at(0, 0));
+    assert!(reply.check().is_err());
+    reply.thread = Some(at(1, 5));
+    let op = machine.send_request(0, reply, None).unwrap();
+    send(&mut machine, 0, "a", 2);
+    assert!(matches!(&sends(&sent(&mut machine))[..], [only] if only.thread == Some(at(1, 5))));
+    machine.handle_disconnected(1);
+    open(&mut machine, 2);
+    assert!(matches!(&sends(&sent(&mut machine))[..], [only] if only.thread.is_none()));
+    let [(refused, Err(RequestError::RefusedLater(error)))] = &answers(&events(&mut machine))[..] else {
+        panic!("the reply fails with an unknown outcome");
+    };
+    assert_eq!((*refused, error.known_code()), (op, Some(Code::NotSupported)));
+}

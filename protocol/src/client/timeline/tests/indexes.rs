@@ -1,0 +1,83 @@
+//! Views without replies, and of a thread.
+
+use super::*;
+use crate::frames::message::SkipReason;
+use crate::model::ids::Position;
+
+fn at(seq: u64) -> Position {
+    let (epoch, seq) = (EPOCH, Seq(seq));
+    Position { epoch, seq }
+}
+
+fn deliver(timeline: &mut Timeline, entry: Entry, set: fn(&mut Annotations)) {
+    let mut annotated = AnnotatedEntry::new(EPOCH, entry, Annotations::default());
+    set(&mut annotated.annotations);
+    timeline.deliver_entry(Seq(annotated.entry.seq.0 - 1), &annotated);
+}
+
+/// Delivers a reply to message 1.
+fn reply(timeline: &mut Timeline, seq: u64, uncounted: bool) {
+    let mut entry = message(seq, 0);
+    entry.qualities = Qualities {
+        uncounted,
+        ..Qualities::default()
+    }
+    .boxed();
+    deliver(timeline, entry, |all| all.thread_root = Some(Seq(1)));
+}
+
+fn recall(timeline: &mut Timeline, seq: u64, target: u64) {
+    let mut entry = blank(seq, EntryKind::Recall);
+    (entry.target, entry.hole) = (Seq(target), Hole::Recalled.number());
+    deliver(timeline, entry, |_| {});
+}
+
+/// The seqs of the rows, with 0 for a gap.
+fn rows(timeline: &Timeline) -> Vec<u64> {
+    let seq = |row| match row {
+        Row::Message(entry) => entry.seq.0,
+        Row::NotLoaded(_) => 0,
+    };
+    timeline.rows().map(seq).collect()
+}
+
+#[test]
+fn loaded_recalled_and_skipped_replies_are_omitted_only_while_replies_are_hidden() {
+    let mut timeline = Timeline::new(EPOCH);
+    reply(&mut timeline, 900, true);
+    reply(&mut timeline, 901, true);
+    recall(&mut timeline, 902, 901);
+    timeline.hide_replies(true);
+    assert_eq!(rows(&timeline), [0]);
+    timeline.page(EPOCH, Seq(0), Seq(902), &[message(1, 0)]);
+    timeline.skip_run(true, EPOCH, Some(Seq(1)), Seq(900), Seq(902));
+    reply(&mut timeline, 903, false);
+    assert_eq!(rows(&timeline), [1, 903]);
+    timeline.hide_replies(false);
+    assert_eq!(rows(&timeline), [1, 0, 900, 901, 903]);
+}
+
+#[test]
+fn a_thread_loses_a_recalled_reply_but_none_to_eviction() {
+    let mut thread = Timeline::default().for_index(MessageIndex::Replies(at(1)));
+    deliver(&mut thread, message(1, 0), |_| {});
+    reply(&mut thread, 2, true);
+    recall(&mut thread, 3, 2);
+    assert_eq!(rows(&thread), [1]);
+    for seq in (3..300).step_by(3) {
+        thread.skip(&Skip {
+            from: at(seq),
+            to: at(seq + 1),
+            reason: SkipReason::Busy,
+            messages: 1,
+            changed: Vec::new(),
+            revalidate: false,
+        });
+        reply(&mut thread, seq + 2, true);
+        deliver(&mut thread, message(seq + 3, 0), |_| {});
+    }
+    assert_eq!(
+        (thread.messages().count(), thread.get(Seq(6))),
+        (100, Shown::NotLoaded)
+    );
+}
