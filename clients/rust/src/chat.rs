@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
 use throng_protocol::message::Direction;
+use throng_protocol::model::MessageIndex;
 use throng_protocol::session::client::Audience;
 use throng_protocol::timeline::{NotLoaded, Timeline};
 use tokio::sync::watch;
@@ -32,6 +33,7 @@ pub struct Chat {
     followed: Arc<Followed>,
     /// The version that the application has last seen.
     shown: AtomicU64,
+    hides_replies: bool,
 }
 
 /// A channel's shared state and its update task, which is aborted when the channel's last [`Chat`] is dropped.
@@ -39,6 +41,8 @@ pub struct Chat {
 pub(crate) struct Followed {
     screen: Arc<Screen>,
     _task: AbortOnDropHandle<()>,
+    /// For a view of an index: the channel, whose subscription it needs.
+    _channel: Option<Arc<Self>>,
 }
 
 impl Followed {
@@ -47,12 +51,14 @@ impl Followed {
         self.screen.note_sent(position);
     }
 
-    /// Changes the timeline, and redraws the view if `update` returns `true`.
+    /// Changes the timelines of the channel and of its indexes, and redraws those for which `update` returns `true`.
     pub(crate) fn update(&self, update: &dyn Fn(&mut Timeline) -> bool) {
-        let has_changed = update(&mut self.screen.timeline.lock());
-        if has_changed {
-            self.screen.redraw();
-        }
+        self.screen.each(&|screen| {
+            let has_changed = update(&mut screen.timeline.lock());
+            if has_changed {
+                screen.redraw();
+            }
+        });
     }
 }
 
@@ -77,7 +83,7 @@ impl Client {
         let present = chats.get(&key).and_then(Weak::upgrade);
         if let Some(followed) = present.filter(|followed| followed.screen.versions.borrow().1.is_none()) {
             followed.screen.combine(options);
-            return Ok(Chat::on(followed));
+            return Ok(Chat::on(followed, options.hide_replies));
         }
         let mut timeline = Timeline::default();
         self.stored(group, channel, &mut timeline, Seq(0))?;
@@ -86,11 +92,48 @@ impl Client {
         let followed = Arc::new(Followed {
             screen,
             _task: AbortOnDropHandle::new(task),
+            _channel: None,
         });
         chats.insert(key, Arc::downgrade(&followed));
         drop(chats);
         self.follow_removals();
-        Ok(Chat::on(followed))
+        Ok(Chat::on(followed, options.hide_replies))
+    }
+
+    /// Opens a live view of a thread. Its rows are the root, a gap while older replies are not loaded, and the replies.
+    ///
+    /// It shares the subscription of the channel's chats, but is empty until the client is connected, and has no audience.
+    pub fn thread_view(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        root: Position,
+    ) -> Result<Chat, StoreError> {
+        self.index_view(group, channel, MessageIndex::Replies(root))
+    }
+
+    /// Like [`Self::thread_view`], for all pinned messages of a channel. Its rows have the latest pin first.
+    pub fn pins_view(&self, group: &GroupId, channel: &ChannelId) -> Result<Chat, StoreError> {
+        self.index_view(group, channel, MessageIndex::Pins)
+    }
+
+    fn index_view(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        index: MessageIndex,
+    ) -> Result<Chat, StoreError> {
+        // These options change nothing for the other chats.
+        let options = SubscribeOptions::default().allow_skip(true);
+        let whole = self.chat_with(group, channel, options)?.followed;
+        let screen = whole.screen.add_index(index);
+        let task = tokio::spawn(Arc::clone(&screen).follow_index(index, Arc::clone(&whole.screen)));
+        let followed = Followed {
+            screen,
+            _task: AbortOnDropHandle::new(task),
+            _channel: Some(whole),
+        };
+        Ok(Chat::on(Arc::new(followed), false))
     }
 
     /// The chat of a channel, if one is open.
@@ -104,34 +147,36 @@ impl Client {
         &self,
         group: &GroupId,
         channel: &ChannelId,
-        remove: impl FnOnce(&mut Timeline),
+        remove: impl Fn(&mut Timeline),
     ) {
         let Some(followed) = self.followed(group, channel) else {
             return;
         };
-        let mut timeline = followed.screen.timeline.lock();
-        let before = timeline.rows().count();
-        remove(&mut timeline);
-        let has_changed = timeline.rows().count() != before;
-        drop(timeline);
-        if has_changed {
-            followed.screen.redraw();
-        }
+        followed.update(&|timeline| {
+            let before = timeline.rows().count();
+            remove(timeline);
+            timeline.rows().count() != before
+        });
     }
 }
 
 impl Chat {
-    fn on(followed: Arc<Followed>) -> Self {
+    fn on(followed: Arc<Followed>, hides_replies: bool) -> Self {
         let shown = AtomicU64::new(followed.screen.versions.borrow().0);
-        Self { followed, shown }
+        Self {
+            followed,
+            shown,
+            hides_replies,
+        }
     }
 
     /// Calls `read` with the current timeline; see [`Timeline::rows`] and [`Timeline::reactions`].
     /// Updates are blocked during the call, so keep it short.
     pub fn show<T>(&self, read: impl FnOnce(&Timeline) -> T) -> T {
-        let timeline = self.followed.screen.timeline.lock();
-        self.shown.store(self.version(), Ordering::SeqCst);
-        read(&timeline)
+        self.followed.screen.read(self.hides_replies, |timeline| {
+            self.shown.store(self.version(), Ordering::SeqCst);
+            read(timeline)
+        })
     }
 
     /// A counter that grows with every update, for several readers of one `Chat`. Read it before [`Self::show`].
@@ -184,8 +229,11 @@ impl Chat {
     /// that the local store has are loaded without the network.
     pub async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         let screen = &self.followed.screen;
-        screen.scroll(anchor, direction).await?;
-        screen.search(anchor, direction).await
+        if let Some(index) = screen.index {
+            return screen.load_indexed(index, anchor, direction).await.map(drop);
+        }
+        screen.scroll(anchor, direction, self.hides_replies).await?;
+        screen.search(anchor, direction, self.hides_replies).await
     }
 
     /// Loads the newest entries of a gap, when the user scrolls up to it.

@@ -14,6 +14,7 @@ mod online;
 mod race;
 mod rate_limits;
 mod reactions;
+mod receipts;
 mod reports;
 mod sinks;
 mod token;
@@ -58,6 +59,7 @@ use failover::{Failover, Returns};
 use fallback::Fallback;
 use mobility::Mobility;
 use rate_limits::RateLimits;
+pub(crate) use receipts::ReceiptWatch;
 pub(crate) use reports::ReadCalls;
 use reports::Reports;
 use sinks::Sink;
@@ -107,6 +109,11 @@ pub(crate) enum Command {
         call: React,
         reply: Answered<Answer>,
     },
+    /// Reads a channel's receipts once.
+    Receipts {
+        key: Key,
+        reply: Answered<Answer>,
+    },
     Subscribe {
         key: Key,
         from: From,
@@ -118,7 +125,7 @@ pub(crate) enum Command {
         key: Key,
         id: u64,
     },
-    /// Wakes the driver for [`Shared::read`] or [`Shared::activity`].
+    /// Wakes the driver for [`Shared::read`], [`Shared::activity`] or [`Shared::receipts`].
     Report,
 }
 
@@ -159,6 +166,8 @@ pub(crate) struct Shared {
     pub(crate) progress: Arc<Progress>,
     /// The channels with an open `Chat`.
     pub(crate) chats: Mutex<VecMap<Key, Weak<Followed>>>,
+    /// The channels with a `LiveReceipts`.
+    pub(crate) receipts: Mutex<VecMap<Key, ReceiptWatch>>,
     /// Read positions that the driver has not taken over, by channel.
     pub(crate) read: Mutex<VecMap<Key, ReadCalls>>,
     /// The last activity report that the driver has not taken over.
@@ -207,6 +216,11 @@ enum Reply {
     Ask(Answered<Answer>),
     Internal(Answered<Answer>),
     React(React, Answered<Answer>),
+    Receipts {
+        key: Key,
+        watch: bool,
+        reply: Answered<Answer>,
+    },
     Subscribe {
         key: Key,
         reader: Reader,
@@ -223,6 +237,7 @@ impl Reply {
     /// Whether the SDK itself made the request, so that its failure is not published as a `Trouble`.
     fn is_background(&self) -> bool {
         matches!(self, Self::Report { .. } | Self::Internal(_))
+            || matches!(self, Self::Receipts { reply, .. } if reply.is_closed())
     }
 }
 
@@ -421,6 +436,7 @@ impl Driver {
         self.sinks.clear();
         self.shared.signals.close();
         self.shared.reaction_changes.close();
+        self.shared.receipts.lock().clear();
         self.shared.list_updates.close();
         self.shared.profiles.close();
         self.shared.inboxes.session_changed();
@@ -472,8 +488,13 @@ impl Driver {
         if let Some(active) = activity {
             self.machine.set_active(self.now_ms(), active);
         }
-        while let Some(event) = self.machine.poll_event() {
-            self.handle_event(event);
+        loop {
+            while let Some(event) = self.machine.poll_event() {
+                self.handle_event(event);
+            }
+            if !self.update_receipt_watch() {
+                break;
+            }
         }
         self.take_reports();
         self.unsubscribe_abandoned();
@@ -530,6 +551,7 @@ impl Driver {
             ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
             ClientEvent::InboxNews(news) => self.shared.inboxes.push(&news),
             ClientEvent::ReactionChanged(changed) => self.shared.reaction_changed(changed),
+            ClientEvent::ReceiptsChanged(changed) => self.shared.receipts_changed(changed),
             ClientEvent::Service {
                 serves,
                 reason,
@@ -567,6 +589,7 @@ impl Driver {
         });
         if self.ever_welcomed {
             self.shared.profiles.reconnected();
+            self.shared.renew_receipt_watches();
             self.shared.reread_own_reactions(welcome.server_time_ms);
             self.shared.inboxes.session_changed();
         }

@@ -47,6 +47,7 @@ mod push;
 mod rate_limit;
 mod reacting;
 pub mod reactions;
+mod receipts;
 mod refresh;
 mod removals;
 mod resume;
@@ -55,6 +56,7 @@ mod session;
 mod signals;
 mod store;
 mod subscription;
+mod threads;
 mod timeline_access;
 mod unread;
 mod unsent;
@@ -80,11 +82,13 @@ pub use push::{NotificationReview, PushedMessage};
 pub use rate_limit::RateLimit;
 pub use reacting::{OwnReactions, ReactionChange, ReactionChanges, ReactionState, ReactorPage};
 pub use reactions::{Reaction, Reactions};
+pub use receipts::{LiveReceipts, ReceiptSharing, Receipts};
 pub use rights::Rights;
 pub use session::{State, Trouble};
 pub use signals::Signals;
 pub use store::{LocalStore, MemoryStore, StoreError, Stored, StoredSend};
 pub use subscription::{Delivery, Event, From, SubscribeOptions, Subscription, Update};
+pub use threads::IndexedPage;
 pub use unread::{Totals, Unread};
 pub use unsent::UnsentMessage;
 
@@ -105,7 +109,7 @@ pub use throng_protocol::message::{
 };
 pub use throng_protocol::model::{
     Annotations, Change, How, Mention, OnlineState, ReactionCounts, ReactionName, ReactionNameError,
-    ReportReason,
+    ReportReason, ThreadSummary,
 };
 pub use throng_protocol::notify::{
     EffectiveLevel, LocalTime, NotifyDecision, NotifyLevel, NotifyRule, NotifySetting, Preferences,

@@ -72,9 +72,9 @@ impl Client {
     /// Removes hidden messages from the open chat.
     pub(crate) fn hide_in_chat(&self, group: &GroupId, channel: &ChannelId, epoch: Epoch, seqs: &[Seq]) {
         self.remove_from_chat(group, channel, |timeline| {
-            // The first page may not have arrived yet.
+            // The first page may not have arrived yet. An empty one sets the epoch.
             if timeline.last().is_none() && timeline.epoch() < epoch {
-                *timeline = Timeline::new(epoch);
+                timeline.page(epoch, Seq(0), Seq(0), &[]);
             }
             timeline.hide(epoch, seqs);
         });

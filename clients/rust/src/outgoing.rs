@@ -36,6 +36,8 @@ pub struct OutgoingMessage {
     draft: Draft,
     push_text: String,
     silent: bool,
+    thread: Option<Position>,
+    also_in_channel: bool,
 }
 
 impl OutgoingMessage {
@@ -128,6 +130,19 @@ impl OutgoingMessage {
         self
     }
 
+    /// Makes this a reply in the thread of `root`. Unless it is [`Self::also_in_channel`], it does not count as unread, and chats that
+    /// hide replies omit it. It can have at most 98 mentions, because the cluster adds two.
+    pub fn in_thread(mut self, root: Position) -> Self {
+        self.thread = Some(root);
+        self
+    }
+
+    /// Shows a reply in the channel as well as in its thread. No effect on other messages.
+    pub fn also_in_channel(mut self) -> Self {
+        self.also_in_channel = true;
+        self
+    }
+
     fn with(mut self, set: impl FnOnce(Draft) -> Draft) -> Self {
         self.draft = set(self.draft);
         self
@@ -144,13 +159,18 @@ impl OutgoingMessage {
         // Exhaustive, so that a new option cannot be left out of the frame.
         let Self {
             id,
-            draft,
+            mut draft,
             push_text,
             silent,
+            thread,
+            also_in_channel,
         } = self;
+        if thread.is_some() && !also_in_channel {
+            draft = draft.uncounted();
+        }
         let key = (group.clone(), channel.clone());
         let mut request = draft.into_request(key, id.unwrap_or_else(new_id));
-        (request.push_text, request.silent) = (push_text, silent);
+        (request.push_text, request.silent, request.thread) = (push_text, silent, thread);
         UnsentMessage {
             request,
             first_attempt_ms: None,
@@ -165,6 +185,8 @@ impl From<Draft> for OutgoingMessage {
             draft,
             push_text: String::new(),
             silent: false,
+            thread: None,
+            also_in_channel: false,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
 use throng_protocol::message::{
-    self, Anchor, AnnotationMap, Asked, Changes, Direction, History, Message, ReadMessages, UNSENT,
+    self, Anchor, Annotated, AnnotationMap, Asked, Changes, Direction, History, Message, ReadMessages, UNSENT,
 };
 use throng_protocol::session::client::{Answer, SyncFrom};
 use throng_protocol::timeline::AnnotatedEntry;
@@ -47,9 +47,7 @@ impl Client {
         limit: u32,
     ) -> Result<AnnotatedPage, RequestError> {
         let read = History::at(group.clone(), channel.clone(), anchor, direction, limit);
-        let page = self.read_page(read.into()).await?;
-        self.cache_page(group, channel, &page);
-        Ok(page)
+        self.read_range(group, channel, read.into()).await
     }
 
     /// Like [`Self::history_annotated`] before a seq, but the page ends before the publications that directly precede
@@ -63,9 +61,7 @@ impl Client {
     ) -> Result<AnnotatedPage, RequestError> {
         let mut read = History::at(group.clone(), channel.clone(), before, Direction::Before, limit);
         read.skip_publications = true;
-        let page = self.read_page(read.into()).await?;
-        self.cache_page(group, channel, &page);
-        Ok(page)
+        self.read_range(group, channel, read.into()).await
     }
 
     /// Like [`Self::sync`], with annotations.
@@ -77,9 +73,7 @@ impl Client {
         limit: u32,
     ) -> Result<AnnotatedPage, RequestError> {
         let read = message::Sync::after(group.clone(), channel.clone(), from, limit);
-        let page = self.read_page(read.into()).await?;
-        self.cache_page(group, channel, &page);
-        Ok(page)
+        self.read_range(group, channel, read.into()).await
     }
 
     /// Like [`Self::changes`], with annotations.
@@ -120,11 +114,27 @@ impl Client {
         self.read_page(read.into()).await
     }
 
+    /// Reads a contiguous part of the log, and caches it.
+    pub(crate) async fn read_range(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        asked: Asked,
+    ) -> Result<AnnotatedPage, RequestError> {
+        let page = self.read_page(asked).await?;
+        self.cache_page(group, channel, &page);
+        Ok(page)
+    }
+
     async fn read_page(&self, asked: Asked) -> Result<AnnotatedPage, RequestError> {
-        let (page, annotations) = match self.ask_any(asked).await? {
-            Answer::Other(Message::AnnotatedPage(page)) => (page.frame, page.annotations),
-            plain => (answer_of(plain)?, AnnotationMap::default()),
-        };
-        Ok(AnnotatedPage::new(page.into(), annotations))
+        let read = self.read_frame(asked).await?;
+        Ok(AnnotatedPage::new(read.frame.into(), read.annotations))
+    }
+
+    pub(crate) async fn read_frame(&self, asked: Asked) -> Result<Annotated<message::Page>, RequestError> {
+        Ok(match self.ask_any(asked).await? {
+            Answer::Other(Message::AnnotatedPage(page)) => page,
+            plain => Annotated::new(answer_of(plain)?, AnnotationMap::default()),
+        })
     }
 }

@@ -75,7 +75,7 @@ impl Client {
         let start = subscription.start();
         if held != Some(start) {
             let after = start.seq.next();
-            self.load_into(group, channel, timeline, after, Direction::Before)
+            self.load_into(group, channel, timeline, after, Direction::Before, false)
                 .await?;
         }
         Ok(subscription)
@@ -94,7 +94,8 @@ impl Client {
         anchor: Seq,
         direction: Direction,
     ) -> Result<(), RequestError> {
-        self.load_into(group, channel, timeline, anchor, direction).await
+        self.load_into(group, channel, timeline, anchor, direction, false)
+            .await
     }
 
     pub(crate) async fn load_into(
@@ -104,15 +105,18 @@ impl Client {
         timeline: &mut impl TimelineAccess,
         anchor: Seq,
         direction: Direction,
+        hides_replies: bool,
     ) -> Result<(), RequestError> {
         let is_before = direction == Direction::Before;
-        let AnnotatedPage { page, annotations } = if is_before {
-            self.history_skipping_publications(group, channel, anchor, PAGE_ENTRIES_MAX)
-                .await?
-        } else {
-            self.history_annotated(group, channel, anchor, direction, PAGE_ENTRIES_MAX)
-                .await?
-        };
+        let mut read = History::at(
+            group.clone(),
+            channel.clone(),
+            anchor,
+            direction,
+            PAGE_ENTRIES_MAX,
+        );
+        (read.skip_publications, read.skip_replies) = (is_before, is_before && hides_replies);
+        let AnnotatedPage { page, annotations } = self.read_range(group, channel, read.into()).await?;
         timeline.with(|timeline| {
             timeline.page_annotated(
                 page.epoch,
@@ -124,7 +128,7 @@ impl Client {
             timeline.kept_from(page.epoch, page.oldest);
             if is_before {
                 let last = page.entries.last().map(|entry| entry.seq);
-                timeline.skip_publications(page.epoch, last, anchor, page.head);
+                timeline.skip_run(hides_replies, page.epoch, last, anchor, page.head);
             }
         });
         Ok(())

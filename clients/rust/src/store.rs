@@ -59,11 +59,12 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
     /// send fails.
     ///
     /// The client calls this instead of [`Self::save_send`], to which the default forwards. Override it together with
-    /// [`Self::load_unsent`] to support the options that a [`StoredSend`] cannot hold: the default refuses a message
-    /// with a push text or `silent`.
+    /// [`Self::load_unsent`] to support the options that a [`StoredSend`] cannot hold: the default refuses a reply,
+    /// and a message with a push text or `silent`.
     fn save_unsent(&self, message: &UnsentMessage) -> Result<(), StoreError> {
         if message.exceeds_stored_send() {
-            let text = "a push text or `silent` needs a store that implements `LocalStore::save_unsent`";
+            let text =
+                "a reply, a push text or `silent` needs a store that implements `LocalStore::save_unsent`";
             return Err(StoreError(text.to_owned()));
         }
         self.save_send(&message.clone().into())

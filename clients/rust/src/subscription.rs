@@ -45,6 +45,8 @@ pub struct SubscribeOptions {
     pub allow_skip: bool,
     /// See [`Self::audience()`].
     pub audience: bool,
+    /// See [`Self::hide_replies()`].
+    pub hide_replies: bool,
 }
 
 impl SubscribeOptions {
@@ -65,6 +67,14 @@ impl SubscribeOptions {
     #[must_use]
     pub fn audience(mut self, audience: bool) -> Self {
         self.audience = audience;
+        self
+    }
+
+    /// Makes a [`Chat`](crate::Chat) omit replies that are only in their thread, and removed messages that did not count as unread.
+    /// Other chats of the channel, and subscriptions, are unaffected.
+    #[must_use]
+    pub fn hide_replies(mut self, hide_replies: bool) -> Self {
+        self.hide_replies = hide_replies;
         self
     }
 }

@@ -44,7 +44,7 @@ impl UnsentMessage {
 
     /// Whether the message uses an option that a [`StoredSend`] cannot hold.
     pub(crate) fn exceeds_stored_send(&self) -> bool {
-        self.request.silent || !self.request.push_text.is_empty()
+        self.request.silent || !self.request.push_text.is_empty() || self.request.thread.is_some()
     }
 
     /// Serializes the message as a `Send` frame of the client protocol, which every later release can decode. Fails if
@@ -88,7 +88,7 @@ impl From<StoredSend> for UnsentMessage {
 }
 
 impl From<UnsentMessage> for StoredSend {
-    /// Drops the push text and `silent`.
+    /// Drops the push text, `silent` and the root of a reply.
     fn from(message: UnsentMessage) -> Self {
         // Exhaustive on purpose. A new option has no place in a `Draft`, so `exceeds_stored_send` must report it: a retry
         // after a restart would otherwise differ from the first attempt.
@@ -103,6 +103,7 @@ impl From<UnsentMessage> for StoredSend {
             expansion,
             push_text: _,
             silent: _,
+            thread: _,
         } = message.request;
         Self {
             group,
@@ -173,13 +174,16 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_would_drop_push_options_refuses_the_message() {
+    fn a_store_that_would_drop_an_option_refuses_the_message() {
         let (store, plain) = (
             OlderStore::default(),
             UnsentMessage::from(stored("hi".into(), None)),
         );
-        for (push_text, silent) in [("ping", false), ("", true)] {
+        let (epoch, seq) = (crate::Epoch(1), crate::Seq(5));
+        let root = Some(crate::Position { epoch, seq });
+        for (push_text, silent, thread) in [("ping", false, None), ("", true, None), ("", false, root)] {
             let mut message = plain.clone();
+            message.request.thread = thread;
             (message.request.push_text, message.request.silent) = (push_text.to_owned(), silent);
             assert_eq!(
                 UnsentMessage::decode(&message.encode().unwrap()).as_ref(),

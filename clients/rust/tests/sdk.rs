@@ -34,6 +34,8 @@ mod reconcile;
 mod resume;
 #[path = "sdk/server.rs"]
 mod server;
+#[path = "sdk/threads.rs"]
+mod threads;
 #[path = "sdk/trust.rs"]
 mod trust;
 

@@ -1,4 +1,4 @@
-//! Loads the pages of a chat. A page may have only changes, and no message at all.
+//! Loads the pages of a chat. A page may have only changes or hidden replies, and no message to show.
 
 use throng_protocol::ids::Seq;
 use throng_protocol::message::Direction;
@@ -33,7 +33,12 @@ fn next_anchor(timeline: &Timeline, from: Seq, direction: Direction) -> Option<S
 
 impl Screen {
     /// Loads one page, from the local store if possible.
-    pub(super) async fn scroll(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
+    pub(super) async fn scroll(
+        &self,
+        anchor: Seq,
+        direction: Direction,
+        hides_replies: bool,
+    ) -> Result<(), RequestError> {
         if direction == Direction::Before {
             self.load_stored(anchor);
             let next = Seq(anchor.0.saturating_sub(1));
@@ -41,11 +46,16 @@ impl Screen {
                 return Ok(());
             }
         }
-        self.fetch(anchor, direction).await
+        self.fetch(anchor, direction, hides_replies).await
     }
 
-    async fn fetch(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
-        self.load(anchor, direction).await?;
+    async fn fetch(
+        &self,
+        anchor: Seq,
+        direction: Direction,
+        hides_replies: bool,
+    ) -> Result<(), RequestError> {
+        self.load(anchor, direction, hides_replies).await?;
         self.redraw();
         // A skip may have overtaken the page.
         self.may_be_stale.notify_one();
@@ -53,29 +63,39 @@ impl Screen {
     }
 
     /// Loads pages until the first row before or after `from` is a message.
-    pub(super) async fn search(&self, from: Seq, direction: Direction) -> Result<(), RequestError> {
+    pub(super) async fn search(
+        &self,
+        from: Seq,
+        direction: Direction,
+        hides_replies: bool,
+    ) -> Result<(), RequestError> {
         if direction == Direction::Before {
-            self.search_store(from);
+            self.search_store(from, hides_replies);
         }
         // The store may have any number of publications, and only the edge can skip them.
-        for anchor in self.anchors(from, direction) {
-            self.fetch(anchor, direction).await?;
+        for anchor in self.anchors(from, direction, hides_replies) {
+            self.fetch(anchor, direction, hides_replies).await?;
         }
         Ok(())
     }
 
     /// Searches the local store for the last message before `from`, so that a chat shows it while offline.
-    pub(super) fn search_store(&self, from: Seq) {
-        for anchor in self.anchors(from, Direction::Before) {
+    pub(super) fn search_store(&self, from: Seq, hides_replies: bool) {
+        for anchor in self.anchors(from, Direction::Before, hides_replies) {
             self.load_stored(anchor);
         }
     }
 
     /// The anchors of a search. The caller loads each page before it takes the next; a page without progress is the last.
-    fn anchors(&self, from: Seq, direction: Direction) -> impl Iterator<Item = Seq> + Send {
+    fn anchors(
+        &self,
+        from: Seq,
+        direction: Direction,
+        hides_replies: bool,
+    ) -> impl Iterator<Item = Seq> + Send {
         let mut last = None;
         let anchors = std::iter::from_fn(move || {
-            let next = next_anchor(&self.timeline.lock(), from, direction)?;
+            let next = self.read(hides_replies, |timeline| next_anchor(timeline, from, direction))?;
             (last.replace(next) != Some(next)).then_some(next)
         });
         anchors.take(SEARCH_PAGES_MAX)

@@ -4,11 +4,13 @@
 //! updates, the second loads entries that must be visible but were left out, the third refreshes stale messages,
 //! and the fourth reads the user's own reactions.
 
+mod indexes;
+
 use std::convert::Infallible;
 use std::future::pending;
 use std::pin::pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, maybe_done};
@@ -16,6 +18,7 @@ use parking_lot::Mutex;
 use throng_protocol::code::Class;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
 use throng_protocol::message::{Direction, SkipReason};
+use throng_protocol::model::MessageIndex;
 use throng_protocol::session::client::Audience;
 use throng_protocol::sort::sort_by;
 use throng_protocol::timeline::{Shown, Timeline};
@@ -63,6 +66,12 @@ pub(super) struct Screen {
     pub(super) may_be_missing: Notify,
     options: Mutex<SubscribeOptions>,
     options_changed: Notify,
+    /// Set for a view of an index, which gets its updates from the channel's screen.
+    pub(super) index: Option<MessageIndex>,
+    /// The views of the channel's indexes. Locked after `timeline`.
+    indexes: Mutex<Vec<Weak<Self>>>,
+    /// Whether the subscription has started and the hidden messages are known, so that indexes can be read.
+    is_open: AtomicBool,
 }
 
 /// Entries that must be visible, and may have been left out.
@@ -112,6 +121,9 @@ impl Screen {
             may_be_missing: Notify::new(),
             options: Mutex::new(options),
             options_changed: Notify::new(),
+            index: None,
+            indexes: Mutex::default(),
+            is_open: AtomicBool::new(false),
         }
     }
 
@@ -121,6 +133,7 @@ impl Screen {
         let before = *options;
         options.allow_skip &= other.allow_skip;
         options.audience |= other.audience;
+        options.hide_replies |= other.hide_replies;
         if *options != before {
             self.options_changed.notify_one();
         }
@@ -141,6 +154,20 @@ impl Screen {
         missing.newest.is_none() && missing.skipped_sends(&timeline).is_empty() && timeline.is_current()
     }
 
+    /// Calls `read` with the timeline as a chat with this option sees it.
+    pub(super) fn read<T>(&self, hides_replies: bool, read: impl FnOnce(&Timeline) -> T) -> T {
+        let mut timeline = self.timeline.lock();
+        timeline.hide_replies(hides_replies);
+        let result = read(&timeline);
+        timeline.hide_replies(false);
+        result
+    }
+
+    fn want_newest(&self, before: Seq) {
+        self.missing.lock().newest = Some(before);
+        self.may_be_missing.notify_one();
+    }
+
     /// Increments the version, which wakes the `Chat`s.
     pub(super) fn redraw(&self) {
         self.versions.send_modify(|(version, _)| *version += 1);
@@ -152,8 +179,9 @@ impl Screen {
 
     /// Keeps the view current until the subscription ends for good, and resubscribes when the options change.
     pub(super) async fn follow(self: Arc<Self>) {
-        self.search_store(Seq(0));
         let error = loop {
+            let hides_replies = self.options.lock().hide_replies;
+            self.search_store(Seq(0), hides_replies);
             tokio::select! {
                 biased;
                 () = self.options_changed.notified() => {}
@@ -176,7 +204,10 @@ impl Screen {
             Ok(entries) => entries,
             Err(error) => return error,
         };
-        self.timeline.lock().reread_own_reactions(entries.head(), 0);
+        let head = entries.head();
+        self.each(&|screen| {
+            screen.timeline.lock().reread_own_reactions(head, 0);
+        });
         let mut hiding = pin!(
             async {
                 hidden.as_mut().await;
@@ -191,6 +222,8 @@ impl Screen {
         let _ = timeout(HIDDEN_WAIT, hiding.as_mut()).await;
         self.redraw();
         self.may_be_missing.notify_one();
+        self.is_open.store(true, Ordering::SeqCst);
+        self.each_index(&|view| view.want_newest(head.next()));
         tokio::select! {
             error = self.receive(entries) => error,
             never = self.load_missing() => match never {},
@@ -226,33 +259,39 @@ impl Screen {
                         return entries.ended().cloned().unwrap_or_else(RequestError::closed);
                     };
                     let further = std::iter::from_fn(|| entries.recv_annotated().now_or_never().flatten());
-                    let mut timeline = self.timeline.lock();
-                    for update in std::iter::once(first).chain(further.take(BATCH_MAX)) {
-                        self.apply(&mut timeline, update);
-                    }
-                    drop(timeline);
-                    self.redraw();
+                    let batch: Vec<Update> = std::iter::once(first).chain(further.take(BATCH_MAX)).collect();
+                    self.each(&|screen| {
+                        let mut timeline = screen.timeline.lock();
+                        for update in &batch {
+                            screen.apply(&mut timeline, update);
+                        }
+                        drop(timeline);
+                        screen.redraw();
+                    });
                 }
                 Ok(()) = audience.changed() => presence::publish(&self.audience, audience.borrow().clone()),
             }
         }
     }
 
-    fn apply(&self, timeline: &mut Timeline, update: Update) {
+    fn apply(&self, timeline: &mut Timeline, update: &Update) {
         match update {
-            Update::Entry { prev, entry } => timeline.deliver_entry(prev, &entry),
+            Update::Entry { prev, entry } => {
+                timeline.deliver_entry(*prev, entry);
+                if timeline.lacks_pinned(entry) {
+                    self.want_newest(entry.entry.seq.next());
+                }
+            }
             // `recv_annotated` does not return it.
             Update::Event(Event::Delivery(_)) => {}
             Update::Event(Event::Gone { to, .. }) => timeline.kept_from(to.epoch, to.seq.next()),
-            Update::Event(Event::Reset { to, .. }) => {
-                self.missing.lock().newest = Some(to.seq.next());
-                self.may_be_missing.notify_one();
-            }
+            Update::Event(Event::Reset { to, .. }) => self.want_newest(to.seq.next()),
             Update::Skipped(skip) => {
-                timeline.skip(&skip);
+                timeline.skip(skip);
                 self.skips.fetch_add(1, Ordering::SeqCst);
                 // After a `Busy` or `Overload` skip, the edge delivers the newest entries. After any other, they must be loaded.
-                if !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload) {
+                // An index may have gained messages in any skipped range.
+                if self.index.is_some() || !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload) {
                     self.missing.lock().newest = Some(skip.to.seq.next());
                 }
                 self.may_be_missing.notify_one();
@@ -268,7 +307,7 @@ impl Screen {
             self.may_be_missing.notified().await;
             let newest = self.missing.lock().newest;
             if let Some(anchor) = newest {
-                while self.should_retry(self.load(anchor, Direction::Before).await) {
+                while self.should_retry(self.load(anchor, Direction::Before, false).await) {
                     sleep(RETRY_PAUSE).await;
                 }
                 self.search_newest().await;
@@ -303,7 +342,9 @@ impl Screen {
     }
 
     async fn search_newest(&self) {
-        while self.should_retry(self.search(Seq(0), Direction::Before).await) {
+        // A message to show without replies is also one to show with them.
+        let hides_replies = self.options.lock().hide_replies;
+        while self.should_retry(self.search(Seq(0), Direction::Before, hides_replies).await) {
             sleep(RETRY_PAUSE).await;
         }
     }
@@ -367,10 +408,22 @@ impl Screen {
         error.class == Class::Retryable
     }
 
-    pub(super) async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
+    pub(super) async fn load(
+        &self,
+        anchor: Seq,
+        direction: Direction,
+        hides_replies: bool,
+    ) -> Result<(), RequestError> {
         let mut held = &self.timeline;
         self.client
-            .load_into(&self.group, &self.channel, &mut held, anchor, direction)
+            .load_into(
+                &self.group,
+                &self.channel,
+                &mut held,
+                anchor,
+                direction,
+                hides_replies,
+            )
             .await
     }
 

@@ -79,6 +79,7 @@ impl Driver {
                 let taken = self.machine.ask(self.now_ms(), call.clone());
                 self.await_answer(taken, Reply::React(call, reply));
             }
+            Command::Receipts { key, reply } => self.read_receipts(key, reply),
             Command::Subscribe {
                 key,
                 from,
@@ -192,7 +193,7 @@ impl Driver {
     ) -> Result<OpId, CommandError> {
         let now_ms = self.now_ms();
         let (group, channel) = key.clone();
-        let SubscribeOptions { allow_skip, audience } = options;
+        let (allow_skip, audience) = (options.allow_skip, options.audience);
         let options = message::SubscribeOptions { allow_skip, audience };
         let newest_first = reader != Reader::Stream;
         self.machine
@@ -219,7 +220,7 @@ impl Driver {
         }
     }
 
-    fn await_answer(&mut self, taken: Result<OpId, CommandError>, reply: Reply) {
+    pub(super) fn await_answer(&mut self, taken: Result<OpId, CommandError>, reply: Reply) {
         match taken {
             Ok(op) => {
                 self.replies.insert(op, reply);
@@ -238,7 +239,9 @@ impl Driver {
                     tracing::warn!(%error, "a message that no caller awaits was not sent");
                 }
             }
-            Reply::Ask(reply) | Reply::Internal(reply) => drop(reply.send(Err(error))),
+            Reply::Ask(reply) | Reply::Internal(reply) | Reply::Receipts { reply, .. } => {
+                drop(reply.send(Err(error)))
+            }
             Reply::React(call, reply) => {
                 self.shared.reaction_ended(&call, None);
                 let _ = reply.send(Err(error));
@@ -257,6 +260,11 @@ impl Driver {
             if !matches!(outcome, Err(MachineError::Closed(_))) {
                 self.forget_send(message);
             }
+        }
+        if let Reply::Receipts { key, watch, .. } = &reply {
+            self.shared.receipts_read(key, *watch, &outcome);
+        } else if matches!(outcome, Ok(Answer::Other(message::Message::ReceiptSharing(_)))) {
+            self.shared.renew_receipt_watches();
         }
         match &outcome {
             _ if reply.is_background() => {}
@@ -278,7 +286,7 @@ impl Driver {
                 }
                 let _ = reply.send(Ok(acked(&ack, message.id())));
             }
-            (Reply::Ask(reply) | Reply::Internal(reply), Ok(answer)) => {
+            (Reply::Ask(reply) | Reply::Internal(reply) | Reply::Receipts { reply, .. }, Ok(answer)) => {
                 let _ = reply.send(Ok(answer));
             }
             (Reply::React(call, reply), Ok(answer)) => {

@@ -6,6 +6,8 @@ mod inbox;
 mod reactions;
 #[path = "server/skips.rs"]
 mod skips;
+#[path = "server/threads.rs"]
+mod threads;
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -79,6 +81,8 @@ pub struct World {
     display_names: Mutex<HashMap<String, String>>,
     /// The number of users or channels in each read of profiles.
     pub profile_reads: Mutex<Vec<usize>>,
+    /// The `watch` field of each read of receipts.
+    pub receipt_reads: watch::Sender<Vec<bool>>,
     pub own_reads: Mutex<Vec<Vec<Seq>>>,
     /// The activity reports of all connections.
     pub activity: watch::Sender<Vec<bool>>,
@@ -120,6 +124,7 @@ impl World {
             has_capabilities: AtomicBool::new(false),
             display_names: Mutex::default(),
             profile_reads: Mutex::default(),
+            receipt_reads: watch::Sender::default(),
             own_reads: Mutex::default(),
             activity: watch::Sender::default(),
             options: watch::Sender::default(),
@@ -264,6 +269,8 @@ impl World {
                 })
             }
             Message::ReadOwnReactions(read) => self.own_reactions(read).into(),
+            Message::ReadIndexed(read) => self.indexed(read),
+            Message::ReadReceipts(read) => self.receipts(read).into(),
             Message::React(call) => reactions::ack(call).into(),
             Message::SetProfile(set) => {
                 self.set_name("me", set.display_name.as_ref()?);

@@ -21,6 +21,11 @@ impl World {
     pub fn publish(&self, target: Seq) {
         let mut annotations = Annotations::default();
         (annotations.reactions.counts, annotations.reactions.revision) = (vec![(like(), 2)], 2);
+        self.annotate(target, annotations);
+    }
+
+    /// Publishes the first annotations of a message of the first channel.
+    pub fn annotate(&self, target: Seq, annotations: Annotations) {
         let seq = self.store(ChannelNumber(1), "app", ClientMessageId(0), Bytes::new());
         let mut logs = self.logs.lock().unwrap();
         let log = logs.logs.get_mut(&ChannelNumber(1)).unwrap();
