@@ -2,14 +2,28 @@
 
 use std::sync::Arc;
 
-use throng_client::{AnnotatedEntry, Direction, Epoch, Seq};
+use throng_client::{AnnotatedEntry, Epoch, Seq};
 use tokio::sync::watch;
 
 use crate::client::Session;
+use crate::execute::direction;
 use crate::failure::Failure;
 use crate::log::LogEntry;
 use crate::presence::Audience;
 use crate::types::{Entry, Place, convert};
+
+/// The messages that a [`Chat`] shows.
+#[derive(Debug, Clone, Copy, uniffi::Enum)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "each variant's comment covers its fields")]
+pub enum ViewKind {
+    /// The channel's messages. `hide_replies` omits the replies that are only in their threads.
+    Messages { allow_skip: bool, hide_replies: bool },
+    /// A root and its replies.
+    Replies { root: Place },
+    /// The pinned messages, latest pin first.
+    Pins,
+}
 
 /// A snapshot of a channel view.
 #[derive(Debug, Clone, uniffi::Record)]
@@ -165,12 +179,7 @@ impl Chat {
 
     /// Loads a page before or after `anchor`.
     pub async fn load(&self, anchor: u64, after: bool) -> Result<(), Failure> {
-        let direction = if after {
-            Direction::After
-        } else {
-            Direction::Before
-        };
-        Ok(self.chat()?.load(Seq(anchor), direction).await?)
+        Ok(self.chat()?.load(Seq(anchor), direction(after)).await?)
     }
 
     /// Hides a message from this user on all devices. This cannot be undone.

@@ -14,7 +14,7 @@ use throng_client_sqlite::SqliteStore;
 
 use crate::call::Call;
 use crate::channels::Channels;
-use crate::chat::Chat;
+use crate::chat::{Chat, ViewKind};
 use crate::command::Command;
 use crate::entries::Entries;
 use crate::failure::{Failure, NoToken};
@@ -22,6 +22,7 @@ use crate::fork::Process;
 use crate::inside::runtime;
 use crate::notices::{Notices, Source};
 use crate::rate_limits::{self, RateLimit};
+use crate::receipts::LiveReceipts;
 use crate::requests::{Answer, Request};
 use crate::state::{self, SessionState, Transport};
 use crate::types::Place;
@@ -213,11 +214,38 @@ impl Client {
 
     /// Like `chat`. Without `allow_skip`, the view receives every entry of a hot channel.
     pub fn chat_with(&self, group: String, channel: String, allow_skip: bool) -> Result<Chat, Failure> {
+        let kind = ViewKind::Messages {
+            allow_skip,
+            hide_replies: false,
+        };
+        self.view(group, channel, kind)
+    }
+
+    /// Opens a live view of a channel, one of its threads or its pins. The views of a channel share a subscription.
+    pub fn view(&self, group: String, channel: String, kind: ViewKind) -> Result<Chat, Failure> {
         let (group, channel) = (named("group", &group)?, named("channel", &channel)?);
         let _inside = runtime()?.enter();
-        let options = SubscribeOptions::interactive().allow_skip(allow_skip);
-        let chat = self.session.client.chat_with(&group, &channel, options)?;
-        Ok(Chat::new(chat, Arc::clone(&self.session)))
+        let client = &self.session.client;
+        let chat = match kind {
+            ViewKind::Messages {
+                allow_skip,
+                hide_replies,
+            } => {
+                let options = SubscribeOptions::interactive().allow_skip(allow_skip);
+                client.chat_with(&group, &channel, options.hide_replies(hide_replies))
+            }
+            ViewKind::Replies { root } => client.thread_view(&group, &channel, root.into()),
+            ViewKind::Pins => client.pins_view(&group, &channel),
+        };
+        Ok(Chat::new(chat?, Arc::clone(&self.session)))
+    }
+
+    /// Watches the read receipts of a channel.
+    pub fn live_receipts(&self, group: String, channel: String) -> Result<LiveReceipts, Failure> {
+        let (group, channel) = (named("group", &group)?, named("channel", &channel)?);
+        let _inside = runtime()?.enter();
+        let live = self.session.client.live_receipts(&group, &channel);
+        Ok(LiveReceipts::new(live))
     }
 
     /// Opens a view of the channel list for one reader. The last known list is available immediately.

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use crate::devices::{ListedDevice, Registration};
-use crate::log::{BlockVersions, EntryPage, Mentions, Outgoing, Reaction};
+use crate::log::{BlockVersions, EntryPage, LogEntry, Mentions, Outgoing, Reaction};
 use crate::members::{Heading, Member, MemberPage, Profile};
 use crate::moderation::{BanTerms, BannedUser, ReportedMessage};
 use crate::notifications::{NotificationSettings, NotifyCommand, QuietHours};
@@ -75,6 +75,8 @@ pub enum Command {
     SetBlock { user: String, blocked: bool },
     /// Lists the blocked users. Reply: `Names`.
     Blocked,
+    /// Sets whether the user gives and sees read receipts; without `sharing`, only reads that. Reply: `FoundSharing`.
+    ShareReceipts { sharing: Option<bool> },
 }
 
 /// A command for a group. The reply is `Done` unless another is named.
@@ -199,6 +201,12 @@ pub enum ChannelCommand {
     },
     /// Reads the user's reactions to messages, and omits those without any. Reply: `FoundOwnReactions`.
     ReadOwnReactions { epoch: u32, seqs: Vec<u64> },
+    /// Reads a page of the roots of threads, latest reply first, starting with 0. Reply: `FoundIndexed`.
+    ReadThreads { before: u64, limit: u32 },
+    /// Reads all pinned messages, latest pin first. Reply: `FoundIndexed`.
+    ReadPins,
+    /// Reads how far the other members have read. Reply: `FoundReceipts`.
+    ReadReceipts,
 }
 
 /// A command for a message. The reply is `Stored` unless another is named.
@@ -241,6 +249,12 @@ pub enum MessageCommand {
         cursor: Option<u64>,
         limit: u32,
     },
+    /// Pins the message for all readers. Reply: `Done`.
+    PinMessage,
+    /// Unpins the message. Reply: `Done`.
+    UnpinMessage,
+    /// Reads a page of the message's replies before or after `anchor`, starting with 0. Reply: `FoundIndexed`.
+    ReadThread { anchor: u64, after: bool, limit: u32 },
 }
 
 /// A point in a channel's log.
@@ -351,5 +365,16 @@ pub enum Reply {
     },
     FoundAllowedReactions {
         reactions: Option<Vec<String>>,
+    },
+    FoundIndexed {
+        messages: Vec<LogEntry>,
+        next: Option<u64>,
+    },
+    FoundReceipts {
+        receipts: HashMap<String, Place>,
+    },
+    FoundSharing {
+        enabled: bool,
+        sharing: bool,
     },
 }

@@ -13,7 +13,7 @@ use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
 use crate::types::named;
 use crate::types::{Ack, convert, parse, texts};
-use crate::{devices, direct, members, moderation, presence, push, reactions};
+use crate::{devices, direct, members, moderation, presence, push, reactions, receipts, threads};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -79,6 +79,7 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
         Command::OpenDirect { user } => direct::open(client, &user).await,
         Command::SetBlock { user, blocked } => direct::set_block(client, &user, blocked).await,
         Command::Blocked => direct::blocked(client).await,
+        Command::ShareReceipts { sharing } => receipts::share(client, sharing).await,
     }
 }
 
@@ -176,14 +177,10 @@ async fn in_channel(
             let ack = client.send_message(group, channel, outgoing.build()?).await?;
             Ok(Reply::Stored { ack: ack.into() })
         }
-        C::QuerySend { id } => {
-            let found = client.query_send(group, channel, ClientMessageId(id)).await?;
-            let place = found.map(Into::into);
-            Ok(Reply::FoundPlace { place })
-        }
+        C::QuerySend { id } => query_send(client, group, channel, id).await,
         C::History { anchor, after, limit } => {
-            let (anchor, direction) = bound(anchor, after);
-            let read = client.history_annotated(group, channel, anchor, direction, limit);
+            let read =
+                client.history_annotated(group, channel, bound(anchor, after), direction(after), limit);
             page(read.await?)
         }
         C::SyncAfter { place, limit } => {
@@ -207,6 +204,12 @@ async fn in_channel(
             Ok(read.await?.into())
         }
         C::ReadOwnReactions { epoch, seqs } => reactions::own(client, group, channel, epoch, seqs).await,
+        C::ReadThreads { before, limit } => {
+            let found = client.threads(group, channel, Seq(before), limit).await?;
+            Ok(threads::page(session, found.messages, found.next))
+        }
+        C::ReadPins => Ok(threads::page(session, client.pins(group, channel).await?, None)),
+        C::ReadReceipts => Ok(client.receipts(group, channel).await?.into()),
         C::Typing => done(client.typing(group, channel).await),
         C::Hide { epoch, seqs } => done(client.hide(group, channel, Epoch(epoch), numbers(seqs)).await),
         C::Hidden => Ok(client.all_hidden(group, channel).await?.into()),
@@ -226,6 +229,12 @@ async fn in_channel(
             done(client.set_channel_profile(group, channel, update).await)
         }
     }
+}
+
+async fn query_send(client: &Client, group: &GroupId, channel: &ChannelId, id: u64) -> Outcome {
+    let found = client.query_send(group, channel, ClientMessageId(id)).await?;
+    let place = found.map(Into::into);
+    Ok(Reply::FoundPlace { place })
 }
 
 #[expect(deprecated, reason = "the released commands keep their behaviour")]
@@ -277,6 +286,13 @@ async fn on_message(
             let read = client.reactors(group, channel, target, &reaction, cursor, limit);
             return Ok(read.await?.into());
         }
+        C::PinMessage => return done(client.pin_message(group, channel, target).await),
+        C::UnpinMessage => return done(client.unpin_message(group, channel, target).await),
+        C::ReadThread { anchor, after, limit } => {
+            let read = client.thread(group, channel, target, Seq(anchor), direction(after), limit);
+            let found = read.await?;
+            return Ok(threads::page(session, found.messages, found.next));
+        }
         C::Report { reason } => {
             let reason = moderation::reason(&reason)?;
             return done(client.report(group, channel, target, reason).await);
@@ -298,18 +314,19 @@ pub(crate) fn done<T>(outcome: Result<T, throng_client::RequestError>) -> Outcom
     Ok(Reply::Done)
 }
 
+pub(crate) fn direction(after: bool) -> Direction {
+    match after {
+        true => Direction::After,
+        false => Direction::Before,
+    }
+}
+
 /// The exclusive bound of a history page. A millisecond may have many entries, and all of them are excluded.
-fn bound(anchor: Anchor, after: bool) -> (throng_client::Anchor, Direction) {
-    let direction = if after {
-        Direction::After
-    } else {
-        Direction::Before
-    };
-    let anchor = match anchor {
+fn bound(anchor: Anchor, after: bool) -> throng_client::Anchor {
+    match anchor {
         Anchor::Seq { seq } => Seq(seq).into(),
         Anchor::Time { ts_ms } if after => Ts::end_of_millis(ts_ms).into(),
         // On the wire, "before 0" requests the newest entries.
         Anchor::Time { ts_ms } => Ts::from_millis(ts_ms).max(Ts(1)).into(),
-    };
-    (anchor, direction)
+    }
 }

@@ -10,6 +10,7 @@ use throng_client::{
 use crate::command::Reply;
 use crate::failure::Failure;
 use crate::reactions::{ReactionCount, ShownReaction};
+use crate::threads::ThreadSummary;
 use crate::types::named;
 use crate::types::{Place, convert, parse, texts};
 
@@ -41,6 +42,12 @@ pub struct Outgoing {
     /// Sends no push notification for the message.
     #[uniffi(default)]
     pub silent: bool,
+    /// Makes the message a reply in the thread of this root.
+    #[uniffi(default)]
+    pub thread: Option<Place>,
+    /// Shows a reply in the channel too, where it counts as unread.
+    #[uniffi(default)]
+    pub also_in_channel: bool,
 }
 
 impl Outgoing {
@@ -65,6 +72,12 @@ impl Outgoing {
         }
         if self.silent {
             message = message.silent();
+        }
+        if let Some(root) = self.thread {
+            message = message.in_thread(root.into());
+        }
+        if self.also_in_channel {
+            message = message.also_in_channel();
         }
         message = message.push_text(self.push_text);
         Ok(match self.id {
@@ -268,11 +281,20 @@ pub struct LogEntry {
     /// Only in a channel view: the reactions to display, which include the user's unpublished changes.
     #[uniffi(default)]
     pub shown_reactions: Vec<ShownReaction>,
+    /// For a reply in a thread: its root.
+    #[uniffi(default)]
+    pub thread_root: Option<Place>,
+    /// For a message with replies: their summary.
+    #[uniffi(default)]
+    pub replies: Option<ThreadSummary>,
+    /// For a pinned message: the time of the pin, in Unix milliseconds.
+    #[uniffi(default)]
+    pub pinned_ms: Option<u64>,
 }
 
 impl LogEntry {
     pub(crate) fn new(annotated: AnnotatedEntry, me: Option<&UserId>) -> Self {
-        let place = annotated.position().into();
+        let place = Place::from(annotated.position());
         let (entry, annotations) = (annotated.entry, annotated.annotations);
         let options = entry.qualities.map(|options| *options).unwrap_or_default();
         let gone = GoneReason::new(entry.hole);
@@ -311,6 +333,9 @@ impl LogEntry {
             edited_ms: (annotations.edited_ms != 0).then_some(annotations.edited_ms),
             reaction_counts: convert(annotations.reactions.counts),
             shown_reactions: Vec::new(),
+            thread_root: annotations.thread_root.map(|root| Place { seq: root.0, ..place }),
+            replies: ThreadSummary::new(annotations.replies),
+            pinned_ms: (annotations.pinned_ms != 0).then_some(annotations.pinned_ms),
         }
     }
 }

@@ -16,6 +16,7 @@ from ._messages import (
     Expansion,
     Gone,
     Hidden,
+    IndexedPage,
     Kind,
     Mentions,
     Missing,
@@ -25,11 +26,13 @@ from ._messages import (
     Quote,
     Reaction,
     ReactorPage,
+    ReceiptSharing,
     Row,
     ShownReaction,
     Signal,
     Skip,
     SkipReason,
+    ThreadSummary,
 )
 from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import (
@@ -47,6 +50,7 @@ from ._rate_limits import RateLimit
 from ._reactions import ReactionMethods
 from ._session import State, Status, Token, Transport, Unsent
 from ._streams import Chat, Entries, Stream
+from ._threads import ThreadMethods
 from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
 
 __all__ = [
@@ -74,6 +78,7 @@ __all__ = [
     "InboxEntry",
     "InboxEvent",
     "InboxGone",
+    "IndexedPage",
     "Kind",
     "LastMessage",
     "Listed",
@@ -101,6 +106,7 @@ __all__ = [
     "Reaction",
     "ReactionMethods",
     "ReactorPage",
+    "ReceiptSharing",
     "ReportedMessage",
     "ReportReason",
     "Rights",
@@ -112,6 +118,8 @@ __all__ = [
     "State",
     "Status",
     "Stream",
+    "ThreadMethods",
+    "ThreadSummary",
     "Token",
     "Transport",
     "Unsent",

@@ -8,6 +8,7 @@ from ._convert import ffi
 from ._errors import Error, translated
 from ._fork import is_owned, owned
 from ._messages import Ack, Page, Place
+from ._streams import Chat
 
 
 class Calls:
@@ -23,6 +24,10 @@ class Calls:
         if self._client is None:
             raise Error("the client is not connected: use `async with`, or call `connect`", "closed")
         return self._client
+
+    def _view(self, group: str, channel: str, kind: Any) -> Chat:
+        with translated():
+            return Chat(self._started().view(*native_channel(group, channel), kind))
 
     async def _request(self, command: Any) -> Any:
         with translated():

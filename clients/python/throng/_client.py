@@ -62,11 +62,12 @@ from ._rate_limits import RateLimit, rate_limit
 from ._reactions import ReactionMethods
 from ._session import State, Status, Token, TokenSource, Transport, Unsent
 from ._streams import Chat, Entries, Stream
+from ._threads import ThreadMethods
 from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
 
 
-class Client(ReactionMethods):
+class Client(ReactionMethods, ThreadMethods):
     """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
     Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a
@@ -344,6 +345,8 @@ class Client(ReactionMethods):
         expansion: Mapping[str, str] | None = None,
         push_text: str = "",
         silent: bool = False,
+        thread: Place | None = None,
+        also_in_channel: bool = False,
     ) -> Ack:
         """Sends a message. Returns once a quorum of replicas has it on disk.
 
@@ -359,6 +362,8 @@ class Client(ReactionMethods):
         - `expansion`: its initial key-value extensions.
         - `push_text`: replaces the body in push notifications; at most 1,024 bytes.
         - `silent`: sends no push notification for it.
+        - `thread`: makes it a reply in the thread of this root, which stays out of the channel's unread count.
+        - `also_in_channel`: shows such a reply in the channel too, and counts it.
         """
         outgoing = _native.Outgoing(
             body=native_body(body),
@@ -372,6 +377,8 @@ class Client(ReactionMethods):
             expansion=native_expansion("expansion", expansion),
             push_text=native_text("push_text", push_text),
             silent=native_flag("silent", silent),
+            thread=None if thread is None else native_place("thread", thread),
+            also_in_channel=native_flag("also_in_channel", also_in_channel),
         )
         return _convert.ack((await self._in_channel(group, channel, ffi.ChannelCommand.SEND(outgoing))).ack)
 
@@ -407,14 +414,6 @@ class Client(ReactionMethods):
         """Reads all key-value extensions of a message; see `Entry.expansion_incomplete`."""
         reply = await self._on_message(group, channel, target, ffi.MessageCommand.READ_EXPANSION())
         return Expansion(values=reply.expansion, reactions=_convert.reactions(reply.reactions))
-
-    async def react(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
-        """Deprecated: use `add_reaction`. Stores the user's reaction as an extension key of the message."""
-        return await self._change(group, channel, target, ffi.MessageCommand.REACT(native_text("reaction", reaction)))
-
-    async def unreact(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
-        """Deprecated: use `remove_reaction`. Removes the extension key that `react` has set."""
-        return await self._change(group, channel, target, ffi.MessageCommand.UNREACT(native_text("reaction", reaction)))
 
     # Reading
 
@@ -499,14 +498,14 @@ class Client(ReactionMethods):
         self._delivered.pop(key, None)
         return Entries(subscriber.take(), partial(self._delivered.__setitem__, key))
 
-    def chat(self, group: str, channel: str, *, allow_skip: bool = True) -> Chat:
+    def chat(self, group: str, channel: str, *, allow_skip: bool = True, hide_replies: bool = False) -> Chat:
         """Opens a live view of a channel. Messages in the `store` are available at once, even offline.
 
         In a hot channel the edge may skip messages, which leaves `NotLoaded` rows, unless `allow_skip` is false.
+        `hide_replies` omits the replies that are only in their threads.
         """
-        key = native_channel(group, channel)
-        with translated():
-            return Chat(self._started().chat_with(*key, native_flag("allow_skip", allow_skip)))
+        kind = ffi.ViewKind.MESSAGES(native_flag("allow_skip", allow_skip), native_flag("hide_replies", hide_replies))
+        return self._view(group, channel, kind)
 
     async def signal(
         self,

@@ -10,6 +10,7 @@ from ._messages import (
     Entry,
     Event,
     Gone,
+    IndexedPage,
     Kind,
     Mentions,
     Missing,
@@ -23,6 +24,7 @@ from ._messages import (
     Signal,
     Skip,
     SkipReason,
+    ThreadSummary,
 )
 from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import effective_level
@@ -77,7 +79,22 @@ def entry(of: _native.LogEntry) -> Entry:
         shown_reactions=[
             ShownReaction(reaction=one.reaction, count=one.count, is_own=one.is_own) for one in of.shown_reactions
         ],
+        thread_root=None if of.thread_root is None else place(of.thread_root),
+        replies=None if of.replies is None else _thread_summary(of.replies),
+        pinned_at=None if of.pinned_ms is None else from_millis(of.pinned_ms),
     )
+
+
+def _thread_summary(of: _native.ThreadSummary) -> ThreadSummary:
+    return ThreadSummary(count=of.count, last=of.last, last_at=from_millis(of.last_ms))
+
+
+def indexed_page(of: Any) -> IndexedPage:
+    return IndexedPage(messages=[entry(one) for one in of.messages], next=of.next)
+
+
+def receipts(of: dict[str, _native.Place]) -> dict[str, Place]:
+    return {user: place(read) for user, read in of.items()}
 
 
 def page(of: _native.EntryPage) -> Page:

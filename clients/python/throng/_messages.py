@@ -117,6 +117,15 @@ class ReactorPage:
     """The number of all reactors."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class ThreadSummary:
+    """The number of a message's replies, and the sequence number and time of the last one."""
+
+    count: int
+    last: int
+    last_at: datetime
+
+
 @dataclass(kw_only=True)
 class Entry:
     """An entry of a channel: a message, or a change to one."""
@@ -161,6 +170,10 @@ class Entry:
     """The published number of reactors of each reaction, in the order of first use."""
     shown_reactions: list[ShownReaction] = field(default_factory=list)
     """Only in a chat view: the reactions to display, which include the user's unpublished changes."""
+    thread_root: Place | None = None
+    """For a reply in a thread, its root."""
+    replies: ThreadSummary | None = None
+    pinned_at: datetime | None = None
 
     @property
     def text(self) -> str:
@@ -182,6 +195,23 @@ class Page:
     """The last entry of the channel."""
     oldest: int
     """The sequence number of the oldest retained entry."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class IndexedPage:
+    """A page of replies or of threads."""
+
+    messages: list[Entry]
+    next: int | None
+    """The `before` or `after` of the next page; `None` on the last."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReceiptSharing:
+    """Whether the app has `enabled` read receipts, and whether the user is `sharing` them."""
+
+    enabled: bool
+    sharing: bool
 
 
 class SkipReason(Enum):

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from ._arguments import native_limit, native_number, native_seqs, native_text
 from ._calls import Calls
 from ._convert import ffi
-from ._messages import Place, ReactorPage
+from ._messages import Ack, Place, ReactorPage
 
 
 class ReactionMethods(Calls):
@@ -44,3 +44,11 @@ class ReactionMethods(Calls):
         """Returns the only reactions that a group allows, or `None` if it allows all."""
         allowed: list[str] | None = (await self._in_group(group, ffi.GroupCommand.READ_ALLOWED_REACTIONS())).reactions
         return allowed
+
+    async def react(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
+        """Deprecated: use `add_reaction`. Stores the user's reaction as an extension key of the message."""
+        return await self._change(group, channel, target, ffi.MessageCommand.REACT(native_text("reaction", reaction)))
+
+    async def unreact(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
+        """Deprecated: use `remove_reaction`. Removes the extension key that `react` has set."""
+        return await self._change(group, channel, target, ffi.MessageCommand.UNREACT(native_text("reaction", reaction)))

@@ -24,8 +24,9 @@ extension Client {
 
     /// Opens a live view of a channel. Messages in the store are available at once, even offline.
     /// In a hot channel the edge may skip messages, which leaves `notLoaded` rows, unless `allowSkip` is false.
-    public func chat(group: String, channel: String, allowSkip: Bool = true) throws -> Chat {
-        Chat(try translated { try native.chatWith(group: group, channel: channel, allowSkip: allowSkip) })
+    /// `hideReplies` omits the replies that are only in their threads.
+    public func chat(group: String, channel: String, allowSkip: Bool = true, hideReplies: Bool = false) throws -> Chat {
+        try view(.messages(allowSkip: allowSkip, hideReplies: hideReplies), group, channel)
     }
 
     /// Reads the entries before a sequence number; by default, the newest. A `limit` of 0 uses the cluster's default.

@@ -21,18 +21,20 @@ extension Client {
     ///   - expansion: The initial key-value extensions.
     ///   - pushText: Replaces the body in push notifications; at most 1,024 bytes.
     ///   - silent: Sends no push notification for the message.
+    ///   - thread: Makes the message a reply in the thread of this root, which stays out of the channel's unread count.
+    ///   - alsoInChannel: Shows such a reply in the channel too, and counts it.
     ///   - isolation: The caller's actor, on which the message is queued; this preserves call order.
     @discardableResult
     public func send(
         _ body: Data, group: String, channel: String, id: UInt64? = nil, contentType: String = "", quote: Quote? = nil,
         mentions: Mentions = Mentions(), targets: [String] = [], uncounted: Bool = false, lowPriority: Bool = false,
-        expansion: [String: String] = [:], pushText: String = "", silent: Bool = false,
-        isolation: isolated (any Actor)? = #isolation
+        expansion: [String: String] = [:], pushText: String = "", silent: Bool = false, thread: Place? = nil,
+        alsoInChannel: Bool = false, isolation: isolated (any Actor)? = #isolation
     ) async throws -> Ack {
         let outgoing = Outgoing(
             body: body, id: id, contentType: contentType, quote: quote?.native, mentions: mentions.native,
             targets: targets, uncounted: uncounted, lowPriority: lowPriority, expansion: expansion, pushText: pushText,
-            silent: silent)
+            silent: silent, thread: thread?.native, alsoInChannel: alsoInChannel)
         return try await Ack(submit(.send(outgoing: outgoing), group, channel))
     }
 
@@ -42,12 +44,12 @@ extension Client {
         _ text: String, group: String, channel: String, id: UInt64? = nil, contentType: String = "",
         quote: Quote? = nil, mentions: Mentions = Mentions(), targets: [String] = [], uncounted: Bool = false,
         lowPriority: Bool = false, expansion: [String: String] = [:], pushText: String = "", silent: Bool = false,
-        isolation: isolated (any Actor)? = #isolation
+        thread: Place? = nil, alsoInChannel: Bool = false, isolation: isolated (any Actor)? = #isolation
     ) async throws -> Ack {
         try await send(
             Data(text.utf8), group: group, channel: channel, id: id, contentType: contentType, quote: quote,
             mentions: mentions, targets: targets, uncounted: uncounted, lowPriority: lowPriority, expansion: expansion,
-            pushText: pushText, silent: silent)
+            pushText: pushText, silent: silent, thread: thread, alsoInChannel: alsoInChannel)
     }
 
     /// Returns the position of the user's message with this idempotency key, or `nil` if it was not stored.

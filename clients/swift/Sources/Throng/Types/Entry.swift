@@ -49,6 +49,12 @@ public struct Entry: Hashable, Sendable {
     public private(set) var reactionCounts: [ReactionCount] = []
     /// Only in a chat view: the reactions to display, which include the user's unpublished changes.
     public private(set) var shownReactions: [ShownReaction] = []
+    /// For a reply in a thread, its root.
+    public private(set) var threadRoot: Place?
+    /// The summary of the message's replies, if it has any.
+    public private(set) var replies: ThreadSummary?
+    /// The time at which the message was pinned, if it is.
+    public private(set) var pinnedAt: Date?
 
     /// Whether this is a message or a change, and which.
     public var entryKind: EntryKind { EntryKind(rawValue: kind) ?? .other }
@@ -96,6 +102,11 @@ public struct Entry: Hashable, Sendable {
         shownReactions = native.shownReactions.map {
             ShownReaction(reaction: $0.reaction, count: $0.count, isOwn: $0.isOwn)
         }
+        threadRoot = native.threadRoot.map(Place.init)
+        replies = native.replies.map {
+            ThreadSummary(count: $0.count, last: $0.last, lastAt: Date(unixMilliseconds: $0.lastMs))
+        }
+        pinnedAt = native.pinnedMs.map(Date.init(unixMilliseconds:))
     }
 }
 

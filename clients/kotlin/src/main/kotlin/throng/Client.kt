@@ -23,6 +23,7 @@ import throng.ffi.SessionState
 import throng.ffi.ShownMessage
 import throng.ffi.StreamEvent
 import throng.ffi.Subscriber
+import throng.ffi.ViewKind
 import java.nio.file.Path
 import java.time.Instant
 import kotlin.time.Duration
@@ -52,12 +53,13 @@ class Client(
     serverName: String? = null,
     sendFor: Duration = 30.days,
     token: suspend () -> String,
-) : AutoCloseable {
-    private val native =
+) : ThreadMethods(),
+    AutoCloseable {
+    override val native =
         startSession(Config(edges, ca?.native().orEmpty(), serverName, device, store?.native(), user, sendFor.millis("sendFor") / 1_000UL), token)
 
     @Volatile
-    private var isClosed = false
+    override var isClosed = false
 
     // The session
 
@@ -413,10 +415,10 @@ class Client(
 
     /**
      * Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. In a hot channel the edge
-     * may skip messages, which leaves [Row.NotLoaded] rows, unless [allowSkip] is false.
+     * may skip messages, which leaves [Row.NotLoaded] rows, unless [allowSkip] is false. [hideReplies] omits thread-only replies.
      */
-    fun chat(group: String, channel: String, allowSkip: Boolean = true): Chat =
-        Chat(translated { native.chatWith(group.wellFormed("group"), channel.wellFormed("channel"), allowSkip) }) { isClosed }
+    fun chat(group: String, channel: String, allowSkip: Boolean = true, hideReplies: Boolean = false): Chat =
+        view(group, channel, ViewKind.Messages(allowSkip, hideReplies))
 
     /**
      * Sends an ephemeral event of up to 1 KB to the current subscribers of a channel or, if [channel] is null, of the group.
@@ -679,10 +681,13 @@ class Client(
     @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
     fun chat(group: String, channel: String): Chat = chat(group, channel, true)
 
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    fun chat(group: String, channel: String, allowSkip: Boolean = true): Chat = chat(group, channel, allowSkip, false)
+
     // Calls of the native library
 
     /** Queues the request on the caller's thread, before the first suspension: after it, calls run on a pool in any order. */
-    private suspend fun request(command: Command): Reply {
+    override suspend fun request(command: Command): Reply {
         currentCoroutineContext().ensureActive()
         return native.submit(command.wellFormed("command")).use { call -> awaited { call.reply() } }
     }

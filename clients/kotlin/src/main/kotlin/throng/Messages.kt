@@ -95,6 +95,13 @@ class Entry internal constructor(
     /** Only in a chat view: the reactions to display, which include the user's unpublished changes. */
     val shownReactions: List<ShownReaction> = native.shownReactions.map { ShownReaction(it.reaction, it.count.toLong(), it.isOwn) }
 
+    /** For a reply in a thread, its root. */
+    val threadRoot: Place? = native.threadRoot?.translated()
+
+    val replies: ThreadSummary? = native.replies?.let { ThreadSummary(it.count.toLong(), it.last.toLong(), instant(it.lastMs)) }
+
+    val pinnedAt: Instant? = native.pinnedMs?.let(::instant)
+
     override fun toString() = "Entry($place, $kind, $sender, ${if (isGone) "gone" else text})"
 }
 

@@ -1,0 +1,126 @@
+package throng
+
+import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.flow
+import throng.ffi.ChannelCommand
+import throng.ffi.Command
+import throng.ffi.MessageCommand
+import throng.ffi.Outgoing
+import throng.ffi.Reply
+import throng.ffi.ViewKind
+import java.time.Instant
+
+/** The methods that [Client] has for threads, pinned messages and read receipts. */
+sealed class ThreadMethods {
+    internal abstract val native: throng.ffi.Client
+    internal abstract val isClosed: Boolean
+
+    /** Sends a reply in the thread of [root], with the options of [Client.send]. [alsoInChannel] shows and counts it in the channel too. */
+    suspend fun reply(
+        group: String,
+        channel: String,
+        root: Place,
+        body: ByteArray,
+        alsoInChannel: Boolean = false,
+        id: Long? = null,
+        contentType: String = "",
+        quote: Quote? = null,
+        mentions: Mentions = Mentions(),
+        lowPriority: Boolean = false,
+        expansion: Map<String, String> = emptyMap(),
+        pushText: String = "",
+        silent: Boolean = false,
+    ): Ack {
+        val message =
+            Outgoing(body, id?.toULong(), contentType, quote?.native(), mentions.native(), listOf(), false, lowPriority, expansion, pushText, silent)
+        val command = ChannelCommand.Send(message.copy(thread = root.native("root"), alsoInChannel = alsoInChannel))
+        return (request(Command.InChannel(group, channel, command)) as Reply.Stored).ack.translated()
+    }
+
+    /** Sends a text reply. For the other options, pass its bytes. */
+    suspend fun reply(group: String, channel: String, root: Place, text: String, alsoInChannel: Boolean = false): Ack =
+        reply(group, channel, root, text.toByteArray(), alsoInChannel)
+
+    /** Reads a page of replies, oldest first: by default the newest page, and with `after = 0` the oldest. */
+    suspend fun thread(group: String, channel: String, root: Place, before: Long? = null, after: Long? = null, limit: Int = 0): IndexedPage {
+        val anchor = after?.unsigned("after") ?: before?.unsigned("before") ?: 0UL
+        val command = MessageCommand.ReadThread(anchor, after != null, limit.unsigned("limit"))
+        return indexed(Command.OnMessage(group, channel, root.native("root"), command))
+    }
+
+    /** Reads a page of the messages that have replies, latest reply first. */
+    suspend fun threads(group: String, channel: String, before: Long? = null, limit: Int = 0): IndexedPage =
+        indexed(Command.InChannel(group, channel, ChannelCommand.ReadThreads(before?.unsigned("before") ?: 0UL, limit.unsigned("limit"))))
+
+    /** Opens a live view of a root and its newest replies, with a [Row.NotLoaded] for older ones. */
+    fun threadView(group: String, channel: String, root: Place): Chat = view(group, channel, ViewKind.Replies(root.native("root")))
+
+    /** Pins a message for all readers. Idempotent. Needs the permission `manage`, except in a direct chat. */
+    suspend fun pinMessage(group: String, channel: String, target: Place): Unit =
+        check(request(Command.OnMessage(group, channel, target.native("target"), MessageCommand.PinMessage)) is Reply.Done)
+
+    /** Unpins a message, like [pinMessage]. */
+    suspend fun unpinMessage(group: String, channel: String, target: Place): Unit =
+        check(request(Command.OnMessage(group, channel, target.native("target"), MessageCommand.UnpinMessage)) is Reply.Done)
+
+    /** Lists the pinned messages, latest pin first. */
+    suspend fun pins(group: String, channel: String): List<Entry> = indexed(Command.InChannel(group, channel, ChannelCommand.ReadPins)).messages
+
+    /** Opens a live view of [pins]. */
+    fun pinsView(group: String, channel: String): Chat = view(group, channel, ViewKind.Pins)
+
+    /** Returns the last entry that each other member of a direct chat or capped group has read. */
+    suspend fun receipts(group: String, channel: String): Map<String, Place> {
+        val reply = request(Command.InChannel(group, channel, ChannelCommand.ReadReceipts)) as Reply.FoundReceipts
+        return reply.receipts.mapValues { it.value.translated() }
+    }
+
+    /** The [receipts] and their changes; none while they are unavailable. Completes when the client is closed. */
+    fun liveReceipts(group: String, channel: String): Flow<Map<String, Place>> =
+        flow {
+            translated { native.liveReceipts(group.wellFormed("group"), channel.wellFormed("channel")) }.use { live ->
+                var last: Map<String, throng.ffi.Place>? = null
+                while (true) {
+                    val now = awaitedUnless({ isClosed }) { live.next(last) } ?: break
+                    last = now
+                    emit(now.mapValues { it.value.translated() })
+                }
+            }
+        }
+
+    /** Sets whether the user gives and sees read receipts, on all devices. */
+    suspend fun shareReceipts(sharing: Boolean): ReceiptSharing = share(sharing)
+
+    /** Reads the app's and the user's settings for read receipts. */
+    suspend fun receiptSharing(): ReceiptSharing = share(null)
+
+    internal abstract suspend fun request(command: Command): Reply
+
+    internal fun view(group: String, channel: String, kind: ViewKind): Chat =
+        Chat(translated { native.view(group.wellFormed("group"), channel.wellFormed("channel"), kind) }) { isClosed }
+
+    private suspend fun indexed(command: Command): IndexedPage =
+        (request(command) as Reply.FoundIndexed).let { IndexedPage(it.messages.map(::Entry), it.next?.toLong()) }
+
+    private suspend fun share(change: Boolean?): ReceiptSharing =
+        (request(Command.ShareReceipts(change)) as Reply.FoundSharing).let { ReceiptSharing(it.enabled, it.sharing) }
+}
+
+/** The number of a message's replies, and the sequence number and time of the last one. */
+data class ThreadSummary(
+    val count: Long,
+    val last: Long,
+    val lastAt: Instant,
+)
+
+/** A page of replies or of threads. [next] is the `before` or `after` of the next page; null on the last. */
+class IndexedPage internal constructor(
+    val messages: List<Entry>,
+    val next: Long?,
+)
+
+/** Whether the app has turned read receipts on, and whether the user gives and sees them. */
+data class ReceiptSharing(
+    val isEnabled: Boolean,
+    val isSharing: Boolean,
+)

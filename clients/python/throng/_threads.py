@@ -1,0 +1,75 @@
+"""The client's methods for threads, pinned messages and read receipts."""
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+from . import _convert
+from ._arguments import native_channel, native_flag, native_limit, native_number, native_place
+from ._calls import Calls
+from ._convert import ffi
+from ._errors import translated
+from ._fork import owned
+from ._messages import Entry, IndexedPage, Place, ReceiptSharing
+from ._streams import Chat
+
+
+class ThreadMethods(Calls):
+    """The methods that `Client` has for threads, pinned messages and read receipts."""
+
+    async def thread(
+        self, group: str, channel: str, root: Place, *, before: int = 0, after: int | None = None, limit: int = 0
+    ) -> IndexedPage:
+        """Reads a page of replies, oldest first: by default the newest page, and with `after=0` the oldest."""
+        anchor = native_number("before", before) if after is None else native_number("after", after)
+        command = ffi.MessageCommand.READ_THREAD(anchor, after is not None, native_limit(limit))
+        message = ffi.Command.ON_MESSAGE(*native_channel(group, channel), native_place("root", root), command)
+        return _convert.indexed_page(await self._request(message))
+
+    async def threads(self, group: str, channel: str, *, before: int = 0, limit: int = 0) -> IndexedPage:
+        """Reads a page of the messages that have replies, latest reply first."""
+        command = ffi.ChannelCommand.READ_THREADS(native_number("before", before), native_limit(limit))
+        return _convert.indexed_page(await self._in_channel(group, channel, command))
+
+    def thread_view(self, group: str, channel: str, root: Place) -> Chat:
+        """Opens a live view of a root and its newest replies, with a `NotLoaded` row for older ones."""
+        return self._view(group, channel, ffi.ViewKind.REPLIES(native_place("root", root)))
+
+    async def pin_message(self, group: str, channel: str, target: Place) -> None:
+        """Pins a message for all readers. Idempotent. Needs the permission `manage`, except in a direct chat."""
+        await self._on_message(group, channel, target, ffi.MessageCommand.PIN_MESSAGE())
+
+    async def unpin_message(self, group: str, channel: str, target: Place) -> None:
+        """Unpins a message, like `pin_message`."""
+        await self._on_message(group, channel, target, ffi.MessageCommand.UNPIN_MESSAGE())
+
+    async def pins(self, group: str, channel: str) -> list[Entry]:
+        """Lists the pinned messages, latest pin first."""
+        return _convert.indexed_page(await self._in_channel(group, channel, ffi.ChannelCommand.READ_PINS())).messages
+
+    def pins_view(self, group: str, channel: str) -> Chat:
+        """Opens a live view of `pins`."""
+        return self._view(group, channel, ffi.ViewKind.PINS())
+
+    async def receipts(self, group: str, channel: str) -> dict[str, Place]:
+        """Returns the last entry that each other member of a direct chat or capped group has read."""
+        return _convert.receipts((await self._in_channel(group, channel, ffi.ChannelCommand.READ_RECEIPTS())).receipts)
+
+    async def live_receipts(self, group: str, channel: str) -> AsyncIterator[dict[str, Place]]:
+        """Yields `receipts` and their changes; none while they are unavailable. Raises once the client is closed."""
+        with translated():
+            live = owned(self._started().live_receipts(*native_channel(group, channel)))
+        last: Any = None
+        while True:
+            with translated():
+                last = await live.next(last)
+            yield _convert.receipts(last)
+
+    async def share_receipts(self, sharing: bool) -> ReceiptSharing:
+        """Sets whether the user gives and sees read receipts, on all devices."""
+        reply = await self._request(ffi.Command.SHARE_RECEIPTS(native_flag("sharing", sharing)))
+        return ReceiptSharing(enabled=reply.enabled, sharing=reply.sharing)
+
+    async def receipt_sharing(self) -> ReceiptSharing:
+        """Reads the app's and the user's settings for read receipts."""
+        reply = await self._request(ffi.Command.SHARE_RECEIPTS(None))
+        return ReceiptSharing(enabled=reply.enabled, sharing=reply.sharing)

@@ -1,0 +1,81 @@
+internal import ThrongFFI
+
+// Threads, pinned messages and read receipts.
+extension Client {
+    /// Reads a page of replies, oldest first: by default the newest page, and with `after: 0` the oldest.
+    public func thread(
+        _ root: Place, group: String, channel: String, before: UInt64? = nil, after: UInt64? = nil, limit: UInt32 = 0
+    ) async throws -> IndexedPage {
+        let command = MessageCommand.readThread(anchor: after ?? before ?? 0, after: after != nil, limit: limit)
+        return try await IndexedPage(submit(command, group, channel, root))
+    }
+
+    /// Reads a page of the messages that have replies, latest reply first.
+    public func threads(
+        group: String, channel: String, before: UInt64? = nil, limit: UInt32 = 0
+    ) async throws -> IndexedPage {
+        try await IndexedPage(submit(.readThreads(before: before ?? 0, limit: limit), group, channel))
+    }
+
+    /// Opens a live view of a root and its newest replies, with a `notLoaded` row for older ones.
+    public func threadView(_ root: Place, group: String, channel: String) throws -> Chat {
+        try view(.replies(root: root.native), group, channel)
+    }
+
+    /// Pins a message for all readers. Idempotent. Needs the permission `manage`, except in a direct chat.
+    public func pinMessage(
+        _ target: Place, group: String, channel: String, isolation: isolated (any Actor)? = #isolation
+    ) async throws {
+        _ = try await submit(.pinMessage, group, channel, target)
+    }
+
+    /// Unpins a message, with the same permission.
+    public func unpinMessage(
+        _ target: Place, group: String, channel: String, isolation: isolated (any Actor)? = #isolation
+    ) async throws {
+        _ = try await submit(.unpinMessage, group, channel, target)
+    }
+
+    /// Lists the pinned messages, latest pin first.
+    public func pins(group: String, channel: String) async throws -> [Entry] {
+        try await IndexedPage(submit(.readPins, group, channel)).messages
+    }
+
+    /// Opens a live view of the pinned messages.
+    public func pinsView(group: String, channel: String) throws -> Chat { try view(.pins, group, channel) }
+
+    /// Returns the last entry that each other member of a direct chat or capped group has read.
+    public func receipts(group: String, channel: String) async throws -> [String: Place] {
+        let reply = try await submit(.readReceipts, group, channel)
+        guard case .foundReceipts(let receipts) = reply else { throw ThrongError.unexpected }
+        return receipts.mapValues { Place($0) }
+    }
+
+    /// The receipts and their changes; none while they are unavailable. Cancelling the iterating task ends the watch.
+    public func liveReceipts(group: String, channel: String) throws -> Snapshots<[String: Place]> {
+        let live = try translated { try native.liveReceipts(group: group, channel: channel) }
+        return Snapshots<[String: Place]> { last in
+            let now = try await live.next(last: last?.snapshot.mapValues { $0.native })
+            return (0, now.mapValues { Place($0) })
+        } end: {
+            live.end()
+        }
+    }
+
+    /// Sets whether the user gives and sees read receipts, on all devices.
+    @discardableResult
+    public func shareReceipts(
+        _ sharing: Bool, isolation: isolated (any Actor)? = #isolation
+    ) async throws -> ReceiptSharing {
+        try await ReceiptSharing(submit(.shareReceipts(sharing: sharing)))
+    }
+
+    /// Reads the app's and the user's settings for read receipts.
+    public func receiptSharing() async throws -> ReceiptSharing {
+        try await ReceiptSharing(submit(.shareReceipts(sharing: nil)))
+    }
+
+    func view(_ kind: ViewKind, _ group: String, _ channel: String) throws -> Chat {
+        Chat(try translated { try native.view(group: group, channel: channel, kind: kind) })
+    }
+}
