@@ -46,6 +46,7 @@ def quiet_hours(value: Any) -> throng.QuietHours:
 ARGUMENTS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "target": ("target", place),
     "position": ("place", place),
+    "root": ("root", place),
     "up_to": ("up_to", place),
     "after": ("after", lambda value: value if isinstance(value, int) else place(value)),
     "after_ms": ("after", time),
@@ -92,6 +93,9 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
         "edited_ms": millis(entry.edited_at),
         "reaction_counts": entry.reaction_counts,
         "shown_reactions": [{"reaction": r.reaction, "count": r.count, "own": r.is_own} for r in entry.shown_reactions],
+        "thread_root": entry.thread_root and entry.thread_root.seq,
+        "replies": entry.replies and {"count": entry.replies.count, "last": entry.replies.last},
+        "pinned_ms": millis(entry.pinned_at),
     }
 
 
@@ -102,6 +106,8 @@ def encode(value: Any) -> Any:
             return encode_entry(value)
         case throng.Page():
             return value.entries
+        case throng.IndexedPage():
+            return vars(value)
         case throng.Ack():
             return {"position": value.place, "repeat": value.repeat}
         case throng.GroupChannel():
@@ -196,7 +202,7 @@ class Driver:
         if not hasattr(self, op):
             given = {name: value for name, value in given.items() if name in inspect.signature(method).parameters}
         result = await method(**given)
-        is_change = isinstance(result, throng.Ack) and op != "send"
+        is_change = isinstance(result, throng.Ack) and op not in ("send", "reply")
         return None if is_change or isinstance(result, throng.Fence) else result
 
     async def transport(self) -> str | None:
@@ -275,15 +281,27 @@ class Driver:
     async def unsubscribe(self, group: str, channel: str) -> None:
         await self.subscriptions.pop((group, channel)).close()
 
-    async def chat(self, group: str, channel: str, allow_skip: bool = True) -> None:
+    async def chat(self, group: str, channel: str, **options: bool) -> None:
         def show(rows: list[throng.Row]) -> None:
             self.gaps[group, channel] = [row for row in rows if isinstance(row, NotLoaded)]
             messages = [row for row in rows if isinstance(row, Entry)]
             skipped = sum(gap.skipped for gap in self.gaps[group, channel])
             emit(event="chat", group=group, channel=channel, messages=messages, skipped=skipped)
 
-        self.chats[group, channel] = self.client.chat(group, channel, allow_skip=allow_skip)
+        self.chats[group, channel] = self.client.chat(group, channel, **options)
         self.follow(self.chats[group, channel], show)
+
+    async def reply(self, root: throng.Place, **message: Any) -> throng.Ack:
+        return await self.client.send(thread=root, **message)
+
+    async def thread_view(self, root: throng.Place, **at: str) -> None:
+        self.follow(self.client.thread_view(root=root, **at), lambda r: emit(event="thread_view", messages=r, **at))
+
+    async def pins_view(self, **at: str) -> None:
+        self.follow(self.client.pins_view(**at), lambda rows: emit(event="pins_view", messages=rows, **at))
+
+    async def live_receipts(self, **at: str) -> None:
+        self.follow(self.client.live_receipts(**at), lambda now: emit(event="receipts", receipts=now, **at))
 
     async def audience(self, group: str, channel: str) -> None:
         audiences = self.chats[group, channel].audience()

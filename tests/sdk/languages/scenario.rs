@@ -15,6 +15,7 @@ mod people;
 mod push;
 mod rate_limits;
 mod reactions;
+mod threads;
 
 use std::collections::BTreeSet;
 use std::env;
@@ -218,6 +219,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         direct::chat(&cast);
         direct::uncap(&cast);
         reactions::react_and_edit(&cast);
+        threads::reply_pin_and_read(&cast);
         moderation::ban_and_report(&cast);
         devices::register(&cast);
         devices::report_activity(&cast);

@@ -9,6 +9,7 @@ mod notifications;
 mod reactions;
 mod requests;
 mod streams;
+mod threads;
 
 use std::path::Path;
 use std::process::ExitCode;

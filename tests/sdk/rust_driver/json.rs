@@ -141,6 +141,9 @@ impl<'a> Arguments<'a> {
         if self.flag("silent") {
             message = message.silent();
         }
+        if self.flag("also_in_channel") {
+            message = message.also_in_channel();
+        }
         let pairs = self.pairs("expansion").into_iter();
         Ok(pairs.fold(message, |message, (key, value)| message.expansion(key, value)))
     }
@@ -209,6 +212,9 @@ pub fn entry(annotated: &AnnotatedEntry) -> Value {
         "reactions": reactions::counts(&entry.expansion),
         "edited_ms": (annotations.edited_ms != 0).then_some(annotations.edited_ms),
         "reaction_counts": counts,
+        "thread_root": annotations.thread_root.map(|root| root.0),
+        "replies": {"count": annotations.replies.count, "last": annotations.replies.last.0},
+        "pinned_ms": (annotations.pinned_ms != 0).then_some(annotations.pinned_ms),
     })
 }
 

@@ -90,22 +90,12 @@ impl Streams {
 
     pub fn open_chat(&mut self, request: Arguments<'_>) -> Result<()> {
         let key = request.key()?;
-        let chat = Arc::new(if request.0["allow_skip"] == false {
-            let options = SubscribeOptions::interactive().allow_skip(false);
-            self.client.chat_with(&key.0, &key.1, options)?
-        } else {
-            self.client.chat(&key.0, &key.1)?
-        });
+        let options = SubscribeOptions::interactive()
+            .allow_skip(request.0["allow_skip"] != false)
+            .hide_replies(request.flag("hide_replies"));
+        let chat = Arc::new(self.client.chat_with(&key.0, &key.1, options)?);
         self.chats.insert(key.clone(), Arc::clone(&chat));
-        tokio::spawn(async move {
-            loop {
-                let version = chat.version();
-                print_event("chat", &key, chat.show(view));
-                if chat.changed_since(version).await.is_err() {
-                    break;
-                }
-            }
-        });
+        follow_view("chat", key, chat);
         Ok(())
     }
 
@@ -146,7 +136,21 @@ impl Streams {
     }
 }
 
-fn print_event(name: &str, (group, channel): &Key, mut event: Value) {
+pub fn follow_view(event: &'static str, key: Key, chat: impl Into<Arc<Chat>>) -> Value {
+    let chat: Arc<Chat> = chat.into();
+    tokio::spawn(async move {
+        loop {
+            let version = chat.version();
+            print_event(event, &key, chat.show(view));
+            if chat.changed_since(version).await.is_err() {
+                break;
+            }
+        }
+    });
+    Value::Null
+}
+
+pub fn print_event(name: &str, (group, channel): &Key, mut event: Value) {
     event["event"] = name.into();
     event["group"] = group.as_str().into();
     event["channel"] = channel.as_str().into();

@@ -81,6 +81,10 @@ interface Request {
   from_beginning?: boolean;
   delete_messages?: number;
   reason: ReportReason;
+  root: Position;
+  also_in_channel?: boolean;
+  hide_replies?: boolean;
+  sharing: boolean;
 }
 
 const [path = '', user = '', token = ''] = process.argv.slice(2);
@@ -122,6 +126,9 @@ function entryOf(entry: Entry): object {
     reactions: countsOf(entry.reactions),
     reaction_counts: countsOf(entry.annotations?.reactions),
     edited_ms: entry.annotations?.editedMs || null,
+    thread_root: entry.annotations?.threadRoot,
+    replies: entry.annotations?.replies,
+    pinned_ms: entry.annotations?.pinnedMs,
   };
 }
 
@@ -162,6 +169,13 @@ function optionsOf(request: Request): SendOptions {
   const { id, content_type: contentType, quote, targets, uncounted, low_priority: lowPriority, expansion, push_text: pushText, silent } = request;
   const quoted = quote && { ...quote.position, channel: quote.channel ?? undefined };
   return { id, contentType, quote: quoted, mentions: mentionsOf(request), targets, uncounted, lowPriority, expansion, pushText, silent };
+}
+
+const indexedOf = ({ messages, next }: { messages: Entry[]; next?: number }): object => ({ messages: messages.map(entryOf), next });
+const receiptsOf = (all: readonly { user: string; read: Position }[]): object => Object.fromEntries(all.map(({ user, read }) => [user, read]));
+
+function followView({ op, group, channel }: Request, view: ReturnType<Client['pinsView']>): void {
+  view.on(() => print({ event: op, group, channel, messages: [...(view.root ? [view.root] : []), ...view.messages].map(entryOf) }));
 }
 
 const OPERATIONS: Record<string, (r: Request) => unknown> = {
@@ -209,6 +223,21 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   allowed_reactions: (r) => client.allowedReactions(r.group),
   react: async (r) => void (await client.react(r.group, r.channel, r.target, r.reaction)),
   unreact: async (r) => void (await client.unreact(r.group, r.channel, r.target, r.reaction)),
+  reply: (r) => client.reply(r.group, r.channel, r.root, r.text, { alsoInChannel: r.also_in_channel }),
+  thread: (r) => client.thread(r.group, r.channel, r.root, { before: r.before, limit: r.limit }).then(indexedOf),
+  threads: (r) => client.threads(r.group, r.channel).then(indexedOf),
+  thread_view: (r) => followView(r, client.threadView(r.group, r.channel, r.root)),
+  pin_message: (r) => client.pinMessage(r.group, r.channel, r.target),
+  unpin_message: (r) => client.unpinMessage(r.group, r.channel, r.target),
+  pins: async (r) => (await client.pins(r.group, r.channel)).map(entryOf),
+  pins_view: (r) => followView(r, client.pinsView(r.group, r.channel)),
+  receipts: (r) => client.receipts(r.group, r.channel).then(receiptsOf),
+  live_receipts({ group, channel }) {
+    const live = client.watchReceipts(group, channel);
+    live.on(() => print({ event: 'receipts', group, channel, receipts: receiptsOf(live.receipts) }));
+  },
+  share_receipts: (r) => client.shareReceipts(r.sharing),
+  receipt_sharing: () => client.receiptSharing(),
   history(r) {
     const after = (r.after as number | undefined) ?? dateOf(r.after_ms);
     const anchor = after === undefined ? { before: r.before ?? dateOf(r.before_ms) } : { after };
@@ -235,7 +264,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   },
   unsubscribe: (r) => subscriptions.get(keyOf(r))?.close(),
   chat(r) {
-    const chat = client.chat(r.group, r.channel, { allowSkip: r.allow_skip });
+    const chat = client.chat(r.group, r.channel, { allowSkip: r.allow_skip, hideReplies: r.hide_replies });
     chats.set(keyOf(r), chat);
     const skipped = (): number => chat.gaps.reduce((sum, gap) => sum + (gap.skipped ?? 0), 0);
     const shown = (one: Entry): object => ({

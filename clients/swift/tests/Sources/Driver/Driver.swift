@@ -165,12 +165,15 @@ final class Driver {
     private func inChannel(_ op: String, _ a: Arguments, _ group: String, _ channel: String) async throws -> Any? {
         switch op {
         case "create_channel": try await client.createChannel(group: group, channel: channel)
-        case "send":
+        case "send", "reply":
+            let root: Place? = op == "reply" ? a.place("root") : nil
+            let also: Bool = a["also_in_channel"] ?? false
             let ack = try await client.send(
                 a.text, group: group, channel: channel, id: a["id"], contentType: a["content_type"] ?? "",
                 quote: a.quote, mentions: a.mentions ?? Mentions(), targets: a["targets"] ?? [],
                 uncounted: a["uncounted"] ?? false, lowPriority: a["low_priority"] ?? false,
-                expansion: a["expansion"] ?? [:], pushText: a["push_text"] ?? "", silent: a["silent"] ?? false)
+                expansion: a["expansion"] ?? [:], pushText: a["push_text"] ?? "", silent: a["silent"] ?? false,
+                thread: root, alsoInChannel: also)
             return ["position": json(ack.place), "repeat": ack.repeat] as Object
         case "send_cancelled":
             let send = Task { try await client.send(a.text, group: group, channel: channel, id: a["id"]) }
@@ -228,7 +231,8 @@ final class Driver {
             task?.cancel()
             try await task?.value
         case "chat":
-            follow(try client.chat(group: group, channel: channel, allowSkip: a["allow_skip"] ?? true), group, channel)
+            let (skip, hide): (Bool, Bool) = (a["allow_skip"] ?? true, a["hide_replies"] ?? false)
+            follow(try client.chat(group: group, channel: channel, allowSkip: skip, hideReplies: hide), group, channel)
         case "audience": followAudience(group, channel)
         case "load_older", "load_newer":
             guard let chat = chats[[group, channel]] else { fatalError("\(channel) has no chat") }
@@ -238,6 +242,34 @@ final class Driver {
                 try await op == "load_older" ? chat.loadOlder(before: before) : chat.loadNewer(after: after)
                 break
             }
+        default: return try await threads(op, a, group, channel)
+        }
+        return nil
+    }
+
+    private func threads(_ op: String, _ a: Arguments, _ group: String, _ channel: String) async throws -> Any? {
+        switch op {
+        case "thread":
+            let page = try await client.thread(
+                a.place("root"), group: group, channel: channel, before: a["before"], after: a["after"], limit: a.limit)
+            return json(page)
+        case "threads": return json(try await client.threads(group: group, channel: channel))
+        case "thread_view":
+            follow(try client.threadView(a.place("root"), group: group, channel: channel), group, channel, event: op)
+        case "pin_message": try await client.pinMessage(a.place("target"), group: group, channel: channel)
+        case "unpin_message": try await client.unpinMessage(a.place("target"), group: group, channel: channel)
+        case "pins": return try await client.pins(group: group, channel: channel).map(json)
+        case "pins_view": follow(try client.pinsView(group: group, channel: channel), group, channel, event: op)
+        case "receipts": return try await client.receipts(group: group, channel: channel).mapValues(json)
+        case "live_receipts":
+            let live = try client.liveReceipts(group: group, channel: channel)
+            Task.detached {
+                for try await now in live {
+                    emit(["event": "receipts", "group": group, "channel": channel, "receipts": now.mapValues(json)])
+                }
+            }
+        case "share_receipts": return json(try await client.shareReceipts(a.required("sharing")))
+        case "receipt_sharing": return json(try await client.receiptSharing())
         default: return try await change(op, a, group, channel, a.place("target"))
         }
         return nil
@@ -315,15 +347,15 @@ final class Driver {
         }
     }
 
-    private func follow(_ chat: Chat, _ group: String, _ channel: String) {
-        chats[[group, channel]] = chat
+    private func follow(_ chat: Chat, _ group: String, _ channel: String, event: String = "chat") {
+        if event == "chat" { chats[[group, channel]] = chat }
         Task.detached {
             for try await rows in chat.rows {
                 var messages: [Object] = []
                 for case .message(let entry) in rows { messages.append(json(entry)) }
                 var skipped: UInt64 = 0
                 for case .notLoaded(_, let before) in rows { skipped += chat.skipped(before: before) }
-                emit(["event": "chat", "group": group, "channel": channel, "messages": messages, "skipped": skipped])
+                emit(["event": event, "group": group, "channel": channel, "messages": messages, "skipped": skipped])
             }
         }
     }

@@ -88,6 +88,10 @@ func json(_ place: Place) -> Object { ["epoch": place.epoch, "seq": place.seq] }
 
 func json(_ page: Page) -> [Object] { page.entries.map(json) }
 
+func json(_ page: IndexedPage) -> Object { ["messages": page.messages.map(json), "next": page.next] }
+
+func json(_ settings: ReceiptSharing) -> Object { ["enabled": settings.isEnabled, "sharing": settings.isSharing] }
+
 func json(_ heading: Heading) -> Object { ["title": heading.title, "topic": heading.topic] }
 
 func json(_ member: Member) -> Object { ["user": member.user, "roles": member.roles] }
@@ -118,12 +122,14 @@ func json(_ entry: Entry) -> Object {
     let edited: UInt64? = entry.editedAt.map(milliseconds)
     let counts = Dictionary(uniqueKeysWithValues: entry.reactionCounts.map { ($0.reaction, $0.count) })
     let shown: [Object] = entry.shownReactions.map { ["reaction": $0.reaction, "count": $0.count, "own": $0.isOwn] }
+    let replies: Object? = entry.replies.map { ["count": $0.count, "last": $0.last] }
+    let (root, pinned): (UInt64?, UInt64?) = (entry.threadRoot?.seq, entry.pinnedAt.map(milliseconds))
     return [
         "position": json(entry.place), "ts_ms": stored, "kind": kind, "sender": entry.sender, "text": entry.text,
         "target": entry.target, "version": entry.version, "gone": gone, "content_type": entry.contentType,
         "quote": entry.quote.map(json), "mentions": json(entry.mentions), "targets": entry.targets,
         "uncounted": entry.isUncounted, "low_priority": entry.isLowPriority, "expansion": entry.expansion,
-        "system": entry.isSystem,
+        "system": entry.isSystem, "thread_root": root, "replies": replies, "pinned_ms": pinned,
         "reactions": reactions, "edited_ms": edited, "reaction_counts": counts, "shown_reactions": shown,
     ]
 }

@@ -22,6 +22,7 @@ import throng.GroupChannel
 import throng.GroupUnread
 import throng.Heading
 import throng.InboxEvent
+import throng.IndexedPage
 import throng.Kind
 import throng.ListedChannel
 import throng.ListedDevice
@@ -43,6 +44,7 @@ import throng.QuietHours
 import throng.Quote
 import throng.RateLimit
 import throng.ReactorPage
+import throng.ReceiptSharing
 import throng.ReportReason
 import throng.ReportedMessage
 import throng.Rights
@@ -174,6 +176,23 @@ private class Driver(
             "allowed_reactions" -> client.allowedReactions(group)
             "react" -> client.react(group, channel, place("target"), text("reaction")).let {}
             "unreact" -> client.unreact(group, channel, place("target"), text("reaction")).let {}
+            else -> threads(arrayOf("group" to group, "channel" to channel))
+        }
+
+    private suspend fun Arguments.threads(at: Array<Pair<String, String>>): Any? =
+        when (op) {
+            "reply" -> client.reply(group, channel, place("root"), text, flag("also_in_channel"))
+            "thread" -> client.thread(group, channel, place("root"), number("before"), number("after"), limit)
+            "threads" -> client.threads(group, channel)
+            "thread_view" -> follow(client.threadView(group, channel, place("root")).rows) { report("event" to op, *at, "messages" to it) }
+            "pin_message" -> client.pinMessage(group, channel, place("target"))
+            "unpin_message" -> client.unpinMessage(group, channel, place("target"))
+            "pins" -> client.pins(group, channel)
+            "pins_view" -> follow(client.pinsView(group, channel).rows) { report("event" to op, *at, "messages" to it) }
+            "receipts" -> client.receipts(group, channel)
+            "live_receipts" -> follow(client.liveReceipts(group, channel)) { report("event" to "receipts", *at, "receipts" to it) }
+            "share_receipts" -> client.shareReceipts(flag("sharing"))
+            "receipt_sharing" -> client.receiptSharing()
             else -> notifications()
         }
 
@@ -239,7 +258,7 @@ private class Driver(
             "versions" -> versions(channel)
             "subscribe" -> subscribe(channel)
             "unsubscribe" -> subscriptions.remove(group to channel)?.unsubscribe()
-            "chat" -> chat(group, channel, optional("allow_skip") != "false")
+            "chat" -> chat(group, channel, optional("allow_skip") != "false", flag("hide_replies"))
             "audience" -> audience(group, channel)
             "load_older" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadOlder(it) }
             "load_newer" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadNewer(it) }
@@ -312,8 +331,8 @@ private class Driver(
         report("event" to "skipped", *source, *range, "reason" to skip.reason, "messages" to skip.messages)
     }
 
-    private fun chat(group: String, channel: String, allowSkip: Boolean) {
-        val chat = client.chat(group, channel, allowSkip)
+    private fun chat(group: String, channel: String, allowSkip: Boolean, hideReplies: Boolean) {
+        val chat = client.chat(group, channel, allowSkip, hideReplies)
         chats[group to channel] = chat
         follow(chat.rows) { rows ->
             gaps[group to channel] = rows.filterIsInstance<Row.NotLoaded>().firstOrNull()
@@ -362,6 +381,10 @@ private fun Any.plain(): Any =
         is Ack -> mapOf("position" to place, "repeat" to isRepeat)
         is Page -> entries
         is Entry -> fields()
+        is Row.Message -> entry
+        is Row.NotLoaded -> mapOf("before" to before)
+        is IndexedPage -> mapOf("messages" to messages, "next" to next)
+        is ReceiptSharing -> mapOf("enabled" to isEnabled, "sharing" to isSharing)
         is Quote -> mapOf("channel" to channel, "position" to place)
         is Mentions -> mapOf("all" to all, "roles" to roles, "user_groups" to userGroups, "users" to users)
         is GroupChannel -> mapOf("channel" to channel, "private" to isPrivate, "archived" to isArchived, "default" to isDefault)
@@ -417,6 +440,9 @@ private fun Entry.fields() =
         "edited_ms" to editedAt?.toEpochMilli(),
         "reaction_counts" to reactionCounts,
         "shown_reactions" to shownReactions.map { mapOf("reaction" to it.reaction, "count" to it.count, "own" to it.isOwn) },
+        "thread_root" to threadRoot?.seq,
+        "replies" to replies?.let { mapOf("count" to it.count, "last" to it.last) },
+        "pinned_ms" to pinnedAt?.toEpochMilli(),
     )
 
 private fun Mention.fields() =
