@@ -71,18 +71,21 @@ impl Admin {
 
     /// Whether the cluster version has the settings of [`Self::enable_client_features`].
     pub async fn has_client_features(&self) -> Result<bool, Failure> {
+        self.passes(Level::stores_profiles).await
+    }
+
+    /// Whether the cluster version passes a gate. One that is newer than this build passes all.
+    async fn passes(&self, gate: fn(Level) -> bool) -> Result<bool, Failure> {
         match self
             .ask(NodeRequest::Upgrade(UpgradeRequest::Level).into())
             .await?
         {
-            Reply::Upgrade(UpgradeReply::Level(level)) => {
-                Ok(Level::new(level).is_none_or(|level| level.stores_profiles()))
-            }
+            Reply::Upgrade(UpgradeReply::Level(level)) => Ok(Level::new(level).is_none_or(gate)),
             other => Err(unexpected_reply(&other)),
         }
     }
 
-    /// Lets an app's clients set profiles and titles, and open direct chats. Does nothing below the cluster version that has them.
+    /// Lets an app's clients set profiles and titles, open direct chats and see read receipts, as far as the cluster version has them.
     pub async fn enable_client_features(&self, app: &str) -> Result<(), Failure> {
         if !self.has_client_features().await? {
             return Ok(());
@@ -91,6 +94,7 @@ impl Admin {
             clients_set_profiles: Some(true),
             clients_set_titles: Some(true),
             direct_chats: Some(true),
+            read_receipts: self.passes(Level::shares_receipts).await?.then_some(true),
             ..AppSettingsUpdate::default()
         };
         self.update_settings(app, update).await

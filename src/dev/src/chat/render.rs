@@ -78,7 +78,7 @@ impl Renderer {
         }
         if is_publication(entry) {
             return match self.counts(entry.target, annotations)[..] {
-                [] => format!("* {} has no reactions", entry.target),
+                [] => format!("* {} has no reactions, replies or pin", entry.target),
                 ref counts => format!("* {} has {}", entry.target, counts.join(", ")),
             };
         }
@@ -99,6 +99,7 @@ impl Renderer {
                 .into_iter()
                 .flat_map(|Qualities { mentions, .. }| mentioned(mentions)),
         );
+        marks.extend(annotations.thread_root.map(|root| format!("in thread {root}")));
         if annotations.edited_ms != 0 {
             marks.push("edited".to_owned());
         } else if self.modified.contains(&entry.seq) {
@@ -113,7 +114,7 @@ impl Renderer {
         format!("{sender}{only}{marks}: {}", plain(&entry.body))
     }
 
-    /// Renders the count of each reaction to a message, including the reactions that are stored as keys.
+    /// Renders a message's pin, its number of replies and the count of each reaction, including those that are stored as keys.
     fn counts(&self, seq: Seq, annotations: &Annotations) -> Vec<String> {
         let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
         for (reaction, count) in &annotations.reactions.counts {
@@ -122,10 +123,16 @@ impl Renderer {
         for reaction in self.reactions.to(seq) {
             *counts.entry(&reaction.reaction).or_default() += 1;
         }
-        counts
+        let pin = (annotations.pinned_ms != 0).then(|| "a pin".to_owned());
+        let replies = match annotations.replies.count {
+            0 => None,
+            1 => Some("1 reply".to_owned()),
+            count => Some(format!("{count} replies")),
+        };
+        let counts = counts
             .iter()
-            .map(|(reaction, count)| format!("{} {count}", piece(reaction)))
-            .collect()
+            .map(|(reaction, count)| format!("{} {count}", piece(reaction)));
+        pin.into_iter().chain(replies).chain(counts).collect()
     }
 
     /// Describes a change entry, to follow its sender's name.
@@ -184,7 +191,7 @@ fn keys_of(entry: &Entry) -> Vec<String> {
     others.chain(more).collect()
 }
 
-/// Whether an entry only carries the new reaction counts of its target.
+/// Whether an entry only carries the new annotations of its target.
 fn is_publication(entry: &Entry) -> bool {
     let is_of_cluster = entry.sender_number == UserNumber(0) && entry.client_message_id == ClientMessageId(0);
     let has_keys = !entry.expansion.is_empty() || !entry.removed.is_empty();
@@ -320,6 +327,16 @@ mod tests {
             shown.line_of(&marked),
             "ann (for some) [to 7 in hall, @Bob Lee, changed, pinned=\"yes] (the app)\"]: hello"
         );
+    }
+
+    #[test]
+    fn replies_and_pins_are_marked() {
+        let (mut shown, mut message) = (Renderer::default(), entry(2, ("ann", 1), "hello"));
+        (message.annotations.pinned_ms, message.annotations.replies.count) = (5, 3);
+        assert_eq!(shown.line_of(&message), "ann [a pin, 3 replies]: hello");
+        message.annotations = Annotations::default();
+        message.annotations.thread_root = Some(Seq(1));
+        assert_eq!(shown.line_of(&message), "ann [in thread 1]: hello");
     }
 
     #[test]

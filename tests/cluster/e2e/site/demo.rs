@@ -124,6 +124,8 @@ async fn the_demo_has_labelled_bots_that_talk_and_resumes_after_a_kill() {
 fn first_impression(back_end: &BackEnd) {
     assert_eq!(back_end.read("groups/crowd")["default_channel"], "welcome");
     assert_eq!(back_end.read("groups/crowd")["presence"]["visible"], true);
+    let welcome = &messages(back_end, "crowd/channels/welcome")[0];
+    assert!(welcome["annotations"]["pinned_ms"].is_u64(), "{welcome}");
     let permissions = super::permissions_of_everyone(back_end, "crowd");
     assert_eq!(
         permissions,

@@ -76,7 +76,10 @@ impl Bots {
             }
             let mut message = OutgoingMessage::new(line.text);
             if let Some(original) = previous.filter(|_| line.is_reply) {
-                message = message.quote(original);
+                message = match chatter.has_threads {
+                    true => message.in_thread(original),
+                    false => message.quote(original),
+                };
             }
             previous = send(client, &self.group, &channel, message).await.ok();
             if let (Some(position), Some((bot, emoji))) = (previous, line.reaction) {
@@ -114,9 +117,12 @@ impl Bots {
                 continue;
             }
             type_for_a_moment(client, &self.group, &mention.channel).await;
-            let reply = OutgoingMessage::new(format!("@{} {}", mention.sender, script::answer()))
+            let mut reply = OutgoingMessage::new(format!("@{} {}", mention.sender, script::answer()))
                 .quote(mention.position)
                 .mention_users([mention.sender]);
+            if let Some(root) = thread_of(client, &self.group, &mention.channel, mention.position).await {
+                reply = reply.in_thread(root);
+            }
             let _ = send(client, &self.group, &mention.channel, reply).await;
         }
         Ok(())
@@ -146,6 +152,13 @@ impl Bots {
         }
         Ok(())
     }
+}
+
+/// The root of the thread that a message is in.
+async fn thread_of(client: &Client, group: &GroupId, channel: &ChannelId, at: Position) -> Option<Position> {
+    let read = client.messages_annotated(group, channel, at.epoch, vec![at.seq]);
+    let seq = read.await.ok()?.into_entries().next()?.annotations.thread_root?;
+    Some(Position { seq, ..at })
 }
 
 async fn type_for_a_moment(client: &Client, group: &GroupId, channel: &ChannelId) {

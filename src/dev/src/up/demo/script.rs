@@ -31,6 +31,8 @@ pub struct Chatter {
     /// The pause before a message.
     pub pause_ms: Range<u64>,
     pub shows_typing: bool,
+    /// Whether the bots reply in threads, instead of quoting.
+    pub has_threads: bool,
 }
 
 /// A generated message.
@@ -38,7 +40,7 @@ pub struct Chatter {
 pub struct Line {
     pub sender: &'static Bot,
     pub text: String,
-    /// Whether it quotes the previous line.
+    /// Whether it answers the previous line.
     pub is_reply: bool,
     pub reaction: Option<(&'static Bot, &'static str)>,
 }
@@ -91,6 +93,7 @@ pub static CHANNELS: [Channel; 4] = [
             exchanges: GENERAL,
             pause_ms: 2_000..6_000,
             shows_typing: true,
+            has_threads: true,
         }),
     },
     Channel {
@@ -100,6 +103,7 @@ pub static CHANNELS: [Channel; 4] = [
             exchanges: RANDOM,
             pause_ms: 3_000..8_000,
             shows_typing: true,
+            has_threads: true,
         }),
     },
     Channel {
@@ -109,6 +113,7 @@ pub static CHANNELS: [Channel; 4] = [
             exchanges: FIREHOSE,
             pause_ms: 300..450,
             shows_typing: false,
+            has_threads: false,
         }),
     },
 ];

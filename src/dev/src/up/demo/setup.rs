@@ -75,7 +75,9 @@ async fn create_channel(api: &Api, channel: &'static script::Channel) -> Result<
         .await?;
     let Some(chatter) = &channel.chatter else {
         // No retention here: it would remove the guide's text.
-        return seed(api, &path, script::guide()).await;
+        let epoch = seed(api, &path, script::guide()).await?;
+        let pinned = api.put(&format!("{path}/pins/{epoch}-1"), json!({})).await;
+        return unless(Code::NotSupported, pinned).map(drop);
     };
     api.put(
         &format!("{path}/retention"),
@@ -84,11 +86,13 @@ async fn create_channel(api: &Api, channel: &'static script::Channel) -> Result<
     .await?;
     // A fixed seed, so that a resumed setup continues the same conversation.
     let talk = Talk::new(chatter, StdRng::seed_from_u64(0));
-    seed(api, &path, talk.take(SEED_MESSAGES).collect()).await
+    seed(api, &path, talk.take(SEED_MESSAGES).collect())
+        .await
+        .map(drop)
 }
 
-/// Sends those of a channel's first messages that it does not have yet.
-async fn seed(api: &Api, path: &str, lines: Vec<Line>) -> Result<(), ApiError> {
+/// Sends those of a channel's first messages that it does not have yet. Returns the channel's epoch.
+async fn seed(api: &Api, path: &str, lines: Vec<Line>) -> Result<u64, ApiError> {
     let log = api.get(&format!("{path}/messages?limit=1")).await?;
     let stored = log["head"].as_u64().unwrap_or_default();
     let mut reactions = Vec::new();
@@ -107,7 +111,7 @@ async fn seed(api: &Api, path: &str, lines: Vec<Line>) -> Result<(), ApiError> {
     for path in reactions {
         unless(Code::NotSupported, api.put(&path, json!({})).await)?;
     }
-    Ok(())
+    Ok(log["epoch"].as_u64().unwrap_or_default())
 }
 
 /// Adds the generated members that are missing. Returns whether there were any.

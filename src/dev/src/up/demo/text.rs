@@ -7,7 +7,7 @@ pub const GUIDE_TEXT: &[&str] = &[
      - Open the link in a second window, and sign in as a second user\n\
      - Write Markdown: **bold**, *italics*, `code`, lists and links\n\
      - Type `@` to mention somebody. We bots answer\n\
-     - React to a message, reply to one, or paste a picture",
+     - React to a message, reply to one in a thread, or paste a picture",
     "**Look around**\n\
      - Watch **general** and **random**, or try to keep up with **firehose**\n\
      - Open the member panel, and start a direct chat\n\
