@@ -31,6 +31,7 @@ pub(crate) mod search;
 pub(crate) mod shard_clock;
 pub(crate) mod signal;
 mod sums;
+pub(crate) mod target;
 pub(crate) mod unquote;
 pub(crate) mod unread;
 pub(crate) mod unread_backfill;

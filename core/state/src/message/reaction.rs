@@ -15,18 +15,17 @@ use throng_protocol::ids::{ChannelNumber, Seq, UserId, UserNumber};
 use throng_protocol::limits::REACTIONS_MAX;
 use throng_protocol::model::{Permissions, ReactionAction, ReactionName};
 
-use super::admit::authorize;
-use super::report;
+use super::target;
 use crate::command::ReactCommand;
 use crate::effect::Effects;
 use crate::erasure::{Batch, Marked};
 use crate::events::Stream;
 use crate::keys::Reactor;
-use crate::limits::{ERASURE_WRITES_MAX, LEADERS_APART_MS, SWEPT_RECORDS_MAX};
+use crate::limits::{ERASURE_WRITES_MAX, SWEPT_RECORDS_MAX};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
     EventReference, LiveCount, LogRecord, ReactionIndexRecord, ReactionReference, ReactionsRecord,
-    ReactorRecord, Record as _, TailRecord, corrupt, read, read_present,
+    ReactorRecord, Record as _, corrupt, read, read_present,
 };
 use crate::{ApplyError, Effect, View, keys, purge};
 
@@ -49,8 +48,8 @@ pub(crate) fn react(
     effects: &mut Effects,
 ) -> Outcome<ReactionForecast> {
     let (channel, seq, user) = (command.channel, command.position.seq, command.claims.number);
-    let entry = report::visible_message(view, &authorized_log(view, command)?, command.position, user)?;
-    report::require_content(view, channel, seq)?;
+    let entry = target::visible_message(view, &authorized_log(view, command)?, command.position, user)?;
+    target::require_content(view, channel, seq)?;
     let mut record: ReactionsRecord = read(view, &keys::reactions(channel, seq))?.unwrap_or_default();
     let known = record.find(&command.reaction).map(|live| live.generation);
     let reactor = Reactor::new(channel, seq, known.unwrap_or(record.revision + 1), user);
@@ -79,7 +78,7 @@ pub(crate) fn react(
 /// The log of a command's channel, if the holder of the grant may act there.
 fn authorized_log(view: &dyn View, command: &ReactCommand) -> Outcome<LogRecord> {
     let (channel, claims, now_ms) = (command.channel, &command.claims, command.proposed_ms);
-    let log = report::log_of_group(view, channel, claims)?;
+    let log = target::log_of_group(view, channel, claims)?;
     let is_app = claims.number == UserNumber(0);
     let permission = match command.action {
         ReactionAction::Clear => Permissions::DELETE,
@@ -87,16 +86,8 @@ fn authorized_log(view: &dyn View, command: &ReactCommand) -> Outcome<LogRecord>
         ReactionAction::Add => Permissions::EXPAND,
         ReactionAction::Remove => Permissions::NONE,
     };
-    // Mutes expire by the log's time, as for messages.
-    let tail: TailRecord = read_present(view, &keys::tail(channel))?;
-    let latest_ms = now_ms.saturating_add(LEADERS_APART_MS);
-    let log_ms = tail.last_ts.millis().clamp(now_ms, latest_ms);
     let mute_applies = command.action == ReactionAction::Add;
-    authorize(view, Some(&log), claims, permission, mute_applies, log_ms)?;
-    if log.archived && !is_app {
-        let text = format!("channel {} is archived", log.info.channel);
-        return Err(Stop::refused(Code::ChannelArchived, text));
-    }
+    target::authorize_annotation(view, &log, claims, permission, mute_applies, now_ms)?;
     Ok(log)
 }
 

@@ -5,11 +5,12 @@
 use throng_protocol::cluster::direct_users;
 use throng_protocol::cluster::reports::{QueuePosition, ReportChange, Reporter};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Seq, Ts, UserNumber};
 use throng_protocol::limits::REPORTERS_MAX;
-use throng_protocol::model::{EntryKind, GrantClaims, Hole, Permissions};
+use throng_protocol::model::{GrantClaims, Permissions};
 
 use super::admit::authorize;
+use super::target::{log_of_group, require_content, visible_message};
 use crate::command::ReportCommand;
 use crate::effect::Effects;
 use crate::erasure::{Marked, is_among};
@@ -21,8 +22,8 @@ use crate::limits::{
 };
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
-    ChangedRecord, EntryRecord, EventReference, LogRecord, QueuedReportRecord, Record as _, ReportRecord,
-    ReportReference, TailRecord, read, read_present,
+    EntryRecord, EventReference, LogRecord, QueuedReportRecord, Record as _, ReportRecord, ReportReference,
+    read,
 };
 use crate::{ApplyError, Reply, View, keys};
 
@@ -163,44 +164,6 @@ fn readable_message(view: &dyn View, command: &ReportCommand) -> Outcome<EntryRe
         ReportChange::Close => authorize_moderator(view, Some(&log), claims)?,
     }
     visible_message(view, &log, position, claims.number)
-}
-
-/// The log of a channel of a grant's group.
-pub(super) fn log_of_group(
-    view: &dyn View,
-    channel: ChannelNumber,
-    claims: &GrantClaims,
-) -> Outcome<LogRecord> {
-    let log = read::<LogRecord>(view, &keys::log(channel))?;
-    let Some(log) = log.filter(|log| log.info.group_ref() == claims.group_ref()) else {
-        let text = format!("the group has no channel with the number {channel} here");
-        return Err(Stop::refused(Code::ChannelUnknown, text));
-    };
-    Ok(log)
-}
-
-/// Loads a retained message that `reader` may see.
-pub(crate) fn visible_message(
-    view: &dyn View,
-    log: &LogRecord,
-    at: Position,
-    reader: UserNumber,
-) -> Outcome<EntryRecord> {
-    let tail: TailRecord = read_present(view, &keys::tail(log.info.number))?;
-    let is_retained = at.epoch == log.epoch && at.seq >= tail.oldest;
-    read::<EntryRecord>(view, &keys::entry(log.info.number, at.seq))?
-        .filter(|entry| is_retained && entry.kind == EntryKind::Message && entry.is_for(reader))
-        .ok_or_else(|| Stop::refused(Code::TargetUnknown, "the channel has no such message"))
-}
-
-/// Refuses a message that was recalled or deleted.
-pub(crate) fn require_content(view: &dyn View, channel: ChannelNumber, seq: Seq) -> Outcome<()> {
-    let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
-    if changed.hole != Hole::None {
-        let text = format!("the message was {}", changed.hole.name());
-        return Err(Stop::refused(Code::TargetGone, text));
-    }
-    Ok(())
 }
 
 /// Checks the bounds of the group's queue, and returns the timestamp of a new report at its end.

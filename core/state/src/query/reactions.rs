@@ -17,7 +17,7 @@ use crate::limits::{
 use crate::message::page::before;
 use crate::message::publication::Publication;
 use crate::message::reaction::{self, ReactionForecast};
-use crate::message::report;
+use crate::message::target;
 use crate::outcome::{Outcome, Stop, verdict};
 use crate::record::{LogRecord, ReactionsRecord, ReactorRecord, Record as _, read, read_present};
 use crate::{ApplyError, Verdict, View, keys};
@@ -61,9 +61,9 @@ pub fn reactors(
 fn reactor_page(view: &dyn View, channel: ChannelNumber, wanted: &ReactorsWanted) -> Outcome<ReactorPage> {
     let log = read::<LogRecord>(view, &keys::log(channel))?
         .ok_or_else(|| Stop::refused(Code::ChannelUnknown, "the channel is not on this shard"))?;
-    report::visible_message(view, &log, wanted.position, wanted.reader.unwrap_or_default())?;
+    target::visible_message(view, &log, wanted.position, wanted.reader.unwrap_or_default())?;
     let (seq, mut page) = (wanted.position.seq, ReactorPage::default());
-    report::require_content(view, channel, seq)?;
+    target::require_content(view, channel, seq)?;
     let record: ReactionsRecord = read(view, &keys::reactions(channel, seq))?.unwrap_or_default();
     let Some(live) = record.find(&wanted.reaction) else {
         return Ok(page);

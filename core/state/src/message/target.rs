@@ -1,0 +1,70 @@
+//! The checks of commands that refer to a message without changing its content: reports, reactions, replies and pins.
+
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, Position, Seq, UserNumber};
+use throng_protocol::model::{EntryKind, GrantClaims, Hole, Permissions};
+
+use super::admit::authorize;
+use crate::limits::LEADERS_APART_MS;
+use crate::outcome::{Outcome, Stop};
+use crate::record::{ChangedRecord, EntryRecord, LogRecord, TailRecord, read, read_present};
+use crate::{View, keys};
+
+/// The log of a channel of a grant's group.
+pub(super) fn log_of_group(
+    view: &dyn View,
+    channel: ChannelNumber,
+    claims: &GrantClaims,
+) -> Outcome<LogRecord> {
+    let log = read::<LogRecord>(view, &keys::log(channel))?;
+    let Some(log) = log.filter(|log| log.info.group_ref() == claims.group_ref()) else {
+        let text = format!("the group has no channel with the number {channel} here");
+        return Err(Stop::refused(Code::ChannelUnknown, text));
+    };
+    Ok(log)
+}
+
+/// Loads a retained message that `reader` may see.
+pub(crate) fn visible_message(
+    view: &dyn View,
+    log: &LogRecord,
+    at: Position,
+    reader: UserNumber,
+) -> Outcome<EntryRecord> {
+    let tail: TailRecord = read_present(view, &keys::tail(log.info.number))?;
+    let is_retained = at.epoch == log.epoch && at.seq >= tail.oldest;
+    read::<EntryRecord>(view, &keys::entry(log.info.number, at.seq))?
+        .filter(|entry| is_retained && entry.kind == EntryKind::Message && entry.is_for(reader))
+        .ok_or_else(|| Stop::refused(Code::TargetUnknown, "the channel has no such message"))
+}
+
+/// Refuses a message that was recalled or deleted.
+pub(crate) fn require_content(view: &dyn View, channel: ChannelNumber, seq: Seq) -> Outcome<()> {
+    let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
+    if changed.hole != Hole::None {
+        let text = format!("the message was {}", changed.hole.name());
+        return Err(Stop::refused(Code::TargetGone, text));
+    }
+    Ok(())
+}
+
+/// Checks that the holder of a grant may change the annotations of a log's messages.
+pub(super) fn authorize_annotation(
+    view: &dyn View,
+    log: &LogRecord,
+    claims: &GrantClaims,
+    permission: Permissions,
+    mute_applies: bool,
+    now_ms: u64,
+) -> Outcome<()> {
+    // Mutes expire by the log's time, as for messages.
+    let tail: TailRecord = read_present(view, &keys::tail(log.info.number))?;
+    let latest_ms = now_ms.saturating_add(LEADERS_APART_MS);
+    let log_ms = tail.last_ts.millis().clamp(now_ms, latest_ms);
+    authorize(view, Some(log), claims, permission, mute_applies, log_ms)?;
+    if log.archived && claims.number != UserNumber(0) {
+        let text = format!("channel {} is archived", log.info.channel);
+        return Err(Stop::refused(Code::ChannelArchived, text));
+    }
+    Ok(())
+}
