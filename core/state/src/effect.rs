@@ -50,7 +50,7 @@ pub enum Effect {
     Journaled,
     /// Compute a [digest](crate::digest) of the state as of this command.
     Digest,
-    /// A message was marked as having unpublished reactions; the leader publishes them.
+    /// A message was marked as having unpublished annotations; the leader publishes them.
     Unpublished,
 }
 

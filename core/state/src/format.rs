@@ -192,9 +192,9 @@ records! {
     RecoveryRecord: FOURTH 1;
     ReportRecord: FOURTH 1;
     QueuedReportRecord: FOURTH 1;
-    ReactionsRecord: FOURTH 1;
+    LiveRecord: FOURTH 1;
     ReactorRecord: FOURTH 1;
-    ReactionIndexRecord: FOURTH 1;
+    IndexRecord: FOURTH 1;
 }
 
 #[cfg(test)]

@@ -128,10 +128,10 @@
 //! | 0xd0 | message    | channel u64, seq u64         | `ReportRecord`          | open reports of messages |
 //! | 0xd1 | message    | app, group, ts u64, channel u64, seq u64 | `QueuedReportRecord` | their queue per group |
 //! | 0xd2 | message    | app, ts u64, channel u64, seq u64 | `QueuedReportRecord` | their queue per app |
-//! | 0xd3 | message    | channel u64, seq u64         | `ReactionsRecord`       | live counts of reactions |
+//! | 0xd3 | message    | channel u64, seq u64         | `LiveRecord`            | live annotations |
 //! | 0xd4 | message    | channel u64, seq u64, generation u64, user number u64 | `ReactorRecord` | reactors |
-//! | 0xd5 | message    | user number u64, channel u64, seq u64, generation u64 | `ReactionIndexRecord` | their index by user |
-//! | 0xd6 | message    | channel u64, log index u64, seq u64 | `ReactionIndexRecord` | messages with unpublished counts |
+//! | 0xd5 | message    | user number u64, channel u64, seq u64, generation u64 | `IndexRecord` | their index by user |
+//! | 0xd6 | message    | channel u64, log index u64, seq u64 | `IndexRecord` | messages with unpublished annotations |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |

@@ -350,7 +350,7 @@ pub const EVENT_TRIM_WRITES_MAX: usize = 2_000;
 /// The number of decoded bytes after which one trim of events ends.
 pub const EVENT_TRIM_BYTES_MAX: usize = 256 * 1024;
 
-/// The minimum time between two publications of a message's reactions, which bounds the fan-out of a crowd.
+/// The minimum time between two publications of a message's reactions and replies, which bounds the fan-out of a crowd.
 pub const PUBLICATION_INTERVAL_MS: u64 = 1_000;
 
 /// The maximum number of publications per second and channel, which bounds what a subscriber receives. The leader enforces it.

@@ -65,7 +65,7 @@ pub enum MessageCommand {
     /// Adds, removes or clears a reaction. Reply: [`Reply::Reacted`].
     #[doc(hidden)]
     React(super::ReactCommand),
-    /// Publishes the reaction counts of those messages that are marked and due. Reply: [`Reply::Published`].
+    /// Publishes the annotations of those messages that are marked and due. Reply: [`Reply::Published`].
     #[doc(hidden)]
     Publish {
         /// At most [`PUBLISHED_MAX`](crate::limits::PUBLISHED_MAX).

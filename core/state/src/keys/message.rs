@@ -205,7 +205,7 @@ pub fn of_channel(channel: ChannelNumber, level: Level) -> Vec<(Bytes, Bytes)> {
         )
     };
     let reports = level.stores_reports().then_some(&REPORT);
-    let reactions = [REACTIONS, REACTOR, UNPUBLISHED];
+    let reactions = [LIVE, REACTOR, UNPUBLISHED];
     let reactions = reactions.iter().filter(|_| level.stores_annotations());
     first
         .iter()

@@ -1,20 +1,20 @@
-//! Record keys of reactions.
+//! Record keys of reactions and publications.
 
 use super::*;
 
-pub(crate) const REACTIONS: u8 = 0xd3;
+pub(crate) const LIVE: u8 = 0xd3;
 pub(crate) const REACTOR: u8 = 0xd4;
 const REACTED: u8 = 0xd5;
 pub(crate) const UNPUBLISHED: u8 = 0xd6;
 
-/// The live counts of a message's reactions.
-pub(crate) fn reactions(channel: ChannelNumber, seq: Seq) -> Key {
-    Parts::new(REACTIONS).u64(channel.0).u64(seq.0).done()
+/// The live annotations of a message.
+pub(crate) fn live(channel: ChannelNumber, seq: Seq) -> Key {
+    Parts::new(LIVE).u64(channel.0).u64(seq.0).done()
 }
 
-/// The message of a key of [`reactions`]; `None` for any other key.
-pub(crate) fn reactions_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
-    numbers::<2>(REACTIONS, key).map(|[channel, seq]| (ChannelNumber(channel), Seq(seq)))
+/// The message of a key of [`live`]; `None` for any other key.
+pub(crate) fn live_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
+    numbers::<2>(LIVE, key).map(|[channel, seq]| (ChannelNumber(channel), Seq(seq)))
 }
 
 /// One user's reaction to a message.
@@ -76,7 +76,7 @@ pub(crate) fn reacted_by(user: UserNumber) -> (Bytes, Bytes) {
     (start(user.0), start(user.0.saturating_add(1)))
 }
 
-/// The mark of a message whose reactions have had unpublished changes since a log index.
+/// The mark of a message whose annotations have had unpublished changes since a log index.
 pub(crate) fn unpublished(channel: ChannelNumber, index: u64, seq: Seq) -> Key {
     Parts::new(UNPUBLISHED)
         .u64(channel.0)

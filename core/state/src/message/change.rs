@@ -17,7 +17,7 @@ use throng_protocol::model::{
 use super::admit::{Admitted, EntryRequest, NextEntry};
 use super::sums::Sums;
 use super::unread::Removed;
-use super::{At, dedupe, mention, mention_history, quote, reaction, unread_mentions, versions};
+use super::{At, dedupe, mention, mention_history, publication, quote, unread_mentions, versions};
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
 use crate::limits::MENTIONED_BEFORE_MAX;
@@ -360,7 +360,7 @@ impl Changing<'_> {
                     _ => Hole::Deleted,
                 };
                 super::report::close(self.view, self.channel, self.seq, effects)?;
-                reaction::forget(self.view, self.channel, self.seq, self.seq.next(), effects)?;
+                publication::forget(self.view, self.channel, self.seq, self.seq.next(), effects)?;
                 self.empty(hole, effects)?;
             }
             Change::Expand { set, remove } => {

@@ -1,6 +1,6 @@
-//! Publications: the entries that coalesce the changes of a message's reactions.
+//! Publications: the entries that coalesce the changes of a message's reactions and replies, and that announce pins.
 //!
-//! A publication copies the live counts into the message's annotations, and advances its version. Readers get it as a change of
+//! A publication copies the [`LiveRecord`] into the message's annotations, and advances its version. Readers get it as a change of
 //! extensions without keys. Unread counts, lists, push, quotes, events and retention by count ignore it.
 
 use bytes::Bytes;
@@ -8,16 +8,17 @@ use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq, Ts, UserNumber};
 use throng_protocol::model::EntryKind;
 
 use super::shard_clock::KeyTime;
-use super::{At, dedupe, versions};
+use super::{At, dedupe, reaction, versions};
 use crate::effect::Effects;
 use crate::erasure::Batch;
-use crate::limits::{EXPIRED_PER_APPEND_MAX, PUBLICATION_INTERVAL_MS, PUBLISHED_MAX};
+use crate::limits::{EXPIRED_PER_APPEND_MAX, PUBLICATION_INTERVAL_MS, PUBLISHED_MAX, SWEPT_RECORDS_MAX};
 use crate::outbox::everybody;
 use crate::outcome::Outcome;
 use crate::record::{
-    ChangedRecord, EntryRecord, JournalRecord, LogRecord, ReactionsRecord, TailRecord, read, read_present,
+    ChangedRecord, EntryRecord, IndexRecord, JournalRecord, LiveRecord, LogRecord, Record as _, TailRecord,
+    read, read_present,
 };
-use crate::{ApplyError, Reply, View, keys};
+use crate::{ApplyError, Effect, Reply, View, keys};
 
 /// The stored body of a publication: skip pointers, so that no reader walks a long run of publications.
 #[derive(Debug, Clone, Copy)]
@@ -67,11 +68,47 @@ impl EntryRecord {
     }
 }
 
-impl ReactionsRecord {
+impl LiveRecord {
     /// Whether the last publication is long enough ago. One far in the future was by a wrong clock, which must not delay the next.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         now_ms.abs_diff(self.published_ms) >= PUBLICATION_INTERVAL_MS
     }
+
+    /// Queues the message for a publication, unless it is queued.
+    pub(super) fn mark(&mut self, channel: ChannelNumber, seq: Seq, index: u64, effects: &mut Effects) {
+        if self.unpublished.is_none() {
+            self.unpublished = Some(index);
+            effects.put(keys::unpublished(channel, index, seq), &IndexRecord {});
+            effects.push(Effect::Unpublished);
+        }
+    }
+}
+
+/// Drops the live annotations of the messages `from..to`, at most those of one retention pass, with their marks and index entries.
+pub(super) fn forget(
+    view: &dyn View,
+    channel: ChannelNumber,
+    from: Seq,
+    to: Seq,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    if !effects.level().stores_annotations() || from >= to {
+        return Ok(());
+    }
+    let [low, high] = [from, to].map(|seq| keys::live(channel, seq));
+    let found = view.scan(&low, &high, SWEPT_RECORDS_MAX)?;
+    for (key, value) in &found {
+        let live = LiveRecord::decode(key, value)?;
+        let seq = Seq(keys::last_number(key).unwrap_or_default());
+        if let Some(index) = live.unpublished {
+            effects.delete(keys::unpublished(channel, index, seq));
+        }
+        effects.delete(key);
+    }
+    if !found.is_empty() {
+        reaction::purge_reactors(channel, from, to, effects);
+    }
+    Ok(())
 }
 
 /// The last change up to a message's `version` that is not a publication; 0 for none.
@@ -102,7 +139,7 @@ fn append(
     now_ms: u64,
     effects: &mut Effects,
 ) -> Outcome<bool> {
-    let mut live: ReactionsRecord = read(view, &keys::reactions(channel, target))?.unwrap_or_default();
+    let mut live: LiveRecord = read(view, &keys::live(channel, target))?.unwrap_or_default();
     let mark = live.unpublished.take().filter(|_| live.is_due(now_ms));
     let (Some(mark), Some(log)) = (mark, read::<LogRecord>(view, &keys::log(channel))?) else {
         return Ok(false);
@@ -145,7 +182,7 @@ fn append(
     effects.put(keys::changed(channel, target), &changed);
     versions::set_version(channel, target, tail.head, effects);
     live.published_ms = now_ms;
-    effects.put(keys::reactions(channel, target), &live);
+    effects.put(keys::live(channel, target), &live);
     effects.delete(keys::unpublished(channel, mark, target));
     Ok(true)
 }

@@ -21,11 +21,11 @@ use crate::effect::Effects;
 use crate::erasure::{Batch, Marked};
 use crate::events::Stream;
 use crate::keys::Reactor;
-use crate::limits::{ERASURE_WRITES_MAX, SWEPT_RECORDS_MAX};
+use crate::limits::ERASURE_WRITES_MAX;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
-    EventReference, LiveCount, LogRecord, ReactionIndexRecord, ReactionReference, ReactionsRecord,
-    ReactorRecord, Record as _, corrupt, read, read_present,
+    EventReference, IndexRecord, LiveCount, LiveRecord, LogRecord, ReactionReference, ReactorRecord,
+    Record as _, corrupt, read, read_present,
 };
 use crate::{ApplyError, Effect, View, keys, purge};
 
@@ -50,7 +50,7 @@ pub(crate) fn react(
     let (channel, seq, user) = (command.channel, command.position.seq, command.claims.number);
     let entry = target::visible_message(view, &authorized_log(view, command)?, command.position, user)?;
     target::require_content(view, channel, seq)?;
-    let mut record: ReactionsRecord = read(view, &keys::reactions(channel, seq))?.unwrap_or_default();
+    let mut record: LiveRecord = read(view, &keys::live(channel, seq))?.unwrap_or_default();
     let known = record.find(&command.reaction).map(|live| live.generation);
     let reactor = Reactor::new(channel, seq, known.unwrap_or(record.revision + 1), user);
     let is_own = known.is_some() && view.get(&reactor.key())?.is_some();
@@ -64,9 +64,9 @@ pub(crate) fn react(
     let changed = record.revision != before;
     if changed {
         if !planted!("last_change_unpublished") || record.is_due(command.proposed_ms) {
-            record.mark(reactor, index, effects);
+            record.mark(channel, seq, index, effects);
         }
-        effects.put(keys::reactions(channel, seq), &record);
+        effects.put(keys::live(channel, seq), &record);
     }
     Ok(ReactionForecast {
         state: record.state(&command.reaction),
@@ -91,7 +91,7 @@ fn authorized_log(view: &dyn View, command: &ReactCommand) -> Outcome<LogRecord>
     Ok(log)
 }
 
-impl ReactionsRecord {
+impl LiveRecord {
     pub(crate) fn find(&self, reaction: &ReactionName) -> Option<&LiveCount> {
         self.counts.iter().find(|live| live.reaction == *reaction)
     }
@@ -124,7 +124,7 @@ impl ReactionsRecord {
         self.revision += 1;
         let user = command.claims.user.clone();
         effects.put(reactor.key(), &ReactorRecord { user });
-        effects.put(reactor.index_key(), &ReactionIndexRecord {});
+        effects.put(reactor.index_key(), &IndexRecord {});
         Ok(())
     }
 
@@ -147,42 +147,12 @@ impl ReactionsRecord {
         let all = Reactor { user, ..reactor }.later();
         purge::enqueue(reactor.doomed_key(), vec![all], effects);
     }
-
-    /// Queues the message for a publication, unless it is queued.
-    fn mark(&mut self, Reactor { channel, seq, .. }: Reactor, index: u64, effects: &mut Effects) {
-        if self.unpublished.is_none() {
-            self.unpublished = Some(index);
-            effects.put(keys::unpublished(channel, index, seq), &ReactionIndexRecord {});
-            effects.push(Effect::Unpublished);
-        }
-    }
 }
 
-/// Drops the counts and marks of the messages `from..to`, at most those of one retention pass, and queues their reactors for the purge.
-pub(super) fn forget(
-    view: &dyn View,
-    channel: ChannelNumber,
-    from: Seq,
-    to: Seq,
-    effects: &mut Effects,
-) -> Result<(), ApplyError> {
-    if !effects.level().stores_annotations() || from >= to {
-        return Ok(());
-    }
-    let [low, high] = [from, to].map(|seq| keys::reactions(channel, seq));
-    let found = view.scan(&low, &high, SWEPT_RECORDS_MAX)?;
-    for (key, value) in &found {
-        if let Some(index) = ReactionsRecord::decode(key, value)?.unpublished {
-            let seq = Seq(keys::last_number(key).unwrap_or_default());
-            effects.delete(keys::unpublished(channel, index, seq));
-        }
-        effects.delete(key);
-    }
-    if !found.is_empty() {
-        let [from, to] = [from, to].map(|seq| Reactor::new(channel, seq, 0, UserNumber(0)));
-        purge::enqueue(from.doomed_key(), vec![(from.later().0, to.later().0)], effects);
-    }
-    Ok(())
+/// Queues the reactors of the messages `from..to` for the purge.
+pub(super) fn purge_reactors(channel: ChannelNumber, from: Seq, to: Seq, effects: &mut Effects) {
+    let [from, to] = [from, to].map(|seq| Reactor::new(channel, seq, 0, UserNumber(0)));
+    purge::enqueue(from.doomed_key(), vec![(from.later().0, to.later().0)], effects);
 }
 
 /// Removes the index entry of a record that is being purged, if it is a reactor.
@@ -203,13 +173,13 @@ pub(super) fn erase(batch: &mut Batch<'_>, subjects: &[Marked<'_>], index: u64) 
             let reactor = Reactor::of_key(&key);
             let reactor = reactor.ok_or_else(|| corrupt(&key, "the key has no reactor".to_owned()))?;
             batch.run(|view, effects| {
-                let key = keys::reactions(reactor.channel, reactor.seq);
-                let mut record: ReactionsRecord = read(view, &key)?.unwrap_or_default();
+                let key = keys::live(reactor.channel, reactor.seq);
+                let mut record: LiveRecord = read(view, &key)?.unwrap_or_default();
                 let before = record.revision;
                 record.remove(reactor, effects);
                 // The purge of a deleted channel may have passed these tables already.
                 if record.revision != before && view.get(&keys::log(reactor.channel))?.is_some() {
-                    record.mark(reactor, index, effects);
+                    record.mark(reactor.channel, reactor.seq, index, effects);
                     effects.put(key, &record);
                 }
                 Ok(())
@@ -233,10 +203,10 @@ pub(crate) fn events(
         let Effect::Put { key, value } = effect else {
             continue;
         };
-        let Some((channel, seq)) = keys::reactions_place(key) else {
+        let Some((channel, seq)) = keys::live_place(key) else {
             continue;
         };
-        let before: ReactionsRecord = read(view, key)?.unwrap_or_default();
+        let before: LiveRecord = read(view, key)?.unwrap_or_default();
         let (kind, by, reaction) = if let Some(command) = command {
             let kind = match command.action {
                 ReactionAction::Add => EventType::ReactionAdded,
@@ -254,7 +224,7 @@ pub(crate) fn events(
         } else {
             continue;
         };
-        let ReactionState { revision, count } = ReactionsRecord::decode(key, value)?.state(reaction);
+        let ReactionState { revision, count } = LiveRecord::decode(key, value)?.state(reaction);
         let reference = ReactionReference {
             kind,
             channel,

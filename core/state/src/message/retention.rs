@@ -21,7 +21,7 @@ use throng_protocol::model::{KeptQualities, Retention};
 use super::At;
 use super::shard_clock::KeyTime;
 use super::unread::{Removed, exceptions};
-use super::{dedupe, mention, reaction, report, unquote, unread_mentions, versions};
+use super::{dedupe, mention, publication, report, unquote, unread_mentions, versions};
 use crate::effect::Effects;
 use crate::limits::{SWEPT_CHANNELS_MAX, SWEPT_ENTRIES_MAX, SWEPT_RECORDS_MAX};
 use crate::outcome::{Outcome, Stop};
@@ -244,7 +244,7 @@ impl<'a> Log<'a> {
         uncounted.store(effects);
         versions::forget(self.channel, self.tail.oldest, until, effects);
         report::expire(self.view, self.channel, self.tail.oldest, until, effects)?;
-        reaction::forget(self.view, self.channel, self.tail.oldest, until, effects)?;
+        publication::forget(self.view, self.channel, self.tail.oldest, until, effects)?;
         self.tail.oldest = until;
         Ok(removed)
     }

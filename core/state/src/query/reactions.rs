@@ -19,7 +19,7 @@ use crate::message::publication::Publication;
 use crate::message::reaction::{self, ReactionForecast};
 use crate::message::target;
 use crate::outcome::{Outcome, Stop, verdict};
-use crate::record::{LogRecord, ReactionsRecord, ReactorRecord, Record as _, read, read_present};
+use crate::record::{LiveRecord, LogRecord, ReactorRecord, Record as _, read, read_present};
 use crate::{ApplyError, Verdict, View, keys};
 
 /// Moves the anchor of a backward page to the first of the publications that directly precede it, if there are any.
@@ -64,7 +64,7 @@ fn reactor_page(view: &dyn View, channel: ChannelNumber, wanted: &ReactorsWanted
     target::visible_message(view, &log, wanted.position, wanted.reader.unwrap_or_default())?;
     let (seq, mut page) = (wanted.position.seq, ReactorPage::default());
     target::require_content(view, channel, seq)?;
-    let record: ReactionsRecord = read(view, &keys::reactions(channel, seq))?.unwrap_or_default();
+    let record: LiveRecord = read(view, &keys::live(channel, seq))?.unwrap_or_default();
     let Some(live) = record.find(&wanted.reaction) else {
         return Ok(page);
     };
@@ -100,7 +100,7 @@ pub fn own_reactions(
     let (mut page, mut bytes) = (OwnPage::default(), 0);
     for &seq in seqs.iter().take(PAGE_ENTRIES_MAX as usize) {
         if has_log
-            && let Some(record) = read::<ReactionsRecord>(view, &keys::reactions(channel, seq))?
+            && let Some(record) = read::<LiveRecord>(view, &keys::live(channel, seq))?
             && !is_for_others(view, channel, seq, user)?
         {
             let key = |generation| Reactor::new(channel, seq, generation, user).index_key();
@@ -131,7 +131,7 @@ pub fn own_reactions(
     Ok(page)
 }
 
-/// One step of a round robin over the channels with unpublished reactions.
+/// One step of a round robin over the channels with unpublished annotations.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DuePublications {
     /// The messages of one `Publish`. Those of a channel are in the order of their marks.
@@ -169,7 +169,7 @@ pub fn publications_due(
         let marks = view.scan(&from, &keys::unpublished_after(channel).0, MARKS_LOOKED_MAX)?;
         for (_, seq) in marks.iter().filter_map(|(key, _)| keys::unpublished_place(key)) {
             if due.messages.len() < end
-                && read_present::<ReactionsRecord>(view, &keys::reactions(channel, seq))?.is_due(now_ms)
+                && read_present::<LiveRecord>(view, &keys::live(channel, seq))?.is_due(now_ms)
             {
                 due.messages.push((channel, seq));
             }

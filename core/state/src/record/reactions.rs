@@ -1,18 +1,18 @@
-//! The records of reactions.
+//! The records of reactions and publications.
 
 use throng_protocol::cluster::events::EventType;
 use throng_protocol::model::ReactionName;
 
 use super::*;
 
-/// Message: the live counts of a message's reactions, from the first reaction until the message is removed. The published counts are in
+/// Message: the live annotations of a message, from its first reaction, reply or pin until it is removed. The published ones are in
 /// its [`ChangedRecord`].
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReactionsRecord {
-    /// In the order of their first use.
+pub struct LiveRecord {
+    /// The reactions, in the order of their first use.
     pub counts: Vec<LiveCount>,
-    /// The number of changes so far.
+    /// The number of changes of reactions so far.
     pub revision: u64,
     /// The revision of the last clear; 0 for none.
     pub cleared: u64,
@@ -40,10 +40,10 @@ pub struct ReactorRecord {
     pub user: UserId,
 }
 
-/// Message: an entry of the index of reactions by user, or the mark of unpublished counts.
+/// Message: an index entry that consists of its key: a user's reaction, a pin, or the mark of unpublished annotations.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReactionIndexRecord {}
+pub struct IndexRecord {}
 
 /// The stored form of the events `reaction.added`, `reaction.removed` and `reaction.cleared`.
 #[doc(hidden)]

@@ -6,8 +6,7 @@ use throng_protocol::model::{Annotations, ReactionAction};
 use throng_state::Command;
 use throng_state::command::{MessageCommand, ReactCommand};
 use throng_state::record::{
-    EventRecord, EventReference, LiveCount, ReactionIndexRecord, ReactionReference, ReactionsRecord,
-    ReactorRecord,
+    EventRecord, EventReference, IndexRecord, LiveCount, LiveRecord, ReactionReference, ReactorRecord,
 };
 
 use super::records::{Sample, of};
@@ -59,7 +58,7 @@ pub fn records() -> [Sample; 4] {
         })],
     });
     [
-        of(ReactionsRecord {
+        of(LiveRecord {
             counts: vec![LiveCount {
                 reaction: named("👍"),
                 generation: 2,
@@ -71,7 +70,7 @@ pub fn records() -> [Sample; 4] {
             published_ms: NOW,
         }),
         of(ReactorRecord { user: user(5) }),
-        of(ReactionIndexRecord {}),
+        of(IndexRecord {}),
         ("EventRecord reaction".to_owned(), event),
     ]
 }
