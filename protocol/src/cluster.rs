@@ -264,6 +264,12 @@ impl Entry {
             && self.removed.is_empty()
     }
 
+    /// Whether this is a reply that was not also sent to the channel. A recalled or deleted one cannot be recognised.
+    pub fn is_thread_only(&self) -> bool {
+        let root = self.annotations.as_ref().and_then(|some| some.thread_root);
+        root.is_some() && self.qualities.as_ref().is_some_and(|kept| kept.said.uncounted)
+    }
+
     /// Whether `reader` may see the content: the message is unrestricted, or `reader` is its sender or a recipient.
     pub fn is_for(&self, reader: UserNumber) -> bool {
         let qualities = self.qualities.as_deref();

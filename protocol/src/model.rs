@@ -5,7 +5,7 @@
 //! [`encoding`](crate::encoding) defines the versioned formats. Adding a field to a domain type therefore changes
 //! no wire or storage format. The exceptions derive `serde` themselves, so the order of their fields and variants is fixed: the types
 //! of the public submodules, [`Anchor`], [`Direction`], [`InboxState`], [`KeepChange`], [`MessageIndex`],
-//! [`ReactionAction`], [`ReactionName`] and [`ReadUpTo`].
+//! [`ReactionAction`], [`ReactionName`], [`ReadUpTo`] and [`Replying`].
 
 pub mod block;
 pub mod code;
@@ -58,5 +58,5 @@ pub use quality::{Mentions, Qualities, QualityError, Quote};
 pub use reaction::{ReactionAction, ReactionCounts, ReactionName, ReactionNameError};
 pub use report::ReportReason;
 pub use retention::{RETENTION_AGE_MS_MIN, RETENTION_ENTRIES_MIN, Retention, RetentionError};
-pub use thread::{MessageIndex, ThreadSummary};
+pub use thread::{MessageIndex, Replying, ThreadSummary};
 pub use user_state::{InboxState, KeepChange, ReadUpTo};

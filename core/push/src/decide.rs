@@ -94,23 +94,23 @@ impl ChannelView<'_> {
     /// The first reason against a message that depends on the member.
     pub fn skip(&self, message: &Candidate, relevance: Relevance) -> Option<Skip> {
         let seen = self.seen;
-        Some(
-            if !message.targets.is_empty() && !message.targets.contains(&self.user) {
-                Skip::NotTarget
-            } else if message.sender_number == self.user {
-                Skip::Own
-            } else if self.joined.is_some_and(|joined| message.ts <= joined) {
-                Skip::BeforeJoin
-            } else if !self.level.level.admits(relevance) {
-                Skip::Level
-            } else if message.seq <= seen.read || (seen.read_index > 0 && message.index <= seen.read_index) {
-                Skip::Read
-            } else if message.seq <= seen.hidden_through || seen.hidden.binary_search(&message.seq).is_ok() {
-                Skip::Hidden
-            } else {
-                return None;
-            },
-        )
+        Some(if message.named_only && !matches!(relevance, Relevance::Named) {
+            Skip::Uncounted
+        } else if !message.targets.is_empty() && !message.targets.contains(&self.user) {
+            Skip::NotTarget
+        } else if message.sender_number == self.user {
+            Skip::Own
+        } else if self.joined.is_some_and(|joined| message.ts <= joined) {
+            Skip::BeforeJoin
+        } else if !self.level.level.admits(relevance) {
+            Skip::Level
+        } else if message.seq <= seen.read || (seen.read_index > 0 && message.index <= seen.read_index) {
+            Skip::Read
+        } else if message.seq <= seen.hidden_through || seen.hidden.binary_search(&message.seq).is_ok() {
+            Skip::Hidden
+        } else {
+            return None;
+        })
     }
 }
 

@@ -29,8 +29,8 @@ use crate::limits::{EVENT_SCAN_RECORDS, EVENT_TRIM_BYTES_MAX, EVENT_TRIM_WRITES_
 use crate::message::{self, At};
 use crate::outcome::Outcome;
 use crate::record::{
-    ClosedLogRecord, EntryRecord, EventRecord, EventReference, EventsTrimmedRecord, LogRecord, Record,
-    corrupt, read, read_present,
+    ClosedLogRecord, EntryRecord, EventRecord, EventReference, EventsTrimmedRecord, LogRecord, PinReference,
+    ReactionReference, Record, corrupt, read, read_present,
 };
 use crate::{ApplyError, Effect, Reply, View, codec, keys};
 
@@ -90,6 +90,9 @@ fn record(at: &At<'_>, plane: Plane, command: &RecordEvents, effects: &mut Effec
         }
         (Cause::Message(MessageCommand::React(reaction)), _) => {
             message::reaction::events(at.view, Some(reaction), effects.as_slice())?
+        }
+        (Cause::Message(MessageCommand::Pin(pin)), _) if !effects.as_slice().is_empty() => {
+            vec![message::pin::event(at.view, pin)?]
         }
         (Cause::Message(MessageCommand::Report(report)), _) if !effects.as_slice().is_empty() => {
             vec![message::report::event(report)]
@@ -232,8 +235,9 @@ pub(crate) fn scrub(
         {
             (*by, has_changed) = ((erased_user(), UserNumber(0)), true);
         }
-        if let EventReference::Reaction(reaction) = reference
-            && let Some((user, number)) = &mut reaction.by
+        if let EventReference::Reaction(ReactionReference { by, .. })
+        | EventReference::Pin(PinReference { by, .. }) = reference
+            && let Some((user, number)) = by
             && is_among(subjects, *number)
             && *user != erased_user()
         {

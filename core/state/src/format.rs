@@ -116,7 +116,7 @@ records! {
     JournalRecord: THIRD 1;
     RetainedRecord: FIRST 1;
     TailRecord: FIRST 4, SECOND 5;
-    EntryRecord: FIRST 5, THIRD 6;
+    EntryRecord: FIRST 5, THIRD 6, FOURTH 7;
     ChangedRecord: FIRST 1, SECOND 2, THIRD 3, FOURTH 4;
     BlockRecord: FIRST 1;
     ExpansionRecord: FIRST 1;
@@ -195,6 +195,8 @@ records! {
     LiveRecord: FOURTH 1;
     ReactorRecord: FOURTH 1;
     IndexRecord: FOURTH 1;
+    ReplyRecord: FOURTH 1;
+    ThreadRecord: FOURTH 1;
 }
 
 #[cfg(test)]

@@ -132,10 +132,14 @@
 //! | 0xd4 | message    | channel u64, seq u64, generation u64, user number u64 | `ReactorRecord` | reactors |
 //! | 0xd5 | message    | user number u64, channel u64, seq u64, generation u64 | `IndexRecord` | their index by user |
 //! | 0xd6 | message    | channel u64, log index u64, seq u64 | `IndexRecord` | messages with unpublished annotations |
+//! | 0xd7 | message    | channel u64, root u64, seq u64 | `ReplyRecord`         | the replies of threads |
+//! | 0xd8 | message    | channel u64, seq u64         | `ThreadRecord`          | threads by their last published reply |
+//! | 0xd9 | message    | channel u64, seq u64         | `IndexRecord`           | pinned messages |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
+mod annotations;
 mod bans;
 mod deletion;
 mod devices;
@@ -151,7 +155,6 @@ mod notifications;
 mod profile;
 mod push;
 mod rate_limits;
-mod reactions;
 mod recovery;
 mod reports;
 mod session;
@@ -166,6 +169,7 @@ use throng_protocol::ids::{
 
 use crate::events::Stream;
 
+pub(crate) use annotations::*;
 pub(crate) use bans::*;
 pub use deletion::*;
 pub use devices::*;
@@ -181,7 +185,6 @@ pub use notifications::*;
 pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
-pub(crate) use reactions::*;
 pub use recovery::*;
 pub use reports::*;
 pub use session::*;

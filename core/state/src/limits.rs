@@ -2,7 +2,7 @@
 //! commands, so it needs the same care as a new command version.
 
 pub use throng_protocol::cluster::LEADERS_APART_MS;
-use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
+use throng_protocol::limits::{FRAME_BYTES_MAX, IDEMPOTENCY_WINDOW_MS, MENTIONS_MAX, PAGE_BYTES_TARGET};
 
 /// The default bound on pending records in the outbox to one shard, so that a long outage of the target cannot grow the backlog without
 /// limit. Beyond it, management changes are refused as unavailable, and new mentions are stored on the message shard instead.
@@ -364,3 +364,9 @@ pub(crate) const MARKED_CHANNELS_LOOKED_MAX: usize = 64;
 
 /// The number of a channel's oldest marks that such a search examines. Only the messages published within a second of now are not due.
 pub(crate) const MARKS_LOOKED_MAX: usize = 3 * PUBLICATIONS_PER_SECOND_MAX;
+
+/// The maximum number of a reply's own mentions. It leaves room for the root's author and the previous replier.
+pub const REPLY_MENTIONS_MAX: usize = MENTIONS_MAX - 2;
+
+/// The maximum size of a page of pins: a frame, less a margin for its envelope and for the error of estimated sizes.
+pub(crate) const PINS_PAGE_BYTES_MAX: usize = FRAME_BYTES_MAX - PAGE_BYTES_TARGET;

@@ -18,6 +18,7 @@ pub(crate) mod mention;
 pub(crate) mod mention_history;
 pub(crate) mod open;
 pub(crate) mod page;
+pub(crate) mod pin;
 pub(crate) mod publication;
 mod quote;
 pub(crate) mod reaction;
@@ -32,6 +33,7 @@ pub(crate) mod shard_clock;
 pub(crate) mod signal;
 mod sums;
 pub(crate) mod target;
+pub(crate) mod thread;
 pub(crate) mod unquote;
 pub(crate) mod unread;
 pub(crate) mod unread_backfill;
@@ -75,6 +77,7 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
                 reaction::react(at.view, at.index, command, effects)?;
             Ok(Reply::Reacted { state, changed })
         }
+        MessageCommand::Pin(command) => pin::pin(at.view, at.index, command, effects).map(|_| Reply::Done),
         MessageCommand::Publish {
             messages,
             proposed_ms,

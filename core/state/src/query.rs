@@ -36,6 +36,7 @@ mod reads;
 pub mod receipts;
 mod references;
 mod reports;
+mod threads;
 mod unread;
 
 use throng_protocol::model::Level;
@@ -110,6 +111,8 @@ pub use reactions::{
 pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};
 pub use reports::{changes_report, reports};
+#[doc(hidden)]
+pub use threads::{IndexWanted, forecast_pin, indexed, reply_recipients, skip_replies};
 pub use unread::{has_changed, unread};
 
 /// The shard's cluster version.

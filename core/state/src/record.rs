@@ -4,6 +4,7 @@
 //!
 //! [`keys`]: crate::keys
 
+mod annotations;
 mod bans;
 mod deletion;
 mod devices;
@@ -19,7 +20,6 @@ mod notifications;
 mod profile;
 mod push;
 mod rate_limits;
-mod reactions;
 mod recovery;
 mod reports;
 mod session;
@@ -38,6 +38,7 @@ use throng_protocol::model::{
 };
 use throng_protocol::placement::ClusterMap;
 
+pub use annotations::*;
 #[doc(hidden)]
 pub use bans::*;
 pub use deletion::*;
@@ -54,7 +55,6 @@ pub use notifications::*;
 pub use profile::*;
 pub use push::*;
 pub use rate_limits::*;
-pub use reactions::*;
 pub use recovery::*;
 pub use reports::*;
 pub use session::*;

@@ -67,6 +67,8 @@ event_types! {
     ReactionAdded = "reaction.added",
     ReactionRemoved = "reaction.removed",
     ReactionCleared = "reaction.cleared",
+    MessagePinned = "message.pinned",
+    MessageUnpinned = "message.unpinned",
 }
 
 impl EventType {

@@ -1,7 +1,7 @@
 //! The nodes' internal form of a message: the sender's input plus the data that nodes resolve (look up) for it, such as shards.
 
-use super::{Change, Mentions, Qualities, QualityError, Quote};
-use crate::model::ids::{ShardId, UserId, UserNumber};
+use super::{Change, Mentions, Qualities, QualityError, Quote, Replying};
+use crate::model::ids::{Position, ShardId, UserId, UserNumber};
 
 /// The data that nodes look up for a message's mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,6 +24,9 @@ const NOT_BLOCKER: ShardId = ShardId(u32::MAX - 1);
 
 #[doc(hidden)]
 impl Found {
+    /// The route of a user who had blocked the sender.
+    pub const BLOCKED: ShardId = BLOCKER;
+
     /// Records which of the mentioned `users` have blocked the sender. The sender's own fields stay, and so does the idempotency hash.
     pub fn mark_blockers(&mut self, users: &[UserId], blockers: &[UserId]) {
         if users.iter().any(|user| blockers.contains(user)) {
@@ -51,6 +54,21 @@ impl Found {
     /// Whether `inboxes` names session shards.
     pub fn has_inboxes(&self) -> bool {
         !self.inboxes.is_empty() && !self.has_blockers()
+    }
+
+    /// The route of the mentioned user at this index: their session shard, [`Self::BLOCKED`], or `None` if it is unknown.
+    pub fn route(&self, index: usize) -> Option<ShardId> {
+        self.inboxes.get(index).copied().filter(|id| *id != NOT_BLOCKER)
+    }
+
+    /// Replaces the routes of all mentioned users.
+    pub fn set_routes(&mut self, routes: &[Option<ShardId>]) {
+        let other = routes.contains(&Some(BLOCKER)).then_some(NOT_BLOCKER);
+        let inboxes = routes.iter().map(|route| match route {
+            Some(BLOCKER) => *route,
+            _ => other.or(*route),
+        });
+        self.inboxes = inboxes.collect::<Option<_>>().unwrap_or_default();
     }
 }
 
@@ -97,6 +115,10 @@ pub struct KeptQualities {
     pub push_text: String,
     /// Whether the message causes no push notification. Readers never receive it.
     pub silent: bool,
+    /// For a reply in a thread: its root. Readers receive it as an annotation instead.
+    pub thread: Option<Position>,
+    /// The data resolved for a reply. Readers never receive it.
+    pub replying: Replying,
 }
 
 impl From<Qualities> for KeptQualities {
@@ -154,12 +176,14 @@ impl KeptQualities {
         self.said.targets.is_empty() || self.target_numbers.contains(&reader)
     }
 
-    /// The options that remain after a recall or deletion: the targets and `uncounted`.
+    /// The options that remain after a recall or deletion: the targets, `uncounted`, and a reply's data for previews and skip pointers.
     pub fn of_hole(self) -> Option<Box<Self>> {
         let said = self.said.of_hole();
         let left = Self {
             said: said.map(|said| *said).unwrap_or_default(),
             target_numbers: self.target_numbers,
+            thread: self.thread,
+            replying: self.replying,
             ..Self::default()
         };
         left.boxed()
@@ -177,6 +201,12 @@ impl KeptQualities {
         }
         (self.push_text, self.silent) = (String::new(), false);
         (*self != Self::default()).then_some(self)
+    }
+
+    /// The options without those that readers never receive.
+    pub fn for_readers(mut self: Box<Self>) -> Option<Box<Self>> {
+        (self.thread, self.replying) = (None, Replying::default());
+        self.without_push_options()
     }
 
     /// The form stored in a message: `None` if no option is set.

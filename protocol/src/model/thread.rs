@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::ids::{Position, Seq};
+use super::ids::{Position, Seq, ShardId, UserNumber};
 
 /// The replies to a message, without recalled and deleted ones. All fields are 0 if there are none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -32,4 +32,18 @@ pub enum MessageIndex {
     Threads,
     /// The pinned messages, keyed by their seqs.
     Pins,
+}
+
+/// The data that nodes resolve for a reply in a thread. It is its own encoding, so the order of its fields is fixed.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replying {
+    /// From the proposing leader, and not stored: the session shards of the sender and of the users whom it expects the reply to notify.
+    pub inboxes: Vec<(UserNumber, ShardId)>,
+    /// Likewise: those of the users who have blocked the sender.
+    pub blockers: Vec<UserNumber>,
+    /// The users whom the shard has added to the mentions. They are the last of them.
+    pub added: Vec<UserNumber>,
+    /// A skip pointer: the last earlier entry that is neither a publication nor a reply that is only in its thread.
+    pub last_in_channel: Seq,
 }

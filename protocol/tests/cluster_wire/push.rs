@@ -229,6 +229,7 @@ fn messages() -> ChannelMessages {
         as_of: 9,
         targets: vec![OTHER],
         excluded: Some(excluded),
+        named_only: false,
     };
     let exclusions = [Exclusion::Removed, Exclusion::Silent, Exclusion::Uncounted];
     ChannelMessages {

@@ -16,6 +16,7 @@ const SERIALIZABLE: &[&str] = &[
     "push",
     "rate_limit",
     "reaction",
+    "thread",
     "user_state",
 ];
 

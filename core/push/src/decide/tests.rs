@@ -44,6 +44,7 @@ fn message(seq: u64) -> Candidate {
         as_of: 10,
         targets: Vec::new(),
         excluded: None,
+        named_only: false,
     }
 }
 
@@ -252,6 +253,21 @@ fn a_block_stops_only_the_messages_that_address_the_user() {
     };
     let both = vec![of_another, mentioning(2, &[(ann(), 2)])];
     assert_eq!(decide(both, Named, false), Ok((1, 0)));
+}
+
+#[test]
+fn a_reply_that_is_only_in_its_thread_notifies_only_the_users_whom_it_names() {
+    let decide = |mut reply: Candidate, kind| {
+        reply.named_only = true;
+        let case = Case::of([reply]);
+        case.decide(&case.select(kind))
+    };
+    let named = decide(mentioning(1, &[(ann(), 1)]), RoundKind::Named);
+    assert!(matches!(named, Decision::Notify(_)));
+    assert_eq!(
+        decide(message(1), RoundKind::Ordinary),
+        Decision::Skip(Skip::Uncounted)
+    );
 }
 
 #[test]

@@ -179,6 +179,7 @@ fn check(change: impl FnOnce(&mut Case)) -> Finding {
         as_of: 0,
         targets: Vec::new(),
         excluded: case.is_recalled.then_some(Exclusion::Removed),
+        named_only: false,
     };
     let recipient = Recipient {
         number: push.target.number,

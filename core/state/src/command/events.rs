@@ -95,6 +95,7 @@ impl Command {
                     MessageCommand::Change(change) => &change.claims,
                     MessageCommand::Report(report) => &report.claims,
                     MessageCommand::React(reaction) => &reaction.claims,
+                    MessageCommand::Pin(pin) => &pin.claims,
                     MessageCommand::Rewritten(rewritten) => rewritten.claims(),
                     _ => return None,
                 };

@@ -73,6 +73,9 @@ pub enum MessageCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
+    /// Pins or unpins a message, and publishes it. Reply: `Done`.
+    #[doc(hidden)]
+    Pin(PinCommand),
 }
 
 impl MessageCommand {
@@ -92,6 +95,7 @@ impl MessageCommand {
             Self::ScanMessages { .. } | Self::Publish { .. } => Spec::internal(Level::FOURTH),
             Self::Report(command) => command.spec(),
             Self::React(command) => command.spec(),
+            Self::Pin(pin) => Spec::group(Level::FOURTH, &pin.claims.app, &pin.claims.group),
         }
     }
 }
@@ -120,6 +124,8 @@ pub struct AppendMessage {
 
 impl AppendMessage {
     fn spec(&self, since: Level) -> Spec<'_> {
+        let is_reply = self.qualities.as_ref().is_some_and(|kept| kept.thread.is_some());
+        let since = if is_reply { Level::FOURTH } else { since };
         let is_low = self.qualities.as_ref().is_some_and(|kept| kept.said.low);
         let priority = if is_low { Priority::Low } else { Priority::Normal };
         Spec::group(since, &self.claims.app, &self.claims.group).priority(priority)
@@ -144,6 +150,21 @@ pub struct ChangeMessage {
     /// The edit, recall, deletion or update of extensions.
     #[serde(with = "As::<encoding::Change>")]
     pub change: KeptChange,
+}
+
+/// A change of a message's pin.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PinCommand {
+    pub channel: ChannelNumber,
+    /// The message.
+    pub position: Position,
+    /// As in [`AppendMessage`].
+    #[serde(with = "encoding::GrantClaims")]
+    pub claims: GrantClaims,
+    /// The leader's clock when it proposed this, Unix milliseconds.
+    pub proposed_ms: u64,
+    pub pinned: bool,
 }
 
 /// A write with replaced content. The original content is in no command.

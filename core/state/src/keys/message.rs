@@ -207,11 +207,14 @@ pub fn of_channel(channel: ChannelNumber, level: Level) -> Vec<(Bytes, Bytes)> {
     let reports = level.stores_reports().then_some(&REPORT);
     let reactions = [LIVE, REACTOR, UNPUBLISHED];
     let reactions = reactions.iter().filter(|_| level.stores_annotations());
+    let threads = [REPLY, THREAD, PIN];
+    let threads = threads.iter().filter(|_| level.indexes_threads());
     first
         .iter()
         .chain(later)
         .chain(reports)
         .chain(reactions)
+        .chain(threads)
         .map(range)
         .collect()
 }

@@ -294,7 +294,7 @@ impl TailRecord {
         if entry.publication().is_none() {
             self.changed = entry.index;
         }
-        if entry.kind == EntryKind::Message && !entry.is_targeted() {
+        if entry.kind == EntryKind::Message && !entry.is_targeted() && !entry.is_thread_only() {
             self.spoken = seq;
         }
         effects.put(keys::entry(channel, seq), &entry);

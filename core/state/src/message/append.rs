@@ -8,7 +8,7 @@ use throng_protocol::model::{EntryKind, KeptQualities, Level, Permissions, check
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
 use super::admit::{Admitted, EntryRequest};
-use super::{At, dedupe, mention, quote};
+use super::{At, dedupe, mention, quote, thread};
 use crate::command::AppendMessage;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
@@ -52,6 +52,7 @@ pub(super) fn append_as(
     }
     let mut qualities = message.qualities.clone();
     if let Some(qualities) = &mut qualities {
+        thread::add(at, &place, &message.claims, qualities, effects)?;
         mention::record(at, &place, &message.claims, qualities, effects)?;
     }
     let entry = EntryRecord {
@@ -68,7 +69,7 @@ pub(super) fn append_as(
         body: message.body.clone(),
     };
     let seq = place.write(at, &writing, entry, effects)?;
-    begin_expansion(message, seq, effects);
+    begin_changed(message, seq, effects);
     Ok(Reply::Appended {
         epoch,
         seq,
@@ -93,6 +94,9 @@ pub(crate) fn forecast(view: &dyn View, level: Level, message: &AppendMessage) -
             message.claims.number,
             &mut Effects::at(level),
         )?;
+    }
+    if let Some(options) = &message.qualities {
+        thread::check(view, &place.log, options, message.claims.number)?;
     }
     Ok(Forecast::Accepted)
 }
@@ -152,12 +156,16 @@ fn check(message: &AppendMessage) -> Outcome<()> {
     checked.map_err(|error| Stop::refused(Code::InvalidField, error.to_string()))
 }
 
-/// Writes a message's initial extensions. They are not a change, so the message's version stays 0.
-fn begin_expansion(message: &AppendMessage, seq: Seq, effects: &mut Effects) {
-    if message.expansion.is_empty() {
+/// Writes a message's initial extensions and annotations. They are not a change, so the message's version stays 0.
+fn begin_changed(message: &AppendMessage, seq: Seq, effects: &mut Effects) {
+    let root = message.qualities.as_deref().and_then(|kept| kept.thread);
+    if message.expansion.is_empty() && root.is_none() {
         return;
     }
     let mut changed = ChangedRecord::default();
+    if let Some(root) = root {
+        changed.annotations.get_or_insert_default().thread_root = Some(root.seq);
+    }
     for (key, value) in &message.expansion {
         let record = ExpansionRecord { value: value.clone() };
         effects.put(keys::expansion(message.channel, seq, key), &record);

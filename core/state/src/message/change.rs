@@ -17,7 +17,7 @@ use throng_protocol::model::{
 use super::admit::{Admitted, EntryRequest, NextEntry};
 use super::sums::Sums;
 use super::unread::Removed;
-use super::{At, dedupe, mention, mention_history, publication, quote, unread_mentions, versions};
+use super::{At, dedupe, mention, mention_history, publication, quote, thread, unread_mentions, versions};
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
 use crate::limits::MENTIONED_BEFORE_MAX;
@@ -60,7 +60,7 @@ pub(super) fn change_as(
         return Err(Stop::refused(Code::Unavailable, text));
     };
     let added_before = mention_history::mentions(target.seq, &changing.entry, &changing.changed);
-    let mentioned_before = update_mentions(at, &place, message, &mut changing.entry, effects)?;
+    let mentioned_before = update_indexes(at, &place, message, &mut changing.entry, effects)?;
     let size = changing.entry.size();
     let touched = changing.make(&message.change.said, &message.claims, effects)?;
     place.resize(size, changing.entry.size());
@@ -137,9 +137,9 @@ fn repeated(view: &dyn View, log: &LogRecord, seq: Seq, ts: Ts) -> Outcome {
     })
 }
 
-/// Updates the mention records of the changed message. If an edit alters its mentions, returns the marks (hashes) of the previous ones, or
-/// only `ANYBODY` if the old or the new version mentions everyone. A message that does not count as unread has no marks.
-fn update_mentions(
+/// Updates the mention records and the thread of the changed message. If an edit alters its mentions, returns the marks (hashes) of the
+/// previous ones, or only `ANYBODY` if either version mentions everyone. A message that does not count as unread has no marks.
+fn update_indexes(
     at: &At<'_>,
     place: &NextEntry,
     message: &ChangeMessage,
@@ -151,6 +151,7 @@ fn update_mentions(
     match said {
         Change::Recall | Change::Delete => {
             mention::forget(at.view, &place.log, seq, entry, effects)?;
+            thread::remove(at, message.channel, seq, entry, effects)?;
             Ok(None)
         }
         Change::Modify {
@@ -161,6 +162,7 @@ fn update_mentions(
                 said: Mentions::clone(mentions),
                 found: found.clone(),
             };
+            let new = thread::keep_added(at.view, entry, new)?;
             let counts = place.is_indexed(seq);
             let before = entry.qualities.as_deref().map(|kept| kept.said.mentions.clone());
             let mut marks = unread_mentions::marks(entry);
@@ -319,6 +321,8 @@ impl Changing<'_> {
 
     /// Checks the change against the group's limits, and validates the options that result from new mentions.
     fn check(&self, change: &Change, claims: &GrantClaims) -> Outcome<()> {
+        let own = thread::own_edit(&self.entry, change)?;
+        let change = own.as_ref().unwrap_or(change);
         if let Err(over) = claims.limits.unwrap_or_default().judge_change(change) {
             return Err(Stop::refused(Code::GroupLimit, over.to_string()));
         }

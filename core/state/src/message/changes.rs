@@ -165,7 +165,7 @@ pub(crate) fn shown(
         removed: Vec::new(),
         keys_elsewhere: false,
         counted: record.counted,
-        qualities: record.qualities.and_then(KeptQualities::without_push_options),
+        qualities: record.qualities.and_then(KeptQualities::for_readers),
         annotations: None,
     };
     if entry.target != Seq(0) {

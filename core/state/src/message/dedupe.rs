@@ -78,6 +78,12 @@ pub(super) fn hash(message: &AppendMessage, level: Level) -> Hashes {
 /// The hash over a message's body, its expansion and these options.
 fn hash_content(message: &AppendMessage, options: Option<&KeptQualities>) -> [u8; 16] {
     let mut hash = Sha256::new();
+    if let Some(root) = options.and_then(|kept| kept.thread) {
+        // Domain separation: no entry kind has the number 254, and no other hash input begins with it.
+        hash.update([u8::MAX - 1]);
+        hash.update(root.epoch.0.to_be_bytes());
+        hash.update(root.seq.0.to_be_bytes());
+    }
     if options.is_none() && message.expansion.is_empty() {
         hash.update([EntryKind::Message.number()]);
     } else {

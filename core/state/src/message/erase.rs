@@ -261,7 +261,8 @@ fn outdate_previews(
 ) -> Outcome<()> {
     let channel = log.info.number;
     let TailRecord { spoken, head, .. } = read_present(view, &keys::tail(channel))?;
-    if entry.kind != EntryKind::Message || spoken.0.saturating_sub(seq.0) >= LAST_LOOKED_MAX as u64 {
+    let is_listed = entry.kind == EntryKind::Message && !entry.is_thread_only();
+    if !is_listed || spoken.0.saturating_sub(seq.0) >= LAST_LOOKED_MAX as u64 {
         return Ok(());
     }
     if log.capped {

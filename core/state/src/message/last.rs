@@ -35,7 +35,8 @@ pub(crate) fn last_message(
             seq = last_counted(floor.next(), seq, |seq| Ok(entry(seq)?.counted))?;
         }
         let found = entry(seq)?;
-        if found.kind == EntryKind::Message && found.is_for(user) && !hidden.contains(&seq) {
+        let is_listed = found.kind == EntryKind::Message && !found.is_thread_only();
+        if is_listed && found.is_for(user) && !hidden.contains(&seq) {
             return Ok(Some((seq, found)));
         }
         (seq, looked) = (Seq(seq.0 - 1), looked + 1);

@@ -8,7 +8,7 @@ use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq, Ts, UserNumber};
 use throng_protocol::model::EntryKind;
 
 use super::shard_clock::KeyTime;
-use super::{At, dedupe, reaction, versions};
+use super::{At, dedupe, reaction, thread, versions};
 use crate::effect::Effects;
 use crate::erasure::Batch;
 use crate::limits::{EXPIRED_PER_APPEND_MAX, PUBLICATION_INTERVAL_MS, PUBLISHED_MAX, SWEPT_RECORDS_MAX};
@@ -16,7 +16,7 @@ use crate::outbox::everybody;
 use crate::outcome::Outcome;
 use crate::record::{
     ChangedRecord, EntryRecord, IndexRecord, JournalRecord, LiveRecord, LogRecord, Record as _, TailRecord,
-    read, read_present,
+    ThreadRecord, read, read_present,
 };
 use crate::{ApplyError, Effect, Reply, View, keys};
 
@@ -27,6 +27,8 @@ pub(crate) struct Publication {
     pub last_entry: Seq,
     /// The last change of the message that is not a publication; 0 for none.
     pub last_change: Seq,
+    /// The last entry of the log that is neither a publication nor a reply that is only in its thread.
+    last_in_channel: Seq,
 }
 
 impl Publication {
@@ -34,16 +36,20 @@ impl Publication {
     const TAG: u8 = 0;
 
     fn encode(self) -> Bytes {
-        let [entry, change] = [self.last_entry, self.last_change].map(|seq| seq.0.to_be_bytes());
-        Bytes::from([&[Self::TAG][..], &entry[..], &change[..]].concat())
+        let pointers =
+            [self.last_entry, self.last_change, self.last_in_channel].map(|seq| seq.0.to_be_bytes());
+        Bytes::from([&[Self::TAG][..], pointers.as_flattened()].concat())
     }
 
     /// Decodes the body of a change of extensions; `None` if that is not a publication.
     pub(super) fn decode(body: &[u8]) -> Option<Self> {
-        let (entry, change) = body.strip_prefix(&[Self::TAG])?.split_first_chunk::<8>()?;
+        let (pointers, _) = body.strip_prefix(&[Self::TAG])?.as_chunks::<8>();
+        let pointers = <[[u8; 8]; 3]>::try_from(pointers).ok()?;
+        let [last_entry, last_change, last_in_channel] = pointers.map(u64::from_be_bytes).map(Seq);
         Some(Self {
-            last_entry: Seq(u64::from_be_bytes(*entry)),
-            last_change: Seq(u64::from_be_bytes(*change.first_chunk::<8>()?)),
+            last_entry,
+            last_change,
+            last_in_channel,
         })
     }
 
@@ -103,6 +109,12 @@ pub(super) fn forget(
         if let Some(index) = live.unpublished {
             effects.delete(keys::unpublished(channel, index, seq));
         }
+        if live.listed != Seq(0) {
+            effects.delete(keys::thread(channel, live.listed));
+        }
+        if live.pinned_ms > 0 {
+            effects.delete(keys::pin(channel, seq));
+        }
         effects.delete(key);
     }
     if !found.is_empty() {
@@ -116,6 +128,16 @@ pub(super) fn last_change(view: &dyn View, channel: ChannelNumber, version: Seq)
     Ok(Publication::at(view, channel, version)?.map_or(version, |skip| skip.last_change))
 }
 
+/// The last entry up to `seq` that is neither a publication nor a reply that is only in its thread.
+pub(crate) fn last_in_channel(view: &dyn View, channel: ChannelNumber, seq: Seq) -> Result<Seq, ApplyError> {
+    let entry = read::<EntryRecord>(view, &keys::entry(channel, seq))?;
+    let skip = entry.and_then(|entry| match entry.is_thread_only() {
+        true => Some(entry.qualities?.replying.last_in_channel),
+        false => Some(entry.publication()?.last_in_channel),
+    });
+    Ok(skip.unwrap_or(seq))
+}
+
 /// Publishes those of the messages that are marked and due.
 pub(super) fn publish(
     at: &At<'_>,
@@ -124,32 +146,36 @@ pub(super) fn publish(
     effects: &mut Effects,
 ) -> Outcome {
     let (mut batch, mut count) = (Batch::new(at.view, effects), 0);
-    for &message in messages.iter().take(PUBLISHED_MAX) {
-        let is_appended = batch.run(|view, effects| append(view, at.index, message, now_ms, effects))?;
-        count += u32::from(is_appended);
+    for &(channel, seq) in messages.iter().take(PUBLISHED_MAX) {
+        let live: LiveRecord = read(&batch, &keys::live(channel, seq))?.unwrap_or_default();
+        if live.unpublished.is_some()
+            && live.is_due(now_ms)
+            && let Some(log) = read::<LogRecord>(&batch, &keys::log(channel))?
+        {
+            batch.run(|view, effects| append(view, at.index, &log, (seq, live), now_ms, effects))?;
+            count += 1;
+        }
     }
     Ok(Reply::Published { count })
 }
 
-/// Appends the publication of a message. Returns `false` if it needs none yet.
-fn append(
+/// Appends the publication of a message's live annotations, and stores them without a mark.
+pub(super) fn append(
     view: &dyn View,
     index: u64,
-    (channel, target): (ChannelNumber, Seq),
+    log: &LogRecord,
+    (target, mut live): (Seq, LiveRecord),
     now_ms: u64,
     effects: &mut Effects,
-) -> Outcome<bool> {
-    let mut live: LiveRecord = read(view, &keys::live(channel, target))?.unwrap_or_default();
-    let mark = live.unpublished.take().filter(|_| live.is_due(now_ms));
-    let (Some(mark), Some(log)) = (mark, read::<LogRecord>(view, &keys::log(channel))?) else {
-        return Ok(false);
-    };
+) -> Outcome<()> {
+    let channel = log.info.number;
     let mut tail: TailRecord = read_present(view, &keys::tail(channel))?;
     let message: EntryRecord = read_present(view, &keys::entry(channel, target))?;
     let mut changed: ChangedRecord = read(view, &keys::changed(channel, target))?.unwrap_or_default();
     let publication = Publication {
         last_entry: Publication::at(view, channel, tail.head)?.map_or(tail.head, |skip| skip.last_entry),
         last_change: last_change(view, channel, changed.version)?,
+        last_in_channel: last_in_channel(view, channel, tail.head)?,
     };
     let entry = EntryRecord {
         ts: tail.last_ts.advance(Ts::from_millis(now_ms)),
@@ -175,14 +201,26 @@ fn append(
     }
     tail.append(channel, entry, 0, effects);
     changed.version = tail.head;
-    let published = &mut changed.annotations.get_or_insert_default().reactions;
+    let mut annotations = *changed.annotations.take().unwrap_or_default();
     let counts = live.counts.iter().map(|one| (one.reaction.clone(), one.count));
-    published.counts = counts.collect();
-    (published.revision, published.cleared) = (live.revision, live.cleared);
+    annotations.reactions.counts = counts.collect();
+    (annotations.reactions.revision, annotations.reactions.cleared) = (live.revision, live.cleared);
+    annotations.replies = thread::summary(view, channel, target, live.replies)?;
+    annotations.pinned_ms = live.pinned_ms;
+    let listed = std::mem::replace(&mut live.listed, annotations.replies.last);
+    if listed != live.listed && listed != Seq(0) {
+        effects.delete(keys::thread(channel, listed));
+    }
+    if listed != live.listed && live.listed != Seq(0) {
+        effects.put(keys::thread(channel, live.listed), &ThreadRecord { root: target });
+    }
+    changed.annotations = annotations.boxed();
     effects.put(keys::changed(channel, target), &changed);
     versions::set_version(channel, target, tail.head, effects);
+    if let Some(mark) = live.unpublished.take() {
+        effects.delete(keys::unpublished(channel, mark, target));
+    }
     live.published_ms = now_ms;
     effects.put(keys::live(channel, target), &live);
-    effects.delete(keys::unpublished(channel, mark, target));
-    Ok(true)
+    Ok(())
 }

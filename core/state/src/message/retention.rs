@@ -21,7 +21,7 @@ use throng_protocol::model::{KeptQualities, Retention};
 use super::At;
 use super::shard_clock::KeyTime;
 use super::unread::{Removed, exceptions};
-use super::{dedupe, mention, publication, report, unquote, unread_mentions, versions};
+use super::{dedupe, mention, publication, report, thread, unquote, unread_mentions, versions};
 use crate::effect::Effects;
 use crate::limits::{SWEPT_CHANNELS_MAX, SWEPT_ENTRIES_MAX, SWEPT_RECORDS_MAX};
 use crate::outcome::{Outcome, Stop};
@@ -228,6 +228,7 @@ impl<'a> Log<'a> {
             self.tail.bytes = self.tail.bytes.saturating_sub(entry.size());
             self.tail.news = self.tail.news.saturating_sub(u64::from(entry.is_notice()));
             mention::delete_local_record(&self.record.info.app, &self.record.info.group, &entry, effects);
+            thread::unindex(self.channel, seq, &entry, effects);
             if planted!("sweep_forgets_keys") {
                 let (sender, id) = (entry.sender_number, entry.client_message_id);
                 effects.delete(keys::sent(self.channel, sender, id));

@@ -8,7 +8,7 @@ use throng_protocol::cluster::events::{
     EVENTS_PAGE_MAX, Event, EventPage, EventPosition, EventQuery, EventStart, EventSubject, EventType,
     EventsReply, MessageEvent, Webhook,
 };
-use throng_protocol::ids::{AppId, ChannelNumber, Seq, UserNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, Seq, UserId, UserNumber};
 
 use crate::erasure::{is_erased, unless_erased};
 use crate::events::{self, Stream};
@@ -235,6 +235,11 @@ impl PageReader<'_> {
             }
             EventReference::Report(report) => self.report(report)?,
             EventReference::Reaction(reaction) => self.reaction(reaction)?,
+            EventReference::Pin(pin) => {
+                let event = self.message(pin.kind, pin.channel, Some(pin.seq), pin.target)?;
+                let event = self.with_author(event, pin.by.as_ref())?;
+                event.map(|event| (pin.kind, EventSubject::Message(event)))
+            }
             EventReference::Erased(number) if selects(&EventType::UserErased, None) => {
                 Some((EventType::UserErased, EventSubject::User(*number)))
             }
@@ -261,19 +266,29 @@ impl PageReader<'_> {
 
     /// The event of a change of a reaction; `None` if the filter does not select it.
     fn reaction(&self, change: &ReactionReference) -> Result<Option<(EventType, EventSubject)>, ApplyError> {
-        let Some(mut message) = self.message(change.kind, change.channel, None, change.seq)? else {
+        let event = self.message(change.kind, change.channel, None, change.seq)?;
+        let Some(message) = self.with_author(event, change.by.as_ref())? else {
             return Ok(None);
         };
-        if let Some((user, number)) = change.by.clone() {
-            message.by = Some((unless_erased(self.view, user, number)?, number));
-        }
         let subject = EventSubject::Reaction {
-            message: Box::new(message),
+            message,
             reaction: change.reaction.clone(),
             revision: change.revision,
             count: change.count,
         };
         Ok(Some((change.kind, subject)))
+    }
+
+    /// Sets the author of an event that has no entry of that author.
+    fn with_author(
+        &self,
+        mut event: Option<MessageEvent>,
+        by: Option<&(UserId, UserNumber)>,
+    ) -> Result<Option<Box<MessageEvent>>, ApplyError> {
+        if let Some((event, (user, number))) = event.as_mut().zip(by) {
+            event.by = Some((unless_erased(self.view, user.clone(), *number)?, *number));
+        }
+        Ok(event.map(Box::new))
     }
 
     /// The event of the entry `cause`, or of a change to the message `target` that has no entry.

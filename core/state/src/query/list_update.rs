@@ -98,6 +98,7 @@ impl Builder<'_> {
     fn add(&mut self, seq: Seq, entry: &EntryRecord) -> Result<(), ApplyError> {
         match entry.kind {
             EntryKind::Message if entry.is_targeted() => self.ask_readers(entry),
+            EntryKind::Message if entry.is_thread_only() => {}
             EntryKind::Message => {
                 self.last = Some(seq);
                 self.push(seq, Seq(0), entry)?;
@@ -150,6 +151,9 @@ impl Builder<'_> {
     fn add_change(&mut self, seq: Seq, change: &EntryRecord) -> Result<(), ApplyError> {
         let channel = self.update.number;
         let target: EntryRecord = read_present(self.view, &keys::entry(channel, change.target))?;
+        if target.is_thread_only() {
+            return Ok(());
+        }
         if target.is_targeted() {
             self.ask_readers(&target);
             return Ok(());

@@ -101,6 +101,7 @@ pub fn own_reactions(
     for &seq in seqs.iter().take(PAGE_ENTRIES_MAX as usize) {
         if has_log
             && let Some(record) = read::<LiveRecord>(view, &keys::live(channel, seq))?
+            && record.revision > 0
             && !is_for_others(view, channel, seq, user)?
         {
             let key = |generation| Reactor::new(channel, seq, generation, user).index_key();

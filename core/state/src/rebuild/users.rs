@@ -25,8 +25,8 @@ use crate::erasure::{Checkpoint, Subject};
 use crate::record::{
     BanRecord, BlockedUserRecord, ClusterKeyRecord, EntryRecord, ErasedRecord, ErasureJobRecord,
     ErasureNoticeRecord, ErasureRecord, ErasuresRecord, EventRecord, EventReference, LedgerRecord,
-    LevelRecord, LogRecord, MemberRecord, MentionRecord, ReactionReference, ReactorRecord, Record as _,
-    ReportRecord, ReportReference, UserRecord,
+    LevelRecord, LogRecord, MemberRecord, MentionRecord, PinReference, ReactionReference, ReactorRecord,
+    Record as _, ReportRecord, ReportReference, UserRecord,
 };
 use crate::{ApplyError, keys, message, meta};
 
@@ -283,7 +283,8 @@ impl Users {
     fn add_event(&mut self, shard: ShardId, event: EventRecord) {
         for reference in event.references {
             if let EventReference::Report(ReportReference { by, .. })
-            | EventReference::Reaction(ReactionReference { by, .. }) = &reference
+            | EventReference::Reaction(ReactionReference { by, .. })
+            | EventReference::Pin(PinReference { by, .. }) = &reference
                 && let Some((user, number)) = by
             {
                 self.refer_by_name(shard, *number, None, user);

@@ -61,6 +61,9 @@ pub enum EventReference {
     /// A change of a reaction. From cluster version 4.
     #[doc(hidden)]
     Reaction(ReactionReference),
+    /// A message was pinned or unpinned. From cluster version 4.
+    #[doc(hidden)]
+    Pin(PinReference),
 }
 
 /// Management and message: the low watermark of a stream; absent until an event is trimmed.

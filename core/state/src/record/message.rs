@@ -65,7 +65,8 @@ pub struct TailRecord {
     /// unread backfill. Not stored at cluster version 1.
     #[serde(with = "Since::<2>")]
     pub changed: u64,
-    /// The last untargeted message; 0 for none, at cluster version 1, and after the upgrade until an append or the backfill sets it.
+    /// The last untargeted message that is not only in a thread; 0 for none, at cluster version 1, and after the upgrade until an append
+    /// or the backfill sets it.
     #[serde(with = "Since::<2>")]
     pub spoken: Seq,
 }
@@ -110,8 +111,8 @@ impl EntryRecord {
     }
 }
 
-/// Message: the change state of a message; absent if it has neither changes nor extensions. It is separate from the entry, so that a small
-/// change rewrites no body, and changed messages are found without reading bodies.
+/// Message: the change state of a message; absent without changes, extensions or annotations. It is separate from the entry, so that a
+/// small change rewrites no body, and changed messages are found without reading bodies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedRecord {
     /// The seq of the last change; 0 for none.

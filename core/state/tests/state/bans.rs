@@ -292,7 +292,7 @@ fn members_can_register_only_ten_thousand_names_even_if_they_unban_them() {
 }
 
 /// A view that counts the records read from it.
-struct Counting<'a>(&'a MapView, Cell<usize>);
+pub struct Counting<'a>(pub &'a MapView, pub Cell<usize>);
 
 impl Counting<'_> {
     fn count(&self, found: Vec<(Bytes, Bytes)>) -> Vec<(Bytes, Bytes)> {

@@ -71,5 +71,6 @@ mod roles;
 mod signals;
 mod support;
 mod targets;
+mod threads;
 mod unread;
 mod versions;

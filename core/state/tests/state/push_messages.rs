@@ -164,6 +164,26 @@ fn polls_and_ranges_agree_on_the_kinds_of_each_message() {
 }
 
 #[test]
+fn a_reply_that_is_only_in_its_thread_is_pushed_only_to_the_users_whom_it_names() {
+    let mut shard = message_shard_at(1, 4);
+    appends(&mut shard, &message(2, 1, "root"));
+    for (uncounted, expected) in [(true, vec![Named]), (false, vec![Named, Wide, Ordinary])] {
+        let mut reply = mentioning(false, &["mod"], &[3]);
+        (reply.thread, reply.said.uncounted) = (Some(at_seq(1)), uncounted);
+        assert_eq!(kinds(&mut shard, |shard| send(shard, reply)), expected);
+    }
+    assert_eq!(
+        added(&shard, 2),
+        [2, 3].map(|number| (Audience::User(user(number)), 2))
+    );
+    let reply = listed(&shard, 2);
+    assert_eq!(
+        (reply.named_only, reply.excluded, &reply.text[..]),
+        (true, None, "hi")
+    );
+}
+
+#[test]
 fn a_mention_in_a_private_channel_is_found() {
     let mut shard = message_shard_at(0, 3);
     let open = Delivery::OpenChannel {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
+use throng_protocol::cluster::ChannelUpdate;
 use throng_protocol::cluster::events::{EventFilter, EventStart, EventSubject};
 use throng_protocol::cluster::reactions::OwnPage;
 use throng_protocol::code::Code;
@@ -55,7 +56,7 @@ fn changes(shard: &mut MapView, command: ReactCommand) {
 }
 
 /// Publishes the next due messages, as a leader does. Returns their number.
-fn publish(shard: &mut MapView, proposed_ms: u64) -> u32 {
+pub fn publish(shard: &mut MapView, proposed_ms: u64) -> u32 {
     let due = query::publications_due(shard, ChannelNumber(0), proposed_ms, &|_| usize::MAX);
     let messages = due.expect("readable").messages;
     let count = messages.len() as u32;
@@ -71,6 +72,17 @@ fn own(shard: &MapView, by: u64, seqs: &[Seq]) -> OwnPage {
     query::own_reactions(shard, C, Epoch(1), seqs, UserNumber(by)).expect("readable")
 }
 
+/// The list update of channel 1 after a log index.
+pub fn update(shard: &MapView, since: u64) -> Option<ChannelUpdate> {
+    let range = UpdateRange {
+        since,
+        until: shard.index,
+        through: None,
+        limit: 99,
+    };
+    query::channel_update(shard, C, range).expect("readable")
+}
+
 /// The number of records in the tables of reactions.
 fn stored(shard: &MapView) -> usize {
     let keys = shard.records.keys();
@@ -78,7 +90,7 @@ fn stored(shard: &MapView) -> usize {
 }
 
 /// A shard with two channels. The first has `count` messages of user 1.
-fn filled(count: u64) -> MapView {
+pub fn filled(count: u64) -> MapView {
     let mut shard = message_shard_at(2, 4);
     (1..=count).for_each(|id| appends(&mut shard, &message(1, id, "hello")));
     shard
@@ -178,15 +190,6 @@ fn publications_are_rate_limited_and_cause_no_list_update_quote_notice_or_evicti
     };
     take(shard, quoting);
     assert!(deliveries(shard, MESSAGE).is_empty() && run_sweeps(shard, NOW).is_empty());
-    let update = |shard: &MapView, since| {
-        let range = UpdateRange {
-            since,
-            until: shard.index,
-            through: None,
-            limit: 99,
-        };
-        query::channel_update(shard, C, range).expect("readable")
-    };
     assert!(update(shard, since).is_none());
     let earlier = update(shard, since - 1).expect("a message");
     appends(shard, &message(1, 22, "hello"));

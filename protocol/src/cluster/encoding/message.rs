@@ -87,6 +87,8 @@ pub struct MessageOptions {
     qualities: Option<Qualities>,
     #[serde(with = "Since::<3>")]
     push: Option<PushOptions>,
+    #[serde(with = "Since::<4>")]
+    reply: Option<Box<(Position, model::Replying)>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -248,6 +250,8 @@ impl From<Qualities> for model::KeptQualities {
             target_numbers: qualities.target_numbers,
             push_text: String::new(),
             silent: false,
+            thread: None,
+            replying: model::Replying::default(),
         }
     }
 }
@@ -260,10 +264,13 @@ impl From<Option<Box<model::KeptQualities>>> for MessageOptions {
             text: options.push_text.clone(),
             silent: options.silent,
         });
+        let reply = |kept: &model::KeptQualities| Some(Box::new((kept.thread?, kept.replying.clone())));
+        let reply = options.as_deref().and_then(reply);
         let qualities = options.and_then(model::KeptQualities::without_push_options);
         Self {
             qualities: qualities.map(|qualities| (*qualities).into()),
             push,
+            reply,
         }
     }
 }
@@ -275,6 +282,10 @@ impl From<MessageOptions> for Option<Box<model::KeptQualities>> {
         if let Some(push) = encoded.push {
             let options = options.get_or_insert_default();
             (options.push_text, options.silent) = (push.text, push.silent);
+        }
+        if let Some(reply) = encoded.reply {
+            let options = options.get_or_insert_default();
+            (options.thread, options.replying) = (Some(reply.0), reply.1);
         }
         options
     }

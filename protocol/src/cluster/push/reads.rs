@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::encoding::Since;
 use crate::cluster::notify::stored::{GroupDefaults, UserSettings};
 use crate::model::device::Device;
 use crate::model::ids::{
@@ -100,6 +101,9 @@ pub struct Candidate {
     pub targets: Vec<UserNumber>,
     /// Set if it causes no notification.
     pub excluded: Option<Exclusion>,
+    /// Whether it notifies only the users whom it names: it is a reply that is only in its thread.
+    #[serde(with = "Since::<4>")]
+    pub named_only: bool,
 }
 
 /// The members to read.

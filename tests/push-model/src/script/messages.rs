@@ -68,6 +68,7 @@ impl Script {
             as_of: world.version,
             targets: targets.into_iter().collect(),
             excluded: self.one_in(50).then_some(exclusion),
+            named_only: false,
         };
         world.channels[channel].messages.insert(seq, message);
         if self.one_in(2) {

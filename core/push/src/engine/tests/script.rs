@@ -279,6 +279,7 @@ impl Script {
             as_of: 1,
             targets: Vec::new(),
             excluded: self.is_recalled.then_some(Exclusion::Removed),
+            named_only: false,
         };
         let second = self.has_second_message.then(|| Candidate {
             seq,

@@ -73,10 +73,13 @@ impl<'a> Log<'a> {
         let excluded = match entry.qualities.as_deref() {
             _ if changed.hole != Hole::None => Some(Exclusion::Removed),
             Some(kept) if kept.silent => Some(Exclusion::Silent),
-            Some(kept) if kept.said.uncounted => Some(Exclusion::Uncounted),
+            Some(kept) if kept.said.uncounted && kept.thread.is_none() => Some(Exclusion::Uncounted),
             _ => None,
         };
         let mut mentions = mention_history::mentions(seq, &entry, &changed);
+        if entry.is_thread_only() {
+            mentions.retain(|audience, _| matches!(audience, Audience::User(_)));
+        }
         if self.record.private > 0 && planted!("push_misses_private_mention") {
             mentions.retain(|audience, _| !matches!(audience, Audience::User(_)));
         }
@@ -106,6 +109,7 @@ impl<'a> Log<'a> {
             stamps.insert(seq, ts);
             mentions.push(AddedMention { audience, seq, ts });
         }
+        let named_only = entry.is_thread_only();
         let kept = entry.qualities.map(|kept| *kept).unwrap_or_default();
         Ok(Candidate {
             seq,
@@ -119,6 +123,7 @@ impl<'a> Log<'a> {
             as_of: kept.found.as_of,
             targets: kept.target_numbers,
             excluded: message.excluded,
+            named_only,
         })
     }
 }
@@ -135,7 +140,8 @@ impl Message {
             RoundKind::Named => (is_new && is_targeted) || adds(true),
             RoundKind::Wide => adds(false),
             RoundKind::Ordinary => {
-                is_new && !is_targeted && !self.mentions.contains_key(&Audience::Everybody)
+                let is_for_all = !is_targeted && !self.entry.is_thread_only();
+                is_new && is_for_all && !self.mentions.contains_key(&Audience::Everybody)
             }
         };
         is_due && self.excluded.is_none()

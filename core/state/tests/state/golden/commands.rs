@@ -143,6 +143,7 @@ fn access_name(change: &AccessChange) -> &'static str {
 fn message_name(command: &MessageCommand) -> &'static str {
     match command {
         MessageCommand::Deliver { .. } => "deliver",
+        MessageCommand::Append(_) if Command::Message(command.clone()).since().indexes_threads() => "reply",
         MessageCommand::Append(_) => "append",
         MessageCommand::Rewritten(rewritten) => super::moderation::rewritten_name(rewritten),
         MessageCommand::Change(change) => match change.change.said {
@@ -159,6 +160,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::Report(command) => super::reports::name(command),
         MessageCommand::React(command) => super::reactions::name(command),
         MessageCommand::Publish { .. } => "publish",
+        MessageCommand::Pin(_) => "pin",
     }
 }
 

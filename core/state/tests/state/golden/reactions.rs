@@ -1,18 +1,20 @@
-//! The commands and records of reactions.
+//! The commands and records of reactions, threads and pins.
 
 use throng_protocol::cluster::events::EventType;
-use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
-use throng_protocol::model::{Annotations, ReactionAction};
+use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserNumber};
+use throng_protocol::model::{Annotations, ReactionAction, ThreadSummary};
 use throng_state::Command;
 use throng_state::command::{MessageCommand, ReactCommand};
 use throng_state::record::{
-    EventRecord, EventReference, IndexRecord, LiveCount, LiveRecord, ReactionReference, ReactorRecord,
+    EventRecord, EventReference, IndexRecord, LiveCount, LiveRecord, PinReference, ReactionReference,
+    ReactorRecord, ReplyRecord, ThreadRecord,
 };
 
 use super::records::{Sample, of};
 use super::values;
 use crate::reactions::{named, reaction};
 use crate::support::{NOW, user};
+use crate::threads::{options, pin, reply};
 
 pub fn name(command: &ReactCommand) -> &'static str {
     match command.action {
@@ -33,7 +35,17 @@ pub fn commands() -> impl Iterator<Item = Command> {
         messages: vec![(ChannelNumber(70_000), Seq(300))],
         proposed_ms: NOW,
     };
-    changes.into_iter().chain([publish]).map(Command::Message)
+    let mut reply = reply(2, 7, 300);
+    let resolved = &mut options(&mut reply).replying;
+    resolved.inboxes.push((UserNumber(301), ShardId(201)));
+    (resolved.blockers, resolved.added) = (vec![UserNumber(302)], vec![UserNumber(303)]);
+    resolved.last_in_channel = Seq(304);
+    let (reply, pin) = (
+        MessageCommand::Append(reply),
+        MessageCommand::Pin(pin(2, 300, true)),
+    );
+    let others = [publish, reply, pin];
+    changes.into_iter().chain(others).map(Command::Message)
 }
 
 pub fn annotations() -> Option<Box<Annotations>> {
@@ -41,10 +53,21 @@ pub fn annotations() -> Option<Box<Annotations>> {
     annotations.reactions.counts.push((named("👍"), 300));
     (annotations.reactions.revision, annotations.reactions.cleared) = (302, 301);
     annotations.edited_ms = NOW;
+    (annotations.thread_root, annotations.pinned_ms) = (Some(Seq(303)), NOW);
+    annotations.replies = ThreadSummary::new(304, Seq(305), NOW);
     annotations.boxed()
 }
 
-pub fn records() -> [Sample; 4] {
+pub fn records() -> [Sample; 7] {
+    let references = vec![EventReference::Pin(PinReference {
+        kind: EventType::MessageUnpinned,
+        channel: ChannelNumber(70_000),
+        seq: Seq(301),
+        target: Seq(9),
+        by: Some((user(5), UserNumber(300))),
+    })];
+    let (inbox, at_ms) = (Some(ShardId(201)), NOW);
+    let (_, pin_event) = of(EventRecord { at_ms, references });
     let (_, event) = of(EventRecord {
         at_ms: NOW,
         references: vec![EventReference::Reaction(ReactionReference {
@@ -68,9 +91,15 @@ pub fn records() -> [Sample; 4] {
             cleared: 301,
             unpublished: Some(303),
             published_ms: NOW,
+            replies: 304,
+            listed: Seq(305),
+            pinned_ms: NOW,
         }),
         of(ReactorRecord { user: user(5) }),
         of(IndexRecord {}),
         ("EventRecord reaction".to_owned(), event),
+        ("EventRecord pin".to_owned(), pin_event),
+        of(ReplyRecord { inbox }),
+        of(ThreadRecord { root: Seq(300) }),
     ]
 }

@@ -143,6 +143,7 @@ pub fn qualities() -> Option<Box<KeptQualities>> {
         target_numbers: vec![UserNumber(5)],
         push_text: "ping".to_owned(),
         silent: true,
+        ..KeptQualities::default()
     }))
 }
 

@@ -1,4 +1,4 @@
-//! Record keys of reactions and publications.
+//! Record keys of annotations: reactions, threads, pins and their publication.
 
 use super::*;
 
@@ -6,6 +6,9 @@ pub(crate) const LIVE: u8 = 0xd3;
 pub(crate) const REACTOR: u8 = 0xd4;
 const REACTED: u8 = 0xd5;
 pub(crate) const UNPUBLISHED: u8 = 0xd6;
+pub(crate) const REPLY: u8 = 0xd7;
+pub(crate) const THREAD: u8 = 0xd8;
+pub(crate) const PIN: u8 = 0xd9;
 
 /// The live annotations of a message.
 pub(crate) fn live(channel: ChannelNumber, seq: Seq) -> Key {
@@ -94,6 +97,21 @@ pub(crate) fn unpublished_after(channel: ChannelNumber) -> (Bytes, Bytes) {
 /// The message of a key of [`unpublished`]; `None` for any other key.
 pub(crate) fn unpublished_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
     numbers::<3>(UNPUBLISHED, key).map(|[channel, _, seq]| (ChannelNumber(channel), Seq(seq)))
+}
+
+/// A reply in the index of its thread.
+pub(crate) fn reply(channel: ChannelNumber, root: Seq, seq: Seq) -> Key {
+    Parts::new(REPLY).u64(channel.0).u64(root.0).u64(seq.0).done()
+}
+
+/// A thread in the list of its channel, under its last published reply.
+pub(crate) fn thread(channel: ChannelNumber, last: Seq) -> Key {
+    Parts::new(THREAD).u64(channel.0).u64(last.0).done()
+}
+
+/// A pinned message.
+pub(crate) fn pin(channel: ChannelNumber, seq: Seq) -> Key {
+    Parts::new(PIN).u64(channel.0).u64(seq.0).done()
 }
 
 /// The parts of a key in a table whose keys are `N` numbers.

@@ -1,4 +1,4 @@
-//! The records of reactions and publications.
+//! The records of annotations: reactions, threads, pins and their publication.
 
 use throng_protocol::cluster::events::EventType;
 use throng_protocol::model::ReactionName;
@@ -20,6 +20,12 @@ pub struct LiveRecord {
     pub unpublished: Option<u64>,
     /// The leader's clock at the last publication, Unix milliseconds; 0 for none.
     pub published_ms: u64,
+    /// The number of its replies that are neither recalled nor deleted.
+    pub replies: u64,
+    /// The last reply as published, which locates its [`ThreadRecord`]; 0 for none.
+    pub listed: Seq,
+    /// When it was pinned, Unix milliseconds; 0 if it is not pinned.
+    pub pinned_ms: u64,
 }
 
 /// One reaction to a message.
@@ -58,4 +64,33 @@ pub struct ReactionReference {
     pub reaction: ReactionName,
     pub revision: u64,
     pub count: u64,
+}
+
+/// Message: a reply that is neither recalled nor deleted. It outlives its root.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplyRecord {
+    /// The sender's session shard. The next reply mentions the sender, and may have been proposed before this one was applied.
+    pub inbox: Option<ShardId>,
+}
+
+/// Message: a thread in the list of its channel.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThreadRecord {
+    pub root: Seq,
+}
+
+/// The stored form of the events `message.pinned` and `message.unpinned`.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PinReference {
+    pub kind: EventType,
+    pub channel: ChannelNumber,
+    /// The publication.
+    pub seq: Seq,
+    /// The message.
+    pub target: Seq,
+    /// `None` for the app. An erasure replaces the name.
+    pub by: Option<(UserId, UserNumber)>,
 }

@@ -1,0 +1,230 @@
+//! Threads: a secondary index of a channel's replies by their root.
+//!
+//! A reply is an ordinary message with an index record. It changes its root's live count, and a [publication](super::publication) then
+//! updates the summary and the list of threads. A root is older than its replies, so retention never changes a summary.
+
+use throng_planted::planted;
+use throng_protocol::cluster::erased_user;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, Seq, ShardId, UserId, UserNumber};
+use throng_protocol::model::{
+    Change, Found, GrantClaims, KeptMentions, KeptQualities, Mentions, Quote, ThreadSummary,
+};
+
+use super::admit::NextEntry;
+use super::{At, publication, target};
+use crate::effect::Effects;
+use crate::erasure::{is_erased, unless_erased};
+use crate::limits::REPLY_MENTIONS_MAX;
+use crate::outcome::{Outcome, Stop};
+use crate::record::{EntryRecord, EntryStamp, LiveRecord, LogRecord, Record as _, ReplyRecord, read};
+use crate::{ApplyError, View, keys};
+
+/// A mentioned user, with their [route](Found::route).
+type Routed = (UserId, Option<ShardId>);
+
+impl EntryRecord {
+    /// Whether the entry is a reply that was not also sent to the channel, or the hole of one.
+    pub(crate) fn is_thread_only(&self) -> bool {
+        let options = self.qualities.as_deref();
+        options.is_some_and(|kept| kept.thread.is_some() && kept.said.uncounted)
+    }
+
+    /// The options of a reply; `None` for other entries.
+    fn reply_options(&self) -> Option<&KeptQualities> {
+        self.qualities.as_deref().filter(|kept| kept.thread.is_some())
+    }
+}
+
+/// Validates the options and the root of a message, if it is a reply.
+pub(super) fn check(view: &dyn View, log: &LogRecord, reply: &KeptQualities, by: UserNumber) -> Outcome<()> {
+    let Some(root) = reply.thread else { return Ok(()) };
+    let entry = target::visible_message(view, log, root, by)?;
+    target::require_content(view, log.info.number, root.seq)?;
+    let text = if entry.is_targeted() || !reply.said.targets.is_empty() {
+        "a targeted message cannot be part of a thread"
+    } else if entry.reply_options().is_some() {
+        "a reply cannot have a thread of its own; reply to its root"
+    } else {
+        return check_mentions(&reply.said.mentions);
+    };
+    Err(Stop::refused(Code::InvalidField, text))
+}
+
+fn check_mentions(mentions: &Mentions) -> Outcome<()> {
+    let count = mentions.count();
+    if count > REPLY_MENTIONS_MAX {
+        let text = format!("{count} mentions are over a reply's limit of {REPLY_MENTIONS_MAX}");
+        return Err(Stop::refused(Code::InvalidField, text));
+    }
+    Ok(())
+}
+
+/// Adds a new message to its thread, if it is a reply, and completes its options: the quote, the mentions and the skip pointer.
+pub(super) fn add(
+    at: &At<'_>,
+    place: &NextEntry,
+    claims: &GrantClaims,
+    kept: &mut KeptQualities,
+    effects: &mut Effects,
+) -> Outcome<()> {
+    let Some(root) = kept.thread else { return Ok(()) };
+    check(at.view, &place.log, kept, claims.number)?;
+    let (channel, resolved) = (place.log.info.number, std::mem::take(&mut kept.replying));
+    let inbox_of = |user: UserNumber| {
+        let found = resolved.inboxes.iter().find(|(number, _)| *number == user);
+        found.map(|(_, shard)| *shard)
+    };
+    let mut users = routed(&kept.mentions());
+    for (number, (user, inbox)) in recipients(at.view, channel, root.seq)? {
+        if number != claims.number && users.iter().all(|(named, _)| *named != user) {
+            let blocked = resolved.blockers.contains(&number).then_some(Found::BLOCKED);
+            users.push((user, blocked.or(inbox_of(number)).or(inbox)));
+            kept.replying.added.push(number);
+        }
+    }
+    kept.mention(with_users(kept.mentions(), users));
+    kept.said.quote.get_or_insert_with(|| Quote {
+        position: root,
+        ..Quote::default()
+    });
+    kept.replying.last_in_channel = publication::last_in_channel(at.view, channel, place.head())?;
+    let (seq, inbox) = (place.head().next(), inbox_of(claims.number));
+    effects.put(keys::reply(channel, root.seq, seq), &ReplyRecord { inbox });
+    let mut live: LiveRecord = read(at.view, &keys::live(channel, root.seq))?.unwrap_or_default();
+    live.replies += 1;
+    live.mark(channel, root.seq, at.index, effects);
+    effects.put(keys::live(channel, root.seq), &live);
+    Ok(())
+}
+
+/// Takes a message that is being recalled or deleted out of its thread, if it is in one.
+pub(super) fn remove(
+    at: &At<'_>,
+    channel: ChannelNumber,
+    seq: Seq,
+    entry: &EntryRecord,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    // A deletion may follow a recall, and a root that is gone has no live record.
+    if let Some(root) = unindex(channel, seq, entry, effects)
+        && at.view.get(&keys::reply(channel, root, seq))?.is_some()
+        && let Some(mut live) = read::<LiveRecord>(at.view, &keys::live(channel, root))?
+    {
+        let removed = u64::from(!planted!("recalled_reply_counted"));
+        live.replies = live.replies.saturating_sub(removed);
+        live.mark(channel, root, at.index, effects);
+        effects.put(keys::live(channel, root), &live);
+    }
+    Ok(())
+}
+
+/// Deletes the index record of an entry, if it is a reply, and returns its root.
+pub(super) fn unindex(
+    channel: ChannelNumber,
+    seq: Seq,
+    entry: &EntryRecord,
+    effects: &mut Effects,
+) -> Option<Seq> {
+    let root = entry.qualities.as_deref()?.thread?.seq;
+    effects.delete(keys::reply(channel, root, seq));
+    Some(root)
+}
+
+/// The current summary of a root, which has `count` replies.
+pub(super) fn summary(
+    view: &dyn View,
+    channel: ChannelNumber,
+    root: Seq,
+    count: u64,
+) -> Outcome<ThreadSummary> {
+    if count > 0
+        && let Some((last, _)) = last_reply(view, channel, root)?
+    {
+        let ts = EntryStamp::read(view, &keys::entry(channel, last))?.ts;
+        return Ok(ThreadSummary::new(count, last, ts.millis()));
+    }
+    Ok(ThreadSummary::default())
+}
+
+fn last_reply(
+    view: &dyn View,
+    channel: ChannelNumber,
+    root: Seq,
+) -> Result<Option<(Seq, ReplyRecord)>, ApplyError> {
+    let [from, to] = [0, u64::MAX].map(|seq| keys::reply(channel, root, Seq(seq)));
+    let Some((key, value)) = view.scan_back(&from, &to, 1)?.pop() else {
+        return Ok(None);
+    };
+    let seq = Seq(keys::last_number(&key).unwrap_or_default());
+    Ok(Some((seq, ReplyRecord::decode(&key, &value)?)))
+}
+
+/// The authors of a root and of its last reply, who may be the same, without the app and erased users.
+pub(crate) fn recipients(
+    view: &dyn View,
+    channel: ChannelNumber,
+    root: Seq,
+) -> Result<Vec<(UserNumber, Routed)>, ApplyError> {
+    let last = last_reply(view, channel, root)?.map(|(seq, reply)| (seq, reply.inbox));
+    let mut recipients = Vec::new();
+    for (seq, inbox) in [(root, None)].into_iter().chain(last) {
+        if let Some(entry) = read::<EntryRecord>(view, &keys::entry(channel, seq))?
+            && entry.sender_number != UserNumber(0)
+            && entry.sender != erased_user()
+            && !is_erased(view, entry.sender_number)?
+        {
+            recipients.push((entry.sender_number, (entry.sender, inbox)));
+        }
+    }
+    Ok(recipients)
+}
+
+/// For an edit of a reply, the part that limits apply to: clients may repeat the mentions that the shard has added.
+pub(super) fn own_edit(entry: &EntryRecord, change: &Change) -> Outcome<Option<Change>> {
+    let (Some(kept), Change::Modify { body, mentions }) = (entry.reply_options(), change) else {
+        return Ok(None);
+    };
+    let (body, mut mentions, added) = (body.clone(), mentions.clone(), added_users(kept));
+    if let Some(own) = &mut mentions {
+        let is_own = |user: &UserId| added.iter().all(|(other, _)| other != user);
+        own.users.retain(is_own);
+        check_mentions(own)?;
+    }
+    Ok(Some(Change::Modify { body, mentions }))
+}
+
+/// The mentions of a message after an edit that sets `new` ones. A reply keeps those that the shard has added.
+pub(super) fn keep_added(view: &dyn View, entry: &EntryRecord, new: KeptMentions) -> Outcome<KeptMentions> {
+    let Some(kept) = entry.reply_options() else {
+        return Ok(new);
+    };
+    let (mut users, added) = (routed(&new), added_users(kept));
+    users.retain(|(user, _)| added.iter().all(|(other, _)| other != user));
+    for ((user, route), number) in added.into_iter().zip(&kept.replying.added) {
+        // An erasure that is under way would take a name in an edit for that of a new user.
+        users.push((unless_erased(view, user, *number)?, route));
+    }
+    let mut new = with_users(new, users);
+    new.found.as_of = new.found.as_of.max(kept.found.as_of);
+    Ok(new)
+}
+
+fn added_users(kept: &KeptQualities) -> Vec<Routed> {
+    let mut users = routed(&kept.mentions());
+    users.split_off(users.len().saturating_sub(kept.replying.added.len()))
+}
+
+/// The users who are mentioned by name, each with their route.
+fn routed(mentions: &KeptMentions) -> Vec<Routed> {
+    let routes = (0..).map(|index| mentions.found.route(index));
+    mentions.said.users.iter().cloned().zip(routes).collect()
+}
+
+/// The inverse of [`routed`].
+fn with_users(mut mentions: KeptMentions, users: Vec<Routed>) -> KeptMentions {
+    let (users, routes): (Vec<UserId>, Vec<Option<ShardId>>) = users.into_iter().unzip();
+    mentions.said.users = users;
+    mentions.found.set_routes(&routes);
+    mentions
+}

@@ -1,0 +1,107 @@
+//! Queries of threads and pins.
+
+use throng_protocol::cluster::Direction;
+use throng_protocol::cluster::threads::IndexedPage;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, Seq, UserId, UserNumber};
+use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX};
+use throng_protocol::model::{Level, MessageIndex};
+
+use crate::command::PinCommand;
+use crate::effect::Effects;
+use crate::limits::PINS_PAGE_BYTES_MAX;
+use crate::message::page::before;
+use crate::message::{changes, pin, publication, thread};
+use crate::outcome::{Outcome, Stop, verdict};
+use crate::record::{ChangedRecord, LogRecord, Record as _, ThreadRecord, read, read_present};
+use crate::{ApplyError, Verdict, View, keys};
+
+/// A query for a page of an index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct IndexWanted {
+    pub index: MessageIndex,
+    /// The exclusive starting key; 0 for the first page in either direction.
+    pub anchor: Seq,
+    pub direction: Direction,
+    /// The page size, clamped to between 1 and `PAGE_ENTRIES_MAX`.
+    pub limit: u32,
+}
+
+/// A page of an index. The caller checks the right to the channel; no index has a targeted message.
+pub fn indexed(
+    view: &dyn View,
+    channel: ChannelNumber,
+    wanted: &IndexWanted,
+) -> Result<Verdict<IndexedPage>, ApplyError> {
+    verdict(indexed_page(view, channel, wanted))
+}
+
+fn indexed_page(view: &dyn View, channel: ChannelNumber, wanted: &IndexWanted) -> Outcome<IndexedPage> {
+    /// The bytes by which an extension in a frame can exceed its share of `Entry::size`.
+    const PADDING: usize = 8;
+    let unknown = || Stop::refused(Code::ChannelUnknown, "the channel is not on this shard");
+    let LogRecord { epoch, .. } = read(view, &keys::log(channel))?.ok_or_else(unknown)?;
+    let mut page = changes::messages(view, channel, epoch, &[], None)?.ok_or_else(unknown)?;
+    let bytes_max = match wanted.index {
+        MessageIndex::Replies(root) if root.epoch != epoch || root.seq > page.head => {
+            return Err(Stop::refused(Code::TargetUnknown, "the log has no such entry"));
+        }
+        MessageIndex::Replies(_) | MessageIndex::Threads => PAGE_BYTES_TARGET,
+        MessageIndex::Pins => PINS_PAGE_BYTES_MAX,
+    };
+    let key = |seq: u64| match wanted.index {
+        MessageIndex::Replies(root) => keys::reply(channel, root.seq, Seq(seq)),
+        MessageIndex::Threads => keys::thread(channel, Seq(seq)),
+        MessageIndex::Pins => keys::pin(channel, Seq(seq)),
+    };
+    let limit = wanted.limit.clamp(1, PAGE_ENTRIES_MAX) as usize;
+    let found = match (wanted.direction, wanted.anchor.0) {
+        (Direction::After, anchor) => view.scan(&key(anchor.saturating_add(1)), &key(u64::MAX), limit + 1),
+        (Direction::Before, 0) => view.scan_back(&key(0), &key(u64::MAX), limit + 1),
+        (Direction::Before, anchor) => view.scan_back(&key(0), &key(anchor), limit + 1),
+    }?;
+    let (entries, mut bytes, mut last) = (&mut page.entries, 0, Seq(0));
+    for (key, value) in found.iter().take(limit) {
+        let keyed_by = Seq(keys::last_number(key).unwrap_or_default());
+        let seq = match wanted.index {
+            MessageIndex::Threads => ThreadRecord::decode(key, value)?.root,
+            MessageIndex::Replies(_) | MessageIndex::Pins => keyed_by,
+        };
+        let changed = read::<ChangedRecord>(view, &keys::changed(channel, seq))?;
+        let record = read_present(view, &keys::entry(channel, seq))?;
+        let entry = changes::shown(view, channel, seq, record, changed.as_ref())?;
+        bytes += entry.size() + PADDING * entry.expansion.len();
+        if bytes > bytes_max && !entries.is_empty() {
+            break;
+        }
+        entries.push(entry);
+        last = keyed_by;
+    }
+    let has_more = entries.len() < found.len();
+    let next = if has_more { last } else { Seq(0) };
+    entries.sort_unstable_by_key(|entry| entry.seq);
+    Ok(IndexedPage { page, next })
+}
+
+/// Moves the anchor of a backward page to the first of the publications and thread-only replies that directly precede it.
+pub fn skip_replies(view: &dyn View, channel: ChannelNumber, anchor: Seq) -> Result<Seq, ApplyError> {
+    let last = publication::last_in_channel(view, channel, before(anchor))?;
+    Ok(last.next().min(anchor))
+}
+
+/// The users whom a reply to `root` would notify now without naming them, for the leader to resolve their inboxes and blocks.
+pub fn reply_recipients(
+    view: &dyn View,
+    channel: ChannelNumber,
+    root: Seq,
+) -> Result<Vec<(UserId, UserNumber)>, ApplyError> {
+    let recipients = thread::recipients(view, channel, root)?.into_iter();
+    let mut users: Vec<_> = recipients.map(|(number, (user, _))| (user, number)).collect();
+    users.dedup();
+    Ok(users)
+}
+
+/// A dry run of a command: whether it has an effect, or its refusal.
+pub fn forecast_pin(view: &dyn View, command: &PinCommand) -> Result<Verdict<bool>, ApplyError> {
+    verdict(pin::pin(view, 0, command, &mut Effects::at(Level::FOURTH)))
+}
