@@ -27,7 +27,7 @@ pub(crate) struct Counters {
     pub report_closes: Counter,
     /// Reactions added, removed or cleared by this node as the leader, without calls that had no effect.
     pub reactions: Counter,
-    /// Publications of reaction counts appended by this node as the leader.
+    /// Publications of reaction counts and thread summaries appended by this node as the leader.
     pub publications: Counter,
     /// Commands applied by this node's replicas.
     pub applied: Counter,

@@ -54,6 +54,7 @@ mod receipts;
 pub(crate) mod recovery;
 mod reports;
 mod signal;
+mod threads;
 mod typing;
 mod unread;
 mod upgrade;
@@ -147,6 +148,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Reports(request) => reports::execute(ctx, *request).await,
         Request::Receipts(request) => receipts::execute(ctx, *request).await,
         Request::Reactions(request) => reactions::execute(ctx, peer, *request).await,
+        Request::Threads(request) => threads::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

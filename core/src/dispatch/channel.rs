@@ -66,7 +66,11 @@ pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelReques
         ChannelRequest::Stretch { epoch, from, to } => {
             history_cache::stretch(ctx, of, epoch, (from, to)).await
         }
-        ChannelRequest::PageBeforePublications { anchor, limit } => skipping(ctx, of, anchor, limit).await,
+        ChannelRequest::PageBeforePublications {
+            anchor,
+            limit,
+            skip_replies,
+        } => skipping(ctx, of, anchor, limit, skip_replies).await,
     }
 }
 
@@ -85,11 +89,15 @@ async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option
     Ok(Reply::Page(page))
 }
 
-/// Reads the page before `anchor` and the publications that directly precede it.
-async fn skipping(ctx: &Context, of: ShardChannel, anchor: Seq, limit: u32) -> Answer {
+/// Reads the page before `anchor` and the publications that directly precede it, optionally with the thread-only replies among them.
+async fn skipping(ctx: &Context, of: ShardChannel, anchor: Seq, limit: u32, skip_replies: bool) -> Answer {
     let page = message::read(ctx, of, None, |view, reader| {
+        let start = match skip_replies {
+            true => query::skip_replies(view, of.channel, anchor)?,
+            false => query::skip_publications(view, of.channel, anchor)?,
+        };
         let wanted = PageWanted {
-            anchor: Anchor::Seq(query::skip_publications(view, of.channel, anchor)?),
+            anchor: Anchor::Seq(start),
             direction: Direction::Before,
             limit: limit.clamp(1, PAGE_ENTRIES_MAX),
             bytes_target: PAGE_BYTES_TARGET,

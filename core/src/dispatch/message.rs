@@ -9,7 +9,7 @@ use throng_planted::planted;
 use throng_protocol::cluster::{Answer, Append, Grant, Mentions, PeerId, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::fair::Flow;
-use throng_protocol::ids::{AppId, ChannelNumber, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, Position, Seq, ShardId, UserNumber};
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::command::{AppendMessage, Command, MessageCommand, SessionCommand};
@@ -17,10 +17,10 @@ use throng_state::format::Stored as _;
 use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
-use super::Context;
 use super::admission::Submission;
 use super::authorization::{claims, read_refusal, writer};
 use super::blocks::submit;
+use super::{Context, threads};
 use crate::limits::OUTBOX_BATCH;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
@@ -49,15 +49,15 @@ pub(super) fn append(
             bytes,
             channel,
             sender,
-            quoted,
+            referenced,
         } = appending?;
         let stored = match submission {
             Submission::Unlimited(command) => replica.commit(command).await,
             Submission::Limited(committing) => committing.await,
         };
-        let stored = stored.map_err(|refusal| match quoted {
-            Some(seq) => redact_refusal(&replica, refusal, channel, seq, sender),
-            None => refusal,
+        let stored = stored.map_err(|refusal| {
+            let redact = |refusal, at: Position| redact_refusal(&replica, refusal, channel, at.seq, sender);
+            referenced.into_iter().flatten().fold(refusal, redact)
         });
         match stored? {
             StateReply::Appended {
@@ -91,8 +91,8 @@ struct Appending<'a> {
     bytes: usize,
     channel: ChannelNumber,
     sender: UserNumber,
-    /// The quoted message, if it is in the same channel.
-    quoted: Option<Seq>,
+    /// The quoted message, if it is in the same channel, and the root of a reply.
+    referenced: [Option<Position>; 2],
 }
 
 fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Result<Appending<'_>, Refusal> {
@@ -113,12 +113,14 @@ fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Resul
         return Err(refusal);
     }
     let (app, channel, sender) = (claims.app.clone(), append.channel, claims.number);
-    let quote = append
-        .qualities
-        .as_deref()
-        .and_then(|kept| kept.said.quote.as_ref());
-    let quote = quote.filter(|quote| quote.channel.is_none() || quote.number == channel);
-    let quoted = quote.map(|quote| quote.position.seq);
+    let (mut qualities, mut referenced) = (append.qualities, [None; 2]);
+    if let Some(kept) = qualities.as_deref_mut() {
+        threads::prepare_reply(ctx, &replica, channel, &claims, kept)?;
+        kept.found.inboxes = inboxes(ctx, &app, &kept.said.mentions);
+        let quote = kept.said.quote.as_ref();
+        let quote = quote.filter(|quote| quote.channel.is_none() || quote.number == channel);
+        referenced = [quote.map(|quote| quote.position), kept.thread];
+    }
     let command = MessageCommand::Append(AppendMessage {
         channel: append.channel,
         claims,
@@ -126,10 +128,7 @@ fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Resul
         first_attempt_ms: append.first_attempt_ms,
         proposed_ms: now,
         body: append.body,
-        qualities: append.qualities.map(|mut qualities| {
-            qualities.found.inboxes = inboxes(ctx, &app, &qualities.said.mentions);
-            qualities
-        }),
+        qualities,
         expansion: append.expansion,
     });
     Ok(Appending {
@@ -138,12 +137,12 @@ fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Resul
         bytes,
         channel,
         sender,
-        quoted,
+        referenced,
     })
 }
 
-/// Redacts the refusal of a change or a quote: if the target entry is addressed to other users, the sender learns nothing else
-/// about it.
+/// Redacts the refusal of a change, a quote, a reply or a pin: if the target entry is addressed to other users, the sender learns
+/// nothing else about it.
 pub(super) fn redact_refusal(
     replica: &Replica,
     refusal: Refusal,

@@ -327,7 +327,7 @@ impl Metrics {
         );
         r.register(
             "throng_core_publications",
-            "Publications of reaction counts appended as leader",
+            "Publications of reaction counts and thread summaries appended as leader",
             self.counters.publications.clone(),
         );
     }

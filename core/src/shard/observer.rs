@@ -33,7 +33,7 @@ pub(super) struct Observed {
     pub journal: Arc<JournalSignals>,
     pub changes: Arc<ChangeLog>,
     pub inboxes: Arc<InboxUpdates>,
-    /// Notified when a message gets unpublished reactions.
+    /// Notified when a message gets unpublished reactions or replies.
     pub unpublished: Arc<Notify>,
     /// The applied index. The channel closes when the state machine is dropped.
     pub applied: watch::Receiver<u64>,

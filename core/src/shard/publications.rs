@@ -1,4 +1,4 @@
-//! Throttled publication of reaction counts, by the leader of a message shard.
+//! Throttled publication of reaction counts and thread summaries, by the leader of a message shard.
 //!
 //! The unpublished marks and the time of each message's last publication are replicated state, so any later leader resumes. Only the
 //! rate per channel is kept in memory.

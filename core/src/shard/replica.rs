@@ -328,7 +328,7 @@ impl Replica {
         self.observed.applied.clone()
     }
 
-    /// Waits until a message has got unpublished reactions since the last call returned.
+    /// Waits until a message has got unpublished reactions or replies since the last call returned.
     pub(super) async fn unpublished(&self) {
         self.observed.unpublished.notified().await;
     }

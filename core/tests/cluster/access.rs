@@ -5,7 +5,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{Seq, UserGroupId};
 
 use crate::support::{
-    TestCluster, TestPeer, append, change_access, channel, counted, feed_refusal, first_page, user,
+    TestCluster, TestPeer, append, change_access, channel, counted, feed_refusal, first_page, pins, user,
 };
 
 /// Commits an access change that all shards must acknowledge in time; returns its version.
@@ -44,6 +44,7 @@ async fn a_completed_access_change_applies_to_old_and_new_grants() {
     for request in [first_page(&hall, &now), append(&hall, &now, 2, "late")] {
         assert_eq!(edge.ask_leader(&request).await, Err(Refusal::NoAccess));
     }
+    assert_eq!(edge.ask_leader(&pins(&hall, &now)).await, Err(Refusal::NoAccess));
     match feed.next().await {
         Some(FeedEvent::Fence { after, fence, .. }) => {
             assert_eq!((after, fence.version), (Seq(1), version));

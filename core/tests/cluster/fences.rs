@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::slow_motion::{self, slowed};
 use crate::support::{
     TIMEOUT, TestCluster, TestFeed, TestPeer, app, append, channel, code_of, counted, first_page, group,
-    kick, management_of, message_of, metric, mute, now_ms, page, quick_failover, until, user,
+    kick, management_of, message_of, metric, mute, now_ms, page, pins, quick_failover, until, user,
 };
 
 /// Reads a channel's first 100 entries, with their fences.
@@ -80,6 +80,7 @@ async fn after_a_completed_kick_every_shard_refuses_the_users_writes_and_reads()
     for info in &channels {
         assert!(is_stale(&edge, &append(info, &bobs, 2, "behind")).await);
         assert!(is_stale(&edge, &first_page(info, &bobs)).await);
+        assert!(is_stale(&edge, &pins(info, &bobs)).await);
         // The retry of a message from before the kick still gets its ack, and other members are unaffected.
         let repeat = edge.append(info, &bobs, 1, "before").await.unwrap();
         assert_eq!((repeat.seq, repeat.repeat), (Seq(1), true));

@@ -418,7 +418,12 @@ pub enum ChannelRequest {
         to: Seq,
     },
     /// The unfiltered page before `anchor` and the publications that directly precede it. Answered with `Page`.
-    PageBeforePublications { anchor: Seq, limit: u32 },
+    PageBeforePublications {
+        anchor: Seq,
+        limit: u32,
+        /// Whether the replies that are only in their threads are skipped too.
+        skip_replies: bool,
+    },
 }
 
 impl ChannelRequest {

@@ -375,6 +375,7 @@ fn channels() -> Vec<ChannelRequest> {
         ChannelRequest::PageBeforePublications {
             anchor: to,
             limit: 50,
+            skip_replies: true,
         },
         ChannelRequest::Stretch {
             epoch: EPOCH,

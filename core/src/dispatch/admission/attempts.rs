@@ -1,7 +1,7 @@
 //! The rate-limited or moderated messages and changes that are in flight, unresolved or just refused, by idempotency key.
 //!
 //! The applied state cannot recognize their retries yet. Without this table, slow mode would refuse the retry of the very message
-//! that started its interval. Changes of a reaction use the table only for mutual exclusion, under a key without a channel.
+//! that started its interval. Changes of reactions and pins use the table only for mutual exclusion, under a hash of their subject.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use futures_util::future::join;
 use throng_protocol::cluster::{Change, PeerId, Permissions, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{UserId, UserNumber};
@@ -13,7 +14,7 @@ use throng_state::Reply as StateReply;
 use throng_state::command::MessageCommand;
 use throng_state::query::{self, Forecast};
 
-use super::{blockers_by_name, is_enforced, refuse_blocked};
+use super::{blockers_by_name, blocks_of, is_enforced, lookup, refuse_blocked};
 use crate::dispatch::admission::{self, Submission};
 use crate::dispatch::{Context, moderation};
 use crate::refusal::accepted;
@@ -23,8 +24,11 @@ use crate::shard::replica::Replica;
 enum Addressed {
     /// The readers of a targeted message. Its mentions reach only them, and need no check of their own.
     Readers(Vec<UserNumber>),
-    /// The users that an untargeted message mentions by name.
-    Mentioned(Vec<UserId>),
+    /// The users that an untargeted message mentions by name, and those whom `apply` will add because it is a reply.
+    Mentioned {
+        named: Vec<UserId>,
+        added: Vec<UserNumber>,
+    },
 }
 
 /// [`admission::submit`], after a check of the blocks of the users that the command names.
@@ -44,9 +48,16 @@ pub(in crate::dispatch) fn submit<'a>(
 }
 
 fn addressed(replica: &Replica, command: &MessageCommand) -> Result<Option<Addressed>, Refusal> {
+    let mut added = Vec::new();
     let (readers, mentions) = match command {
         MessageCommand::Append(message) => match message.qualities.as_deref() {
             Some(kept) if message.claims.number != UserNumber(0) => {
+                if let Some(root) = kept.thread {
+                    let users =
+                        replica.read(|view| query::reply_recipients(view, message.channel, root.seq))?;
+                    added.extend(users.into_iter().map(|(_, number)| number));
+                    added.retain(|number: &UserNumber| *number != message.claims.number);
+                }
                 (kept.target_numbers.clone(), Some(&kept.said.mentions))
             }
             _ => return Ok(None),
@@ -66,8 +77,9 @@ fn addressed(replica: &Replica, command: &MessageCommand) -> Result<Option<Addre
     if !readers.is_empty() {
         return Ok(Some(Addressed::Readers(readers)));
     }
-    let mentions = mentions.filter(|mentions| !mentions.users.is_empty());
-    Ok(mentions.map(|mentions| Addressed::Mentioned(mentions.users.clone())))
+    let named = mentions.map_or_else(Vec::new, |mentions| mentions.users.clone());
+    let needs_check = !named.is_empty() || !added.is_empty();
+    Ok(needs_check.then_some(Addressed::Mentioned { named, added }))
 }
 
 async fn check_and_commit(
@@ -105,12 +117,13 @@ async fn check(
     command: &mut MessageCommand,
     addressed: Addressed,
 ) -> Result<Option<Refusal>, Refusal> {
-    let (claims, found) = match command {
+    let (claims, found, replying) = match command {
         MessageCommand::Append(message) => {
-            let found = message.qualities.as_deref_mut().map(|kept| &mut kept.found);
-            (&mut message.claims, found)
+            let kept = message.qualities.as_deref_mut();
+            let (found, replying) = kept.map(|kept| (&mut kept.found, &mut kept.replying)).unzip();
+            (&mut message.claims, found, replying)
         }
-        MessageCommand::Change(change) => (&mut change.claims, Some(&mut change.change.found)),
+        MessageCommand::Change(change) => (&mut change.claims, Some(&mut change.change.found), None),
         _ => return Ok(None),
     };
     match addressed {
@@ -124,10 +137,16 @@ async fn check(
                 other => other.map(|()| None),
             }
         }
-        Addressed::Mentioned(users) => {
-            let blockers = blockers_by_name(ctx, &claims.app, claims.number, &users).await;
+        Addressed::Mentioned { named, added } => {
+            let of_named = blockers_by_name(ctx, &claims.app, claims.number, &named);
+            let of_added = lookup(ctx, &claims.app, blocks_of(claims.number, &added));
+            let (of_named, of_added) = join(of_named, of_added).await;
             if let Some(found) = found {
-                found.mark_blockers(&users, &blockers);
+                found.mark_blockers(&named, &of_named);
+            }
+            // Like the other lookup, it fails open.
+            if let (Some(replying), Ok(of_added)) = (replying, of_added) {
+                replying.blockers = of_added.blocks.iter().map(|pair| pair.blocker).collect();
             }
             Ok(None)
         }

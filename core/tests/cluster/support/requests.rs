@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use throng_protocol::cluster::threads::{ThreadOperation, ThreadsRequest};
 use throng_protocol::cluster::{
     AccessChange, Anchor, Append, By, ChannelInfo, ChannelRequest, Direction, FeedEvent, FeedRequest,
     FenceRequest, Grant, GroupRequest, MetaRequest, NodeRequest, Page, Refusal, Reply, Request, ShardRequest,
@@ -10,6 +11,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ClientMessageId, Epoch, Position, Seq, UserNumber};
+use throng_protocol::model::MessageIndex;
 
 use super::{TestPeer, app, channel, group, now_ms, user};
 
@@ -144,6 +146,20 @@ pub fn page(
 /// Reads the first 100 entries as a member.
 pub fn first_page(info: &ChannelInfo, grant: &Grant) -> Request {
     page(info, Anchor::Seq(Seq(0)), Direction::After, 100, Some(grant))
+}
+
+pub fn pins(info: &ChannelInfo, grant: &Grant) -> Request {
+    Request::from(ThreadsRequest {
+        shard: info.shard,
+        channel: info.number,
+        by: By::Member(grant.clone()),
+        operation: ThreadOperation::Read {
+            index: MessageIndex::Pins,
+            anchor: Seq(0),
+            direction: Direction::After,
+            limit: 100,
+        },
+    })
 }
 
 /// Follows a channel after a position, as an edge that holds no fences.

@@ -183,7 +183,11 @@ impl ShardRequest {
                 let options = append.qualities.as_deref();
                 let bytes = append.body.len() + options.map_or(0, |kept| kept.push_text.len());
                 let is_low = options.is_some_and(|kept| kept.said.low);
-                send(1, &append.by).bytes(bytes).low_if(is_low)
+                let spec = match options.is_some_and(|kept| kept.thread.is_some()) {
+                    true => send(12, &append.by).needs(Feature::THREADS),
+                    false => send(1, &append.by),
+                };
+                spec.bytes(bytes).low_if(is_low)
             }
             Self::Change(change) => match &change.change.said {
                 Change::Modify { body, .. } => send(1, &change.by).bytes(body.len()),

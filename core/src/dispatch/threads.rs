@@ -1,0 +1,111 @@
+//! Threads and pins on their message shard: pinning, reads of the indexes, and what a reply needs beyond an ordinary append.
+
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::threads::{ThreadOperation, ThreadsRequest};
+use throng_protocol::cluster::{Answer, By, GrantClaims, Refusal, Reply};
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, UserId, UserNumber};
+use throng_protocol::model::KeptQualities;
+use throng_protocol::placement::{PlacementKey, Plane};
+use throng_protocol::rate_limit::Kind;
+use throng_state::command::{Command, MessageCommand, PinCommand};
+use throng_state::query::{self, IndexWanted};
+
+use super::authorization::writer;
+use super::message::{self, ShardChannel, redact_refusal};
+use super::{Context, upgrade};
+use crate::cluster::rate_limits::{Demand, Outcome};
+use crate::refusal::{denied, done};
+use crate::shard::replica::Replica;
+
+pub(super) async fn execute(ctx: &Context, request: ThreadsRequest) -> Answer {
+    let (shard, channel) = (request.shard, request.channel);
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
+    replica.must_lead()?;
+    upgrade::require(ctx, &replica, Feature::THREADS)?;
+    match request.operation {
+        ThreadOperation::Pin { position, pinned } => {
+            let proposed_ms = ctx.cluster.now_ms();
+            let command = PinCommand {
+                channel,
+                position,
+                claims: writer(ctx, request.by, proposed_ms)?,
+                proposed_ms,
+                pinned,
+            };
+            let user = command.claims.number;
+            let redact = |refusal| redact_refusal(&replica, refusal, channel, position.seq, user);
+            pin(ctx, &replica, &command).await.map_err(redact)?;
+            Ok(Reply::Done)
+        }
+        ThreadOperation::Read {
+            index,
+            anchor,
+            direction,
+            limit,
+        } => {
+            let grant = match &request.by {
+                By::Member(grant) => Some(grant),
+                By::App { .. } => None,
+            };
+            let wanted = IndexWanted {
+                index,
+                anchor,
+                direction,
+                limit,
+            };
+            let found = message::read(ctx, ShardChannel { shard, channel }, grant, |view, _| {
+                query::indexed(view, channel, &wanted)
+            });
+            let found = found.await?.map_err(denied)?;
+            ctx.cluster.counters().count_page_read(&found.page);
+            Ok(Reply::Indexed(Box::new(found)))
+        }
+    }
+}
+
+/// Refuses a reply that the shard would store as a plain message, and resolves the session shards of the users whom `apply` will
+/// mention. The sender's is for the next reply, which may be proposed before this one is applied.
+pub(super) fn prepare_reply(
+    ctx: &Context,
+    replica: &Replica,
+    channel: ChannelNumber,
+    claims: &GrantClaims,
+    options: &mut KeptQualities,
+) -> Result<(), Refusal> {
+    let Some(root) = options.thread else { return Ok(()) };
+    upgrade::require(ctx, replica, Feature::THREADS)?;
+    let mut users = replica.read(|view| query::reply_recipients(view, channel, root.seq))?;
+    users.push((claims.user.clone(), claims.number));
+    let inbox = |(user, number): &(UserId, UserNumber)| {
+        let shard = ctx.cluster.shard_of(PlacementKey::Session(&claims.app, user));
+        Some((*number, shard.ok()?))
+    };
+    options.replying = Default::default();
+    options.replying.inboxes.extend(users.iter().filter_map(inbox));
+    Ok(())
+}
+
+/// Proposes a pin or unpin only if a dry run has an effect, so that retries and refusals cost neither a log entry nor a token.
+async fn pin(ctx: &Context, replica: &Replica, command: &PinCommand) -> Result<(), Refusal> {
+    // Unlike a reaction, it appends an entry at once, so the channel's limit applies.
+    let demand = Demand::granted(&command.claims, Some(command.channel), Kind::Change);
+    // Later calls must not overtake an attempt that its edge has given up.
+    let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(command.position);
+    let _attempt = ctx.attempts.begin(&demand, ClientMessageId(key)).await?;
+    let dry_run = || replica.read(|view| query::forecast_pin(view, command));
+    if !matches!(dry_run()?, Ok(true)) {
+        // The applied state may lack an acknowledged call. A proposal is ordered after that one, but an answer needs a barrier.
+        replica.linearize().await?;
+        if !dry_run()?.map_err(denied)? {
+            return Ok(());
+        }
+    }
+    let ticket = ctx.cluster.rate_limits.admit(&demand)?;
+    let proposal = Command::Message(MessageCommand::Pin(command.clone()));
+    let result = replica.propose(proposal).await.and_then(done);
+    let outcome = result.as_ref().err().map_or(Outcome::Done, Outcome::of_refusal);
+    ticket.settle(outcome);
+    result
+}
