@@ -28,6 +28,7 @@ mod reports;
 mod send;
 mod signal;
 mod subscribe;
+mod threads;
 mod unread;
 mod versions;
 

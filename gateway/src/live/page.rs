@@ -35,18 +35,11 @@ fn text(text: &str) -> usize {
 pub(crate) fn answer(
     request: RequestId,
     channel: ChannelNumber,
-    page: Page,
+    mut page: Page,
     direction: Direction,
     reader: UserNumber,
 ) -> Message {
-    let Page {
-        epoch,
-        mut prev,
-        mut entries,
-        head,
-        oldest,
-        ..
-    } = page;
+    let entries = &mut page.entries;
     let mut bytes = 0;
     let mut fits = |entry: &Entry| {
         bytes += weight(entry, reader);
@@ -61,19 +54,24 @@ pub(crate) fn answer(
             let kept = entries.iter().rev().take_while(|entry| fits(entry)).count();
             let left_out = entries.len() - kept.max(1).min(entries.len());
             if let Some(last) = entries.drain(..left_out).next_back() {
-                prev = last.seq;
+                page.prev = last.seq;
             }
         }
     }
-    let (entries, annotations) = client_entries(&entries, reader);
+    uncut(request, channel, &page, reader)
+}
+
+/// The response with all entries of a page that fits into a frame.
+pub(crate) fn uncut(request: RequestId, channel: ChannelNumber, page: &Page, reader: UserNumber) -> Message {
+    let (entries, annotations) = client_entries(&page.entries, reader);
     let page = message::Page {
         request,
         channel,
-        epoch,
-        prev,
-        head,
+        epoch: page.epoch,
+        prev: page.prev,
+        head: page.head,
         entries,
-        oldest,
+        oldest: page.oldest,
     };
     Message::AnnotatedPage(Annotated::new(page, annotations))
 }

@@ -23,7 +23,7 @@ use crate::refused::Refused;
 pub(crate) struct Admitted {
     member: Arc<Member>,
     attempt: Attempt,
-    /// The idempotency key of a send or change, the hash of a reaction's change, or the frame type of a join or creation.
+    /// The idempotency key of a send or change, the hash of a change of a reaction or pin, or the frame type of a join or creation.
     key: u64,
     /// Only for a read.
     reservation: Option<Reservation>,
@@ -86,7 +86,7 @@ impl Requests {
             ServerRequest::Send(send) => is_old(send.first_attempt_ms),
             ServerRequest::Change(change) => is_old(change.first_attempt_ms),
             ServerRequest::Join(_) | ServerRequest::CreateGroup(_) | ServerRequest::CreateChannel(_) => true,
-            ServerRequest::React(_) => true,
+            ServerRequest::React(_) | ServerRequest::PinMessage(_) => true,
             _ => false,
         }
     }
@@ -195,6 +195,10 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
             // A channel's own limit does not apply to reactions.
             attempt(&[Kind::Change], &m.group, None, key)
         }
+        ServerRequest::PinMessage(m) => {
+            let key = FxBuildHasher.hash_one((m.position, m.pinned));
+            attempt(&[Kind::Change], &m.group, Some(&m.channel), key)
+        }
         ServerRequest::Signal(m) if !m.is_typing() => {
             attempt(&[Kind::Signal], &m.group, m.channel.as_ref(), 0)
         }
@@ -206,6 +210,7 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
         ServerRequest::Changes(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadMessages(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadExpansion(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::ReadIndexed(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadReactors(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadOwnReactions(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadMentions(m) => read(&m.group, None),

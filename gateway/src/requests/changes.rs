@@ -33,7 +33,7 @@ impl Requests {
         {
             let by = Deadline::start();
             self.readable(&change.group, &change.channel, by).await?;
-            found.as_of = self.as_of(&change.group, mentions, by).await?;
+            found.as_of = self.as_of(&change.group, !mentions.is_empty(), by).await?;
         }
         let (info, reply) = self
             .ask(&change.group, &change.channel, |info, grant| {

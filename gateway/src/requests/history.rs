@@ -33,14 +33,14 @@ impl Requests {
             (_, anchor, Ts(0)) => Anchor::Seq(anchor),
             (_, _, ts) => Anchor::Ts(ts),
         };
-        let skip = (history.skip_publications && direction == Direction::Before).then_some(history.anchor);
+        let skip = (history.skip_publications && direction == Direction::Before).then_some(&history);
         let (group, name) = (&history.group, &history.channel);
         let read = self.read(group, name, anchor, direction, history.limit, skip);
         let (channel, page) = read.await?;
         Ok(self.page_answer(history.request, channel, page, direction))
     }
 
-    /// Reads a page of a channel with the user's grant. It skips the publications that directly precede the seq `skip`.
+    /// Reads a page of a channel with the user's grant. It skips the publications and replies that the request `skip` leaves out.
     async fn read(
         &self,
         group: &GroupId,
@@ -48,7 +48,7 @@ impl Requests {
         anchor: Anchor,
         direction: Direction,
         limit: u32,
-        skip: Option<Seq>,
+        skip: Option<&History>,
     ) -> Result<(ChannelNumber, Page), Refused> {
         let by = Deadline::start();
         let (mut granted, info) = self.readable(group, channel, by).await?;
@@ -60,14 +60,18 @@ impl Requests {
             grant: None,
         };
         let page = self.page(&info, ask.clone(), &mut granted, by).await?;
-        // A withheld entry does not show its kind.
-        let may_skip = |last: &Entry| last.is_publication() || last.hole == Hole::Targeted;
+        // A withheld entry does not show its kind, and a recalled reply has lost its root.
+        let may_skip = |last: &Entry| {
+            let is_uncounted = last.qualities.as_ref().is_some_and(|kept| kept.said.uncounted);
+            let may_be_reply = is_uncounted && skip.is_some_and(|skip| skip.skip_replies);
+            last.is_publication() || last.hole == Hole::Targeted || may_be_reply
+        };
         if let Some(skip) = skip
             && page
                 .entries
                 .last()
-                .is_some_and(|last| last.seq.next() == skip && may_skip(last))
-            && let Some(start) = self.start_of_publications(&info, skip, by).await?
+                .is_some_and(|last| last.seq.next() == skip.anchor && may_skip(last))
+            && let Some(start) = self.start_of_run(&info, skip, by).await?
         {
             let anchor = Anchor::Seq(start.seq);
             let earlier = self
@@ -80,19 +84,24 @@ impl Requests {
         Ok((info.number, page))
     }
 
-    /// The first of the publications that directly precede `anchor`; `None` if there are none, or the core is too old to have any.
+    /// The first of the entries that a request skips; `None` if there are none, or the core is too old to have any.
     /// Only the position is read, so that the page itself is authorized and cached like any other.
-    async fn start_of_publications(
+    async fn start_of_run(
         &self,
         info: &ChannelInfo,
-        anchor: Seq,
+        skip: &History,
         by: Deadline,
     ) -> Result<Option<Position>, Refused> {
-        let request = ChannelRequest::PageBeforePublications { anchor, limit: 1 }.of(info.shard, info.number);
+        let request = ChannelRequest::PageBeforePublications {
+            anchor: skip.anchor,
+            limit: 1,
+            skip_replies: skip.skip_replies,
+        };
+        let request = request.of(info.shard, info.number);
         match self.context.upstream.call_shard(info.shard, &request, by).await {
             Ok(Reply::Page(page)) => {
                 let seq = page.entries.last().map_or(page.prev, |last| last.seq).next();
-                Ok((seq < anchor).then_some(Position {
+                Ok((seq < skip.anchor).then_some(Position {
                     epoch: page.epoch,
                     seq,
                 }))

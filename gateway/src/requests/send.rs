@@ -4,13 +4,14 @@
 
 use std::sync::Arc;
 
-use throng_protocol::cluster::{Append, By, ChannelInfo, Mentions, Reply, ShardRequest};
+use throng_protocol::cluster::{Append, By, ChannelInfo, Reply, ShardRequest};
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{ChannelId, GroupId, Seq};
 use throng_protocol::message::{self, Ack, Message};
-use throng_protocol::model::{KeptQualities, Qualities};
+use throng_protocol::model::KeptQualities;
 use tokio::time::Instant;
 
+use super::threads::needing_threads;
 use super::{Answer, Requests, carry_out};
 use crate::cache::directory::{Granted, KnownChannel};
 use crate::limits::FALLBACK_WAIT;
@@ -24,10 +25,10 @@ carry_out! {
 impl Requests {
     async fn send(&self, send: message::Send) -> Result<Answer, Refused> {
         let came = Instant::now();
-        let (mut qualities, unquotable) = match &send.qualities {
+        let (mut qualities, unquotable) = match send.qualities.is_some() || send.thread.is_some() {
             // Boxed to keep the future of a plain send small.
-            Some(said) => Box::pin(self.resolved(&send, said)).await?,
-            None => (None, None),
+            true => Box::pin(self.resolved(&send)).await?,
+            false => (None, None),
         };
         if send.silent || !send.push_text.is_empty() {
             let options = qualities.get_or_insert_default();
@@ -52,6 +53,7 @@ impl Requests {
             (Err(refused), Some(unquotable)) if refused.code == Code::TargetUnknown => {
                 return Err(unquotable);
             }
+            (Err(refused), _) if send.thread.is_some() => return Err(needing_threads(refused)),
             (asked, _) => asked?,
         };
         match reply {
@@ -83,9 +85,9 @@ impl Requests {
     async fn resolved(
         &self,
         send: &message::Send,
-        said: &Qualities,
     ) -> Result<(Option<Box<KeptQualities>>, Option<Refused>), Refused> {
-        let mut qualities = KeptQualities::from(said.clone());
+        let mut qualities = KeptQualities::from(send.qualities.as_deref().cloned().unwrap_or_default());
+        qualities.thread = send.thread;
         let by = Deadline::start();
         let directory = &self.context.directory;
         // Only members may resolve names, and nothing is looked up for a channel that does not exist.
@@ -102,20 +104,22 @@ impl Requests {
             }
         }
         qualities.target_numbers = directory.numbers(app, &qualities.said.targets, by).await?;
-        qualities.found.as_of = self.as_of(&send.group, &qualities.said.mentions, by).await?;
+        // The shard adds mentions to a reply.
+        let has_mentions = send.thread.is_some() || !qualities.said.mentions.is_empty();
+        qualities.found.as_of = self.as_of(&send.group, has_mentions, by).await?;
         Ok((Some(Box::new(qualities)), unquotable))
     }
 
-    /// The current group version, which determines the members that `mentions` apply to; 0 if there are no mentions or it is
+    /// The current group version, which determines the members that mentions apply to; 0 if there are no mentions or it is
     /// unknown. The caller must have checked the user's membership.
     pub(super) async fn as_of(
         &self,
         group: &GroupId,
-        mentions: &Mentions,
+        has_mentions: bool,
         by: Deadline,
     ) -> Result<u64, Refused> {
         let directory = &self.context.directory;
-        if mentions.is_empty() || directory.is_down(&self.member.who.app, group) {
+        if !has_mentions || directory.is_down(&self.member.who.app, group) {
             return Ok(0);
         }
         match directory.version(&self.member.who.app, group, by).await {

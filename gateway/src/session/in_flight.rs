@@ -1,6 +1,6 @@
 //! A session's in-flight requests.
 //!
-//! Requests run concurrently, with two exceptions: sends, changes and reactions to one channel run in arrival order, and
+//! Requests run concurrently, with two exceptions: sends, changes, reactions and pins in one channel run in arrival order, and
 //! the positions of a resume are processed with bounded concurrency.
 
 use std::collections::{HashMap, VecDeque};
@@ -71,9 +71,10 @@ impl Work {
     /// Starts or queues a request.
     pub fn start(&mut self, requests: &Requests, request: ServerRequest) {
         match request {
-            request @ (ServerRequest::Send(_) | ServerRequest::Change(_) | ServerRequest::React(_)) => {
-                self.write(requests, request)
-            }
+            request @ (ServerRequest::Send(_)
+            | ServerRequest::Change(_)
+            | ServerRequest::React(_)
+            | ServerRequest::PinMessage(_)) => self.write(requests, request),
             ServerRequest::Resume(resume) => {
                 self.resumes.insert(resume.request, resume.places.len());
                 let places = resume
@@ -197,7 +198,7 @@ impl Work {
     }
 }
 
-/// The channel of a send, change or reaction, and the bytes that it counts towards [`SENDS_WAITING_BYTES_MAX`].
+/// The channel of a send, change, reaction or pin, and the bytes that it counts towards [`SENDS_WAITING_BYTES_MAX`].
 fn writes(request: &ServerRequest) -> Option<(SendKey, usize)> {
     match request {
         ServerRequest::Send(m) => Some((
@@ -213,6 +214,7 @@ fn writes(request: &ServerRequest) -> Option<(SendKey, usize)> {
             Some(((m.group.clone(), m.channel.clone()), bytes))
         }
         ServerRequest::React(m) => Some(((m.group.clone(), m.channel.clone()), m.reaction.as_str().len())),
+        ServerRequest::PinMessage(m) => Some(((m.group.clone(), m.channel.clone()), 0)),
         _ => None,
     }
 }

@@ -81,6 +81,7 @@ impl State {
             | Request::Devices(_)
             | Request::Push(_)
             | Request::Receipts(_)
+            | Request::Threads(_)
             | Request::Reports(_)
             | Request::Events(_) => Ok(Reply::Done),
         }

@@ -129,6 +129,7 @@ fn news_row(row: &ChangedRow<'_>, user: UserNumber) -> Option<NewsRow> {
         let is_plain = entry.hole == Hole::None && options.is_none_or(|options| options.mentions.is_empty());
         match entry.kind {
             EntryKind::Expand | EntryKind::Quoted => continue,
+            EntryKind::Message if entry.is_thread_only() => continue,
             EntryKind::Message if is_plain && items.len() < NEWS_ITEMS_MAX => last = Some((entry, options)),
             _ => return None,
         }
