@@ -2,6 +2,9 @@
 
 use serde::Serialize;
 use throng_protocol::cluster::Entry;
+use throng_protocol::ids::Epoch;
+
+use crate::changes::place;
 
 /// The part of a message that the cluster owns. Empty parts are omitted.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
@@ -13,6 +16,27 @@ pub struct Annotations {
     /// The published reaction counts, in the order of first use. They can be about a second behind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reactions: Vec<ReactionCount>,
+    /// For a reply in a thread, the id of its root.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    thread: Option<String>,
+    /// For the root of a thread, the published summary of its replies. It can be about a second behind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replies: Option<ThreadSummary>,
+    /// The time at which the message was pinned, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pinned_ms: Option<u64>,
+}
+
+/// The replies to a message, without recalled and deleted ones.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+struct ThreadSummary {
+    /// The number of replies.
+    count: u64,
+    /// The id of the last reply.
+    last: String,
+    /// The time of the last reply, in Unix milliseconds.
+    last_ms: u64,
 }
 
 /// One reaction to a message.
@@ -27,16 +51,24 @@ struct ReactionCount {
 
 impl Annotations {
     /// The annotations of an entry; `None` if all parts are empty.
-    pub fn of(entry: &Entry) -> Option<Self> {
+    pub fn of(epoch: Epoch, entry: &Entry) -> Option<Self> {
         let annotations = entry.annotations.as_deref()?;
         let counts = annotations.reactions.counts.iter();
         let counts = counts.map(|(reaction, count)| ReactionCount {
             reaction: reaction.to_string(),
             count: *count,
         });
+        let replies = annotations.replies;
         let json = Self {
             edited_ms: Some(annotations.edited_ms).filter(|at_ms| *at_ms != 0),
             reactions: counts.collect(),
+            thread: annotations.thread_root.map(|root| place(epoch, root)),
+            replies: (replies.count != 0).then(|| ThreadSummary {
+                count: replies.count,
+                last: place(epoch, replies.last),
+                last_ms: replies.last_ms,
+            }),
+            pinned_ms: Some(annotations.pinned_ms).filter(|at_ms| *at_ms != 0),
         };
         (json != Self::default()).then_some(json)
     }

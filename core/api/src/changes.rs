@@ -50,7 +50,7 @@ pub struct Recalling {
     by: Option<UserId>,
 }
 
-/// Query parameters for deleting a message, clearing a reaction or closing a report.
+/// Query parameters for deleting, pinning or unpinning a message, clearing a reaction or closing a report.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(utoipa::IntoParams))]
 #[serde(deny_unknown_fields)]

@@ -164,9 +164,12 @@ fn status(code: Code) -> StatusCode {
         | Code::TargetUnknown
         | Code::RoleUnknown
         | Code::UserGroupUnknown => StatusCode::NOT_FOUND,
-        Code::Forbidden | Code::Muted | Code::GroupLimit | Code::NotSupported | Code::Rejected => {
-            StatusCode::FORBIDDEN
-        }
+        Code::Forbidden
+        | Code::Muted
+        | Code::GroupLimit
+        | Code::NotSupported
+        | Code::Rejected
+        | Code::ReceiptsUnavailable => StatusCode::FORBIDDEN,
         Code::AlreadyExists
         | Code::IdempotencyConflict
         | Code::ExpansionFull

@@ -13,7 +13,9 @@ use throng_protocol::cluster::{
     Anchor, Append, ChannelRequest, Direction, Entry, Hole, Page, Reply, ShardRequest,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, Seq, UserId, UserNumber};
+use throng_protocol::ids::{
+    AppId, ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq, UserId, UserNumber,
+};
 use throng_protocol::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
@@ -28,6 +30,7 @@ use crate::input::{Input, Names, Parameters, limit, non_null, pairs};
 #[cfg(test)]
 use crate::openapi::responses::NoChannel;
 use crate::qualities::{MessageQualities, expansion};
+use crate::replies::extent;
 use crate::user_numbers::by;
 use crate::{Api, now_ms, unexpected};
 
@@ -57,6 +60,23 @@ pub struct NewMessage {
     /// Whether the message causes no push notification.
     #[serde(default)]
     silent: bool,
+    /// Makes the message a reply in the thread of the message with this id. Needs cluster version 4.
+    thread: Option<String>,
+    /// With `thread`: whether the reply is also shown in the channel and counts as unread.
+    #[serde(default)]
+    also_in_channel: bool,
+}
+
+impl NewMessage {
+    /// The root of a reply.
+    fn root(&self) -> Result<Option<Position>, ApiError> {
+        if self.also_in_channel && (self.thread.is_none() || self.qualities.uncounted) {
+            let text = "`also_in_channel` needs a `thread`, and excludes `qualities.uncounted`";
+            return Err(ApiError::invalid(text));
+        }
+        let place = self.thread.as_deref();
+        place.map(|place| changes::position("thread", place)).transpose()
+    }
 }
 
 /// The ack of a message.
@@ -101,7 +121,7 @@ pub struct Message {
     removed: Vec<String>,
     /// Whether the extensions are too large to include and must be fetched separately.
     expansion_elsewhere: bool,
-    /// For a message, its reaction counts and the time of its last edit; for an edit or a publication, those of its message. Omitted if empty.
+    /// For a message, its reaction counts, thread, pin and edit time; for an edit or a publication, those of its message. Omitted if empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     annotations: Option<Annotations>,
     /// True for an `expand` entry that changes no key and only publishes its message's `annotations`; otherwise omitted.
@@ -138,7 +158,7 @@ impl Message {
             target: (entry.target != Seq(0)).then_some(entry.target.0),
             version: entry.version.0,
             hole: (entry.hole != Hole::None).then_some(entry.hole.name()),
-            annotations: Annotations::of(&entry),
+            annotations: Annotations::of(epoch, &entry),
             publication: entry.is_publication().then_some(true),
             expansion: entry.expansion.into_iter().collect(),
             removed: entry.removed,
@@ -168,11 +188,24 @@ pub struct Messages {
     head: u64,
     /// The oldest retained seq; retention has permanently removed earlier entries.
     oldest: u64,
-    /// Messages and changes, in ascending seq order.
+    /// Messages and changes, in ascending seq order. The roots of threads ascend by their last reply instead.
     messages: Vec<Message>,
     /// The cursor of the next page: its `after`, or its `before` if this request had no `after`. Null on the
     /// last page.
     next: Option<String>,
+}
+
+impl Messages {
+    pub(crate) fn new(page: Page, next: Option<String>) -> Self {
+        let (epoch, entries) = (page.epoch, page.entries.into_iter());
+        Self {
+            epoch: epoch.0,
+            head: page.head.0,
+            oldest: page.oldest.0,
+            messages: entries.map(|entry| Message::new(epoch, entry)).collect(),
+            next,
+        }
+    }
 }
 
 /// The cursor of the next page in `direction`. Pages may be short, so only the ends of the log mark the last
@@ -205,6 +238,19 @@ pub struct HistoryQuery {
     limit: Option<u32>,
 }
 
+impl HistoryQuery {
+    /// The exclusive anchor, the direction and the page size.
+    pub(crate) fn parse(&self) -> Result<(Seq, Direction, u32), ApiError> {
+        let (anchor, direction) = match (self.after, self.before) {
+            (Some(_), Some(_)) => return Err(ApiError::invalid("provide `after` or `before`, not both")),
+            (Some(after), None) => (after, Direction::After),
+            (None, before) => (before.unwrap_or(u64::MAX), Direction::Before),
+        };
+        let limit = limit(self.limit, PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX)?;
+        Ok((Seq(anchor), direction, limit))
+    }
+}
+
 /// Send a message as a member or as the app
 ///
 /// System messages carry the app's name. The app needs no membership and is never muted. With an idempotency
@@ -217,9 +263,10 @@ pub struct HistoryQuery {
     request_body = NewMessage,
     responses(
         (status = OK, description = "The message is committed", body = Sent),
-        (status = NOT_FOUND, description = "No such group, channel or member"),
+        (status = NOT_FOUND, description = "No such group, channel or member, or no such root of a thread"),
         (status = FORBIDDEN, description = "The sender is muted, has no permission to send, or is blocked by a target"),
         (status = CONFLICT, description = "The idempotency key was used for a different message, or the channel is archived"),
+        (status = GONE, description = "The root of the thread was recalled or deleted"),
         (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB"),
     ),
 ))]
@@ -231,6 +278,7 @@ pub async fn send_message(
     Input(new): Input<NewMessage>,
 ) -> Result<Json<Sent>, ApiError> {
     let client_message_id = client_message_id(&headers)?;
+    let root = new.root()?;
     let body_field = fields::of_body(new.text.as_deref());
     let (body, expansion) = (body(new.text, new.body)?, expansion(new.expansion));
     let invalid = fields::of_message(&body, body_field, &expansion);
@@ -242,6 +290,12 @@ pub async fn send_message(
     if new.silent || !new.push_text.is_empty() {
         let options = qualities.get_or_insert_default();
         (options.push_text, options.silent) = (new.push_text, new.silent);
+    }
+    if let Some(root) = root {
+        let options = qualities.get_or_insert_default();
+        (options.thread, options.said.uncounted) = (Some(root), !new.also_in_channel);
+        // The shard adds mentions, which need the group's version.
+        options.found.as_of = extent(&api, &caller.app, &group, None).await?.0;
     }
     let by = by(&api, &caller.app, &group, new.sender.as_ref()).await?;
     let info = channel_for_write(&api, &caller.app, &group, &channel, new.sender.as_ref()).await?;
@@ -312,16 +366,12 @@ pub async fn list_messages(
     Names((group, channel)): Names<(GroupId, ChannelId)>,
     Parameters(query): Parameters<HistoryQuery>,
 ) -> Result<Json<Messages>, ApiError> {
-    let (anchor, direction) = match (query.after, query.before) {
-        (Some(_), Some(_)) => return Err(ApiError::invalid("provide `after` or `before`, not both")),
-        (Some(after), None) => (after, Direction::After),
-        (None, before) => (before.unwrap_or(u64::MAX), Direction::Before),
-    };
+    let (anchor, direction, limit) = query.parse()?;
     let info = find_channel(&api, caller.app, group, channel).await?;
     let request = ChannelRequest::Page {
-        anchor: Anchor::Seq(Seq(anchor)),
+        anchor: Anchor::Seq(anchor),
         direction,
-        limit: limit(query.limit, PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX)?,
+        limit,
         grant: None,
         fences: false,
     }
@@ -330,15 +380,8 @@ pub async fn list_messages(
         Reply::Page(page) => page,
         other => return Err(unexpected(&other)),
     };
-    let (epoch, next) = (page.epoch, next(&page, direction));
-    let messages = page.entries.into_iter();
-    Ok(Json(Messages {
-        epoch: epoch.0,
-        head: page.head.0,
-        oldest: page.oldest.0,
-        messages: messages.map(|entry| Message::new(epoch, entry)).collect(),
-        next,
-    }))
+    let next = next(&page, direction);
+    Ok(Json(Messages::new(page, next)))
 }
 
 /// Get a message

@@ -64,7 +64,7 @@ pub struct MessageQualities {
     /// The mentions.
     mentions: Mentioned,
     /// Whether the message is excluded from unread counts.
-    uncounted: bool,
+    pub(crate) uncounted: bool,
     /// The only members who may read the message besides its sender; at most 300. An empty or omitted list
     /// means everyone who may read the channel.
     #[cfg_attr(test, schema(value_type = Vec<String>))]

@@ -211,6 +211,8 @@ pub const ALL: &[Routes] = &[
     presence::ROUTES,
     push::ROUTES,
     crate::reactions::ROUTES,
+    crate::threads::ROUTES,
+    crate::receipts::ROUTES,
     crate::reports::ROUTES,
     events::ROUTES,
     webhooks::ROUTES,

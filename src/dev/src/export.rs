@@ -140,7 +140,7 @@ impl<W: Write> Printer<'_, W> {
             hole: (entry.hole != Hole::None).then_some(entry.hole.name()),
             len: entry.body.len(),
             hash: hash(&entry.body),
-            annotations: AnnotationsJson::of(entry),
+            annotations: AnnotationsJson::of(page.epoch, entry),
             publication: entry.is_publication(),
         })
     }

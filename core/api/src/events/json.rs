@@ -71,9 +71,9 @@ struct MessageEventData {
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
-    /// The seq of the entry that caused the event: the message itself, or the change. For an erasure, a reaction or a report, that of the message.
+    /// The seq of the entry that caused the event: the message itself, the change, or the publication of a pin. For an erasure, a reaction or a report, that of the message.
     seq: u64,
-    /// The author of that entry, the reactor, the reporter or the moderator; null for the app and an erasure, or if the entry is gone.
+    /// The author of that entry, the reactor, the reporter, the moderator or the member who pinned or unpinned; null for the app and an erasure, or if the entry is gone.
     by: Option<String>,
     /// That user's number; also null for an erased reporter or moderator.
     by_number: Option<u64>,

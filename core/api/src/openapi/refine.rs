@@ -156,7 +156,7 @@ fn limits(schema: &str, field: &str) -> Value {
     let key = json!({"type": "string", "minLength": 1, "maxLength": EXPANSION_KEY_BYTES_MAX, "pattern": name()["pattern"]});
     match (schema, field) {
         (_, "by" | "sender" | "creator" | "user" | "channel" | "device") => name(),
-        (_, "place") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
+        (_, "place" | "thread") => json!({"pattern": "^[1-9][0-9]*-[1-9][0-9]*$"}),
         (_, "places") => not_empty(list(PAGE_ENTRIES_MAX as usize, limits("", "place"))),
         ("Mentioned", "roles" | "user_groups" | "users") => list(MENTIONS_MAX, name()),
         ("AllowedReactions", "allowed") => list(REACTIONS_MAX, name()),

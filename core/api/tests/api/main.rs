@@ -26,6 +26,7 @@ mod reactions;
 mod removals;
 mod reports;
 mod support;
+mod threads;
 mod users;
 mod webhooks;
 mod wrong_values;

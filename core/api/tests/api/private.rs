@@ -9,7 +9,7 @@ use crate::support::World;
 
 /// Every operation with an acting user and a channel, and its body with the placeholders `USER` and `CHANNEL`. Methods and paths come
 /// from the OpenAPI document.
-const OPERATIONS: [(&str, &str); 20] = [
+const OPERATIONS: [(&str, &str); 22] = [
     ("archive_channel", ""),
     ("clear_reaction", ""),
     ("close_report", ""),
@@ -18,6 +18,7 @@ const OPERATIONS: [(&str, &str); 20] = [
     ("expand_message", r#"{"by": "USER", "set": {"like": "1"}}"#),
     ("let_in", r#"{"users": ["ann"]}"#),
     ("modify_message", r#"{"by": "USER", "text": "better"}"#),
+    ("pin_message", ""),
     ("put_access", r#"{"private": false, "roles": ["nobody"]}"#),
     ("put_out", ""),
     ("recall_message", r#"{"by": "USER"}"#),
@@ -29,6 +30,7 @@ const OPERATIONS: [(&str, &str); 20] = [
     ("set_channel_notification_default", r#"{"level": "none"}"#),
     ("set_default_channel", r#"{"channel": "CHANNEL"}"#),
     ("set_retention", r#"{"max_entries": 1000}"#),
+    ("unpin_message", ""),
     ("update_channel_profile", r#"{"by": "USER", "title": "new"}"#),
 ];
 

@@ -59,6 +59,7 @@ fn valid_body(operation: &Operation) -> Value {
         "expand_message" => json!({"set": {"key": "value"}}),
         "add_members" | "remove_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
         "set_presence_visibility" => json!({"visible": true}),
+        "set_receipt_sharing" => json!({"sharing": true}),
         "query_profiles" | "query_presence" => json!({"users": ["bob"]}),
         "query_reactions" => json!({"user": "bob", "places": ["1-1"]}),
         "update_profiles" => json!({"profiles": []}),
@@ -144,7 +145,7 @@ fn admits(schema: &Value, value: &Value) -> bool {
 }
 
 /// Fields whose valid values depend on other fields, on the time or on a registry, so that a schema cannot state them.
-const DEPENDENT: [&str; 3] = ["until_ms", "zone", "url"];
+const DEPENDENT: [&str; 4] = ["also_in_channel", "until_ms", "zone", "url"];
 
 /// Optional fields that can be omitted only in some combinations with another field.
 const PAIRED: [&str; 4] = ["text", "body", "provider", "token"];
