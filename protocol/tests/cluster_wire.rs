@@ -26,6 +26,7 @@ mod requests;
 mod sample;
 mod shards;
 mod specs;
+mod threads;
 mod values;
 
 use std::collections::BTreeMap;
@@ -73,6 +74,7 @@ fn samples(version: u16) -> Samples {
     reports::add(&mut samples);
     reactions::add(&mut samples);
     receipts::add(&mut samples);
+    threads::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

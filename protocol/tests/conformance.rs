@@ -33,6 +33,7 @@ mod service;
 mod signals;
 mod spec;
 mod support;
+mod threads;
 mod timelines;
 mod unread;
 mod vectors;

@@ -47,6 +47,7 @@ REPORTS_CURSOR_BYTES_MAX = 128
 REPORTERS_MAX = 20
 REACTIONS_MAX = 50
 REACTORS_LISTED_MAX = 100
+RECEIPTS_MAX = 500
 PAGE_ENTRIES_MAX = 300
 TEXTS = {"since": CURSOR_BYTES_MAX, "next": CURSOR_BYTES_MAX, "client": TEXT_BYTES_MAX, "edge": TEXT_BYTES_MAX, "reason": TEXT_BYTES_MAX, "message": TEXT_BYTES_MAX}
 REQUESTS = {
@@ -58,6 +59,7 @@ REQUESTS = {
     "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
     "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
     "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport", "React", "ReadReactors", "ReadOwnReactions",
+    "PinMessage", "ReadIndexed", "ReadReceipts", "ShareReceipts",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -177,6 +179,7 @@ def check(schema, name: str, fields: dict):
         refuse("invalid_field", "users")
     _check_moderation(name, fields, refuse)
     _check_reactions(name, fields, refuse)
+    _check_threads(name, fields, refuse)
     if name == "Change":
         _check_change(fields, refuse)
     if name == "Changes" and not 0 <= int(fields["to"]) - int(fields["from"]) < CHANGES_RANGE_MAX:
@@ -364,6 +367,20 @@ def _check_reactions(name: str, fields: dict, refuse: Callable[[str, str], None]
             refuse("invalid_field", "messages")
         for message in fields["messages"]:
             _check_reactions("OwnReactionSet", message, refuse)
+
+
+def _check_threads(name: str, fields: dict, refuse: Callable[[str, str], None]) -> None:
+    """The limits of the frames for threads and read receipts (§5.17, §5.19)."""
+    if name == "Send" and (fields["thread_epoch"] == 0) != (fields["thread_seq"] == "0"):
+        refuse("invalid_field", "thread_seq")
+    if name == "ReadIndexed":
+        named = {fields["root_epoch"] != 0, fields["root_seq"] != "0"}
+        if not 1 <= fields["index"] <= 3 or named != {fields["index"] == 1}:
+            refuse("invalid_field", "index")
+    if len(fields.get("receipts", [])) > RECEIPTS_MAX * (2 if name == "ReceiptsChanged" else 1):
+        refuse("invalid_field", "receipts")
+    if name == "ShareReceipts" and fields["change"] > 2:
+        refuse("invalid_field", "change")
 
 
 def _check_change(fields, refuse):

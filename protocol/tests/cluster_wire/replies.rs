@@ -54,6 +54,10 @@ pub fn add(samples: &mut Samples) {
             receipts::ReceiptsReply::Blocks(Vec::new()),
         )],
         vec![Reply::Reactions(super::reactions::changed())],
+        vec![Reply::Indexed(Box::new(threads::IndexedPage {
+            page: page(),
+            next: Seq(7),
+        }))],
     ];
     samples.answers(replies.concat(), Ok);
     samples.answers(access(), |answer| Ok(Reply::Access(answer)));

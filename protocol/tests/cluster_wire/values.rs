@@ -150,6 +150,8 @@ pub fn qualities() -> Option<Box<KeptQualities>> {
 fn annotations() -> Option<Box<throng_protocol::model::Annotations>> {
     let mut annotations = throng_protocol::model::Annotations::default();
     annotations.edited_ms = 6_000;
+    (annotations.thread_root, annotations.pinned_ms) = (Some(Seq(4)), 7_000);
+    annotations.replies = throng_protocol::model::ThreadSummary::new(2, Seq(402), 8_000);
     let reactions = &mut annotations.reactions;
     reactions.counts = vec![(throng_protocol::model::ReactionName::new("👍").unwrap(), 3)];
     (reactions.revision, reactions.cleared) = (5, 2);

@@ -47,6 +47,8 @@ pub fn entries(entries: &[Entry], annotations: &AnnotationMap) -> Value {
             "qualities": qualities(entry.qualities.as_deref()), "edited_ms": long(own.edited_ms),
             "reactions": reactions, "reaction_counts": counts,
             "reactions_revision": long(own.reactions.revision), "reactions_cleared": long(own.reactions.cleared),
+            "thread_root": long(own.thread_root.map_or(0, |root| root.0)), "replies": long(own.replies.count),
+            "last_reply": long(own.replies.last.0), "last_reply_ms": long(own.replies.last_ms), "pinned_ms": long(own.pinned_ms),
         })
     };
     entries.iter().map(entry).collect()
@@ -119,6 +121,7 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| super::inbox::fields(message))
         .or_else(|| super::moderation::fields(message))
         .or_else(|| super::reactions::fields(message))
+        .or_else(|| super::threads::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,
@@ -168,6 +171,7 @@ fn delivery(message: &Message) -> Option<Value> {
             "first_attempt_ms": long(m.first_attempt_ms), "body": hex(&m.body),
             "qualities": qualities(m.qualities.as_deref()), "keys": keys(&m.expansion),
             "values": values(&m.expansion), "push_text": m.push_text, "silent": m.silent,
+            "thread_epoch": m.thread.map_or(0, |root| root.epoch.0), "thread_seq": long(m.thread.map_or(0, |root| root.seq.0)),
         }),
         Message::Ack(m) => json!({
             "request": long(m.request), "channel": long(m.channel.0), "epoch": m.epoch.0,
@@ -223,7 +227,7 @@ fn reading(message: &Message) -> Option<Value> {
         Message::History(m) => json!({
             "request": long(m.request), "group": m.group.as_str(), "channel": m.channel.as_str(),
             "anchor": long(m.anchor.0), "limit": m.limit, "ts": long(m.ts.0),
-            "skip_publications": m.skip_publications,
+            "skip_publications": m.skip_publications, "skip_replies": m.skip_replies,
             "direction": match m.direction { Direction::After => "After", Direction::Before => "Before" },
         }),
         Message::Page(m) => json!({

@@ -68,6 +68,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("inbox", super::inbox::malformed()),
         ("moderation", super::moderation::malformed()),
         ("reactions", super::reactions::malformed()),
+        ("threads", super::threads::malformed()),
         ("unread", super::unread::malformed()),
         ("listing", super::listing::malformed()),
         (

@@ -42,7 +42,7 @@ pub fn annotated_entries() -> (Vec<Entry>, AnnotationMap) {
     (vec![message, publication], map)
 }
 
-fn page(entries: Vec<Entry>, annotations: AnnotationMap) -> Message {
+pub fn page(entries: Vec<Entry>, annotations: AnnotationMap) -> Message {
     let page = Page {
         request: 80,
         channel: ChannelNumber(7),

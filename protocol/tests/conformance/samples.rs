@@ -100,6 +100,7 @@ pub fn all() -> Vec<Sample> {
         super::inbox::samples(),
         super::moderation::samples(),
         super::reactions::samples(),
+        super::threads::samples(),
         rest(),
     ]
     .concat()
@@ -250,6 +251,7 @@ fn sends() -> Vec<Sample> {
         body: Bytes::from_static(b"hello, world"),
         push_text: String::new(),
         silent: false,
+        thread: None,
     };
     let empty = Send {
         client_message_id: ClientMessageId(u64::MAX),
@@ -534,6 +536,7 @@ fn pages() -> Vec<Sample> {
         limit,
         ts: Ts(0),
         skip_publications: direction == Direction::Before && anchor > 0,
+        skip_replies: false,
     };
     let history_by_ts = History {
         ts: Ts::from_millis(TIME_MS),

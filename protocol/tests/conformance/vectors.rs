@@ -102,6 +102,7 @@ fn files() -> BTreeMap<String, Value> {
     let plain = samples::all()
         .into_iter()
         .map(|(name, message)| (name, message.encode()));
+    let plain = plain.chain([super::threads::annotated_sample()]);
     for (name, bytes) in plain.chain(reactions::annotated_samples()) {
         let message = decode(&bytes).expect("sound").expect("known");
         let file = format!(
