@@ -18,7 +18,7 @@ T = TypeVar("T")
 Json: TypeAlias = dict[str, Any]
 Key: TypeAlias = tuple[str, str]
 
-FEATURES = ["history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "review"]
+FEATURES = "history changes drafts members chat list mentions inbox signals review threads"
 
 
 class App:
@@ -91,6 +91,8 @@ class App:
                 return [entry.place.seq for entry in page.entries]
             case "modify":
                 await client.modify(*key, place(c), c["text"])
+            case "reply":
+                await client.send(*key, c["text"], thread=place(c))
             case "keep_draft":
                 await client.keep_draft(*key, c["text"])
             case "chat":
@@ -193,7 +195,7 @@ async def read() -> Json | None:
 
 
 async def main() -> None:
-    emit(adapter=1, name="throng-python", transports=["quic", "websocket"], features=FEATURES)
+    emit(adapter=1, name="throng-python", transports=["quic", "websocket"], features=FEATURES.split())
     while command := await read():
         client = Client(command["edges"], command["ca_file"], command["token"])
         await client.start()

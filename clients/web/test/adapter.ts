@@ -93,6 +93,7 @@ const OPERATIONS: Record<string, (c: Command, print: Print) => unknown> = {
     return page.entries.map(({ position }) => position.seq);
   },
   modify: async (c) => void (await client.modify(c.group, c.channel, positionOf(c), c.text)),
+  reply: async (c) => void (await client.reply(c.group, c.channel, positionOf(c), c.text)),
   add_reaction: (c) => client.addReaction(c.group, c.channel, positionOf(c), c.reaction),
   remove_reaction: (c) => client.removeReaction(c.group, c.channel, positionOf(c), c.reaction),
   keep_draft: (c) => client.keepDraft(c.group, c.channel, c.text),

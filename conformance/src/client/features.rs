@@ -12,6 +12,7 @@ mod lists;
 mod notifications;
 mod reactions;
 mod signals;
+mod threads;
 mod view;
 
 pub use self::faults::FAULTS;
@@ -25,6 +26,7 @@ pub fn cases(cases: &mut Cases) {
     notifications::cases(cases);
     reactions::cases(cases);
     signals::cases(cases);
+    threads::cases(cases);
 }
 
 /// A case's name and body.

@@ -8,6 +8,8 @@ pub const SERVER: &[&[Rewrite]] = &[
     crate::server::cases::session_faults::FAULTS,
     crate::server::cases::messaging::FAULTS,
     crate::server::cases::messaging::reactions::FAULTS,
+    crate::server::cases::messaging::threads::FAULTS,
+    crate::server::cases::user_state::receipts::FAULTS,
     crate::server::cases::bans::FAULTS,
     crate::server::cases::reports::FAULTS,
     crate::server::cases::filtering::FAULTS,

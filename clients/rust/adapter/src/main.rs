@@ -27,7 +27,7 @@ macro_rules! emit {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let features =
-        "history changes drafts members chat list mentions inbox signals review reactions".split(' ');
+        "history changes drafts members chat list mentions inbox signals review reactions threads".split(' ');
     let features: Value = features.collect();
     let transports = ["quic", "websocket"];
     let hello = json!({"adapter": 1, "name": "throng-rust", "transports": transports, "features": features});
@@ -133,10 +133,10 @@ async fn in_channel(app: &App, op: &str, key: Key, c: &Value) -> Result<Value> {
     let (client, (group, channel), position) = (&app.client, &key, Position::deserialize(c));
     let string = |field: &str| c[field].as_str().unwrap_or("").to_owned();
     let [text, content_type, name] = ["text", "content_type", "reaction"].map(string);
+    let mut message = OutgoingMessage::new(text.clone());
     match op {
         "send" => {
-            let mut message = OutgoingMessage::new(text).content_type(content_type);
-            message = message.push_text(string("push_text"));
+            message = message.content_type(content_type).push_text(string("push_text"));
             for (key, value) in c["expansion"].as_object().into_iter().flatten() {
                 message = message.expansion(key, value.as_str().context("expansion")?);
             }
@@ -188,6 +188,7 @@ async fn in_channel(app: &App, op: &str, key: Key, c: &Value) -> Result<Value> {
             client.signal(group, Some(channel), signal).await?;
         }
         "modify" => _ = client.modify(group, channel, position?, text).await?,
+        "reply" => _ = client.reply(group, channel, position?, message).await?,
         "add_reaction" => _ = client.add_reaction(group, channel, position?, &name).await?,
         "remove_reaction" => _ = client.remove_reaction(group, channel, position?, &name).await?,
         "keep_draft" => client.keep_draft(group, channel, text).await?,

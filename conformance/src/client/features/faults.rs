@@ -53,6 +53,9 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("RE-5.16-M9/", "lets the first call win", |frame, _| {
         set(frame, "React", "action", 1)
     }),
+    Rewrite::fault("TH-5.17-M8/", "sends replies without a root", |frame, _| {
+        set(frame, "Send", "thread_seq", 0)
+    }),
     Rewrite::fault(
         "CH-5.3-M7/continues-after-through",
         "ignores through",

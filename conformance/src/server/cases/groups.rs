@@ -169,6 +169,9 @@ pub fn channel_requests() -> Vec<(&'static str, Frame)> {
         ("react", frame!(React { reaction: "a" }).with("action", 1)),
         ("read-reactors", frame!(ReadReactors { reaction: "a" })),
         ("read-own-reactions", frame!(ReadOwnReactions { seqs: [1] })),
+        ("pin-message", frame!(PinMessage { epoch: 1, seq: 1 })),
+        ("read-indexed", frame!(ReadIndexed { index: 3 })),
+        ("read-receipts", frame!(ReadReceipts)),
     ]
 }
 

@@ -28,6 +28,7 @@ mod sending;
 mod signals;
 mod skipping;
 mod subscriptions;
+pub mod threads;
 mod versions;
 
 pub use faults::FAULTS;
@@ -63,6 +64,7 @@ pub fn cases(cases: &mut Cases) {
     signals::cases(cases);
     skipping::cases(cases);
     subscriptions::cases(cases);
+    threads::cases(cases);
     versions::cases(cases);
 }
 

@@ -12,6 +12,7 @@ mod model;
 mod notifications;
 mod online;
 mod partial;
+pub mod receipts;
 mod replica;
 mod scene;
 mod unread;
@@ -28,5 +29,6 @@ pub fn cases(cases: &mut Cases) {
     notifications::cases(cases);
     online::cases(cases);
     partial::cases(cases);
+    receipts::cases(cases);
     unread::cases(cases);
 }

@@ -111,6 +111,7 @@ final class App {
                 }
             return page.entries.map(\.place.seq)
         case "modify": try await client.modify(c.place, group: group, channel: channel, to: c.text)
+        case "reply": _ = try await client.send(c.text, group: group, channel: channel, thread: c.place)
         case "keep_draft": try await client.keepDraft(c.text, group: group, channel: channel)
         case "chat": try openChat(group, channel)
         case "load_older", "load_newer":
@@ -207,6 +208,7 @@ func emit(_ line: Object) {
 
 let features = [
     "history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "push", "review",
+    "threads",
 ]
 emit(["adapter": 1, "name": "throng-swift", "transports": ["quic", "websocket"], "features": features])
 

@@ -154,7 +154,7 @@ pub const FAULTS: &[Rewrite] = &[
 ];
 
 /// Sets a field in the frames of one type.
-fn set(frame: &mut Frame, name: &str, path: &str, value: impl ToValue) {
+pub(super) fn set(frame: &mut Frame, name: &str, path: &str, value: impl ToValue) {
     if frame.is(name) {
         frame.set(path, value);
     }

@@ -38,7 +38,7 @@ import throng.Subscription
 import throng.ThrongException
 import java.nio.file.Path
 
-private val FEATURES = listOf("history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "push", "review")
+private val FEATURES = listOf("history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "push", "review", "threads")
 
 private val input = System.`in`.bufferedReader()
 
@@ -96,6 +96,7 @@ private class App(
             "unsubscribe" -> subscriptions.remove(key)?.unsubscribe()
             "history" -> client.history(group, channel, number("before"), number("after"), limit).entries.map { it.place.seq }
             "modify" -> client.modify(group, channel, place, text).let {}
+            "reply" -> client.reply(group, channel, place, text).let {}
             "keep_draft" -> client.keepDraft(group, channel, text)
             "member_count" -> client.memberCount(group)
             "chat" -> chat()
