@@ -6,7 +6,7 @@ const TYPES = { b: 'boolean', y: 'number', h: 'number', i: 'number', l: 'bigint'
 /** A semicolon, and a line continuation that is not part of the string. */
 const SEPARATOR = ';\\\n';
 /** The last field of a table as it was released. Later ones are optional in its type, because programs may construct it. Decoding sets all. */
-const LAST_REQUIRED = { Entry: 'qualities', Rights: 'muted_until_ms' };
+const LAST_REQUIRED = { Entry: 'qualities', Rights: 'muted_until_ms', Send: 'silent', History: 'skip_publications' };
 
 /** The text of schema.ts. */
 export function made(path) {

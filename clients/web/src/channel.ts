@@ -1,13 +1,13 @@
 // A live view of a channel: its newest messages, older ones loaded on demand, and pending sends.
 import { abortable, type BoundCall, type CallOptions } from './abort.ts';
 import { name as checkName, ensure, guard } from './arguments.ts';
-import type { LoadOptions } from './chat.ts';
+import type { ChatOptions, LoadOptions } from './chat.ts';
 import type { Client } from './client.ts';
 import { notify, stable } from './collections.ts';
 import { codeName, ThrongError } from './errors.ts';
 import { changes, expansion, SEQS_MAX } from './history.ts';
 import { keep, keepOnly, kept, prune } from './kept.ts';
-import { type Body, type Entry, entriesOf, type Place, type Position } from './model.ts';
+import { type Body, type Entry, entriesOf, isOnlyInThread, type Place, type Position } from './model.ts';
 import type { Original, Wanted } from './originals.ts';
 import type { Fate } from './outbox.ts';
 import { Quotes } from './quotes.ts';
@@ -19,6 +19,7 @@ import { Removed } from './removed.ts';
 import { type Audience, TYPING, TYPING_EVERY_MS, Typists } from './signals.ts';
 import { CHANNEL_REJECTING, CHANNEL_THROWING } from './signatures.ts';
 import type { Outgoing } from './store.ts';
+import type { MessageList } from './threads.ts';
 import { type Gap, type Stretch, Timeline } from './timeline.ts';
 import type { Direction } from './wire/schema.ts';
 import { change, extension, type ModifyOptions, type SendOptions, type Sent } from './writes.ts';
@@ -46,6 +47,8 @@ export class Channel {
   readonly typingState: Typists;
   /** @internal */
   readonly reactionState: ReactionState;
+  /** @internal The open threads and lists of pins. */
+  readonly lists = new Set<MessageList>();
   /** The sequence number of the last known entry. */
   head = 0;
   /** The last entry when the subscription last started. Missed entries arrive up to it, unless the last ones are targeted at others. */
@@ -57,8 +60,11 @@ export class Channel {
    * Loading a page moves it there.
    */
   focus = Number.POSITIVE_INFINITY;
-  /** The open chats, and the channel itself between `open` and `close`; each with whether it allows skipping. */
-  private readonly holders = new Map<object, boolean>();
+  /** The open chats and lists, and the channel itself between `open` and `close`. */
+  private readonly holders = new Map<object, ChatOptions>();
+  /** Whether the timeline's runs may hold replies. */
+  private hasSkippedReplies = false;
+  private filtered: { messages: Entry[]; outgoing: Outgoing[] } = { messages: [], outgoing: [] };
   private knownGaps: Gap[] = [];
   /** The user's stored messages that the subscription has not reached. */
   private acked: number[] = [];
@@ -116,6 +122,14 @@ export class Channel {
     return this.timeline.messages;
   }
 
+  /** {@link messages} and {@link outgoing} as a chat with `hideReplies` has them. */
+  get withoutReplies(): { readonly messages: readonly Entry[]; readonly outgoing: readonly Outgoing[] } {
+    const messages = this.messages.filter((one) => !isOnlyInThread(one));
+    const outgoing = this.outgoing.filter((one) => !(one.thread && one.uncounted));
+    this.filtered = { messages: stable(this.filtered.messages, messages), outgoing: stable(this.filtered.outgoing, outgoing) };
+    return this.filtered;
+  }
+
   /** The other users who are typing; {@link audience} counts those beyond three. A user leaves it after about 5 s, or with a message. */
   get typingUsers(): readonly string[] {
     return this.audience.typists;
@@ -138,8 +152,13 @@ export class Channel {
   }
 
   /** @internal */
-  retain(holder: object, allowSkip = true): void {
-    this.holders.set(holder, allowSkip);
+  retain(holder: object, { allowSkip = true, hideReplies }: ChatOptions = {}): void {
+    this.holders.set(holder, { allowSkip, hideReplies });
+    if (this.hasSkippedReplies && !hideReplies) {
+      this.hasSkippedReplies = false;
+      this.timeline.dropRuns();
+      queueMicrotask(() => this.notify());
+    }
     try {
       this.checkNames();
     } catch (error) {
@@ -162,6 +181,18 @@ export class Channel {
     if (error) this.notify();
   }
 
+  private get hidesReplies(): boolean {
+    return this.holders.size > 0 && [...this.holders.values()].every((one) => one.hideReplies);
+  }
+
+  /** @internal Holds the messages of a thread or the pinned ones. */
+  takeIndexed(epoch: number, entries: Entry[]): void {
+    if (epoch > this.timeline.epoch) this.head = 0;
+    this.timeline.addIndexed(epoch, entries);
+    this.delivered(entries);
+    this.tell();
+  }
+
   private checkNames(): void {
     checkName(this.group, 'group');
     checkName(this.name, 'channel');
@@ -172,7 +203,7 @@ export class Channel {
     let isOver = false;
     const inTurn = (action: () => void): void => this.removed.whenKnown(() => isOver || action());
     const stop = this.client.follows.add(this.group, this.name, from, ABSENCE_MAX, {
-      allowSkip: [...this.holders.values()].every(Boolean),
+      allowSkip: [...this.holders.values()].every((one) => one.allowSkip),
       audience: true,
       subscribing: () => this.revalidate(),
       begun: (at) =>
@@ -183,6 +214,7 @@ export class Channel {
       subscribed: (head) => {
         this.expected = head;
         this.reactionState.resubscribed(head);
+        for (const list of this.lists) list.reread();
       },
       told: (one, epoch) => inTurn(() => this.take(one, epoch)),
       skipped: () => inTurn(() => void this.comeBack()),
@@ -229,6 +261,10 @@ export class Channel {
   /** @internal */
   release(holder: object): void {
     this.holders.delete(holder);
+    if (this.lists.delete(holder as MessageList) && this.lists.size === 0) {
+      this.timeline.dropIndexed();
+      this.quotes.evicted();
+    }
     if (this.holders.size > 0) return;
     this.unsubscribe();
     void this.position.report();
@@ -274,7 +310,7 @@ export class Channel {
   private loadAcked(): void {
     for (const seq of this.acked.splice(0)) {
       if (seq > this.prev) this.acked.push(seq);
-      else void this.load(seq + 1);
+      else void this.load(seq + 1, 'Before', PAGES_MAX, false);
     }
   }
 
@@ -502,16 +538,18 @@ export class Channel {
   }
 
   /** Loads a page, from 0 the newest, and then full ones until it finds a message: a page may hold only changes, such as publications. */
-  private async load(from: number, direction: Direction = 'Before', pagesMax = PAGES_MAX): Promise<void> {
+  private async load(from: number, direction: Direction = 'Before', pagesMax = PAGES_MAX, mayHide = true): Promise<void> {
+    const hides = (): boolean => mayHide && this.hidesReplies;
+    const isShown = (one: Entry | undefined): boolean => one !== undefined && !(hides() && isOnlyInThread(one));
     for (let pages = 0, anchor = from; pages < pagesMax; pages += 1) {
-      const seqs = await this.loadPage(anchor, direction, pages ? SEQS_MAX : PAGE);
+      const seqs = await this.loadPage(anchor, direction, pages ? SEQS_MAX : PAGE, hides);
       anchor = seqs.at(direction === 'Before' ? 0 : -1) ?? 0;
-      if (!anchor || seqs.some((seq) => this.timeline.get(seq)) || (direction === 'After' && anchor >= this.head)) return;
+      if (!anchor || seqs.some((seq) => isShown(this.timeline.get(seq))) || (direction === 'After' && anchor >= this.head)) return;
     }
   }
 
   /** Returns the seqs that it has loaded. One page at a time: what is asked for meanwhile may be in it. */
-  private async loadPage(from: number, direction: Direction, limit: number): Promise<number[]> {
+  private async loadPage(from: number, direction: Direction, limit: number, hides: () => boolean): Promise<number[]> {
     await this.loading?.catch(() => {});
     const next = direction === 'Before' ? from - 1 : from + 1;
     // A channel that is closed to the user refuses everything.
@@ -519,12 +557,14 @@ export class Channel {
     this.pages += 1;
     this.loading = (async () => {
       const isBackward = from > 0 && direction === 'Before';
-      const asked = { ...this.place, anchor: from, direction, limit, skip_publications: isBackward };
+      const asked = { ...this.place, anchor: from, direction, limit, skip_publications: isBackward, skip_replies: isBackward && hides() };
       const page = await this.removed.load(this.client.request('History', asked, Number.POSITIVE_INFINITY));
-      this.timeline.page(page, isBackward ? from : 0);
+      // A chat that shows replies may have opened meanwhile. For it, the skipped range stays a gap.
+      this.timeline.page(page, isBackward && (!asked.skip_replies || hides()) ? from : 0);
+      this.hasSkippedReplies ||= asked.skip_replies;
       this.head = Math.max(this.head, Number(page.head));
       // No message before it is for the user.
-      if (isBackward && page.entries.length === 0) this.timeline.keepFrom(from);
+      if (isBackward && !asked.skip_replies && page.entries.length === 0) this.timeline.keepFrom(from);
       this.delivered(entriesOf(page));
       // A skip may have overtaken the page.
       if (this.gaps.some((gap) => gap.skipped !== undefined)) void this.refresh();
@@ -554,6 +594,7 @@ export class Channel {
       this.head = Math.max(this.head, this.prev);
       this.delivered(entries);
       for (const one of entries) if (one.kind === 'message') this.typingState.remove(one.sender);
+      for (const list of this.lists) list.sawLive(entries);
     } else if ('skip' in told) this.applySkip(epoch, told.skip as Skip);
     else if ('reset' in told) this.begin(told.reset);
     else if ('gone' in told) this.timeline.keepFrom(told.gone + 1);
@@ -561,6 +602,7 @@ export class Channel {
       this.error = new ThrongError(codeName(told.ended), told.message || 'you have no access to this channel');
       this.unsubscribe();
     }
+    if ('reset' in told || 'gone' in told) for (const list of this.lists) list.reread('skip' in told);
     this.loadAcked();
     this.tell();
   }

@@ -12,6 +12,8 @@ import type { Gap, Range } from './timeline.ts';
 export interface ChatOptions {
   /** Whether the edge may skip entries of a hot channel; by default it may. A channel skips only if all its chats and subscriptions allow it. */
   allowSkip?: boolean | undefined;
+  /** Whether to leave out the replies that are only in their threads, and uncounted placeholders. By default replies appear as quotes. */
+  hideReplies?: boolean | undefined;
 }
 
 /** An open view of a channel. The channel stays subscribed until all of its chats are closed. Each array keeps its identity until it changes. */
@@ -22,14 +24,14 @@ export class Chat {
   constructor(
     /** The view that all chats of this channel share. It has the methods to send, change and read messages. */
     readonly channel: Channel,
-    options?: ChatOptions,
+    private readonly options?: ChatOptions,
   ) {
-    channel.retain(this, options?.allowSkip);
+    channel.retain(this, options);
   }
 
   /** The loaded messages in their current state, oldest first. */
   get messages(): readonly Entry[] {
-    return this.channel.messages;
+    return this.options?.hideReplies ? this.channel.withoutReplies.messages : this.channel.messages;
   }
 
   /** The unloaded ranges, oldest first. */
@@ -39,7 +41,7 @@ export class Chat {
 
   /** The messages that are waiting to be stored, or were refused. */
   get outgoing(): readonly Outgoing[] {
-    return this.channel.outgoing;
+    return this.options?.hideReplies ? this.channel.withoutReplies.outgoing : this.channel.outgoing;
   }
 
   /** The other users who are typing. */

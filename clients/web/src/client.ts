@@ -33,6 +33,7 @@ import { type NotificationReview, reviewNotifications } from './push/review.ts';
 import { Queues } from './queues.ts';
 import * as reacting from './reacting.ts';
 import { reactionChange } from './reactions.ts';
+import { type LiveReceipts, type Receipt, type ReceiptSharing, ReceiptWatches } from './receipts.ts';
 import type { Told } from './receiving.ts';
 import type { Session } from './session.ts';
 import { Settings } from './settings.ts';
@@ -41,8 +42,9 @@ import { CLIENT_REJECTING, CLIENT_THROWING, clientOptions } from './signatures.t
 import { memoryStore, type Outgoing, type Store, USER } from './store.ts';
 import { Pipe, type Stream } from './stream.ts';
 import { feed, type SubscribeOptions, type Subscription, subscribe } from './subscription.ts';
+import * as threads from './threads.ts';
 import type { Message } from './wire/frames.ts';
-import type { Ack, Audience, Fields, InboxNews, Messages, Responses, Signalled } from './wire/schema.ts';
+import type { Ack, Audience, Fields, InboxNews, Messages, Receipts, Responses, Signalled } from './wire/schema.ts';
 import { change, DELETE, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
 
 /** Client configuration. */
@@ -130,6 +132,8 @@ export class Client {
   private readonly listeners = new Map<string, Set<(event: never) => void>>();
   private readonly notifier = new Notifier(this);
   private readonly activity = new Activity(this);
+  private readonly watches = new ReceiptWatches(this);
+  private lastSession: Session | undefined;
 
   constructor(options: Options) {
     clientOptions(options, 'options');
@@ -167,6 +171,11 @@ export class Client {
   /** The edge's clock, Unix milliseconds. */
   get now(): number {
     return Date.now() + this.connection.ahead;
+  }
+
+  /** Whether the edge of the last connection serves a request, such as `ReadIndexed` for threads and pins. False before the first connection. */
+  supports(request: keyof Responses): boolean {
+    return this.lastSession?.supports(request) ?? false;
   }
 
   /** Registers an event listener. Returns a function that removes it. */
@@ -396,6 +405,70 @@ export class Client {
   /** @deprecated Removes only a reaction that {@link react} has stored. Use {@link removeReaction}. */
   unreact(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<Position> {
     return change(this, { group, channel }, target, () => extension(reactionChange(reaction, this.user)), options);
+  }
+
+  // ---- threads and pins
+
+  /** Sends a reply in the thread of a root, like {@link send} with the option `thread`. */
+  reply(group: string, channel: string, root: Position, body: Body, options?: SendOptions): Promise<Sent> {
+    return this.send(group, channel, body, { ...options, thread: root });
+  }
+
+  /** Reads a page of a thread's replies, oldest first. Like the next two reads, it includes hidden messages. */
+  thread(group: string, channel: string, root: Position, options: threads.IndexOptions = {}): Promise<threads.IndexPage> {
+    return threads.thread(this, { group, channel }, root, options);
+  }
+
+  /** Reads a page of the roots of a channel's threads, latest reply first. */
+  threads(group: string, channel: string, options: threads.IndexOptions = {}): Promise<threads.IndexPage> {
+    return threads.threads(this, { group, channel }, options);
+  }
+
+  /** Reads all pinned messages of a channel, newest pin first. */
+  pins(group: string, channel: string, options?: CallOptions): Promise<Entry[]> {
+    return threads.pins(this, { group, channel }, options);
+  }
+
+  /** Pins a message for all readers. Requires the permission `manage`, except in a direct chat. Calls for one message apply in call order. */
+  async pinMessage(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
+    await this.askInOrder(`${keyOf({ group, channel })}\n${target.seq}`, 'PinMessage', { group, channel, ...target, pinned: true }, options);
+  }
+
+  /** Removes the pin of a message, if there is one. */
+  async unpinMessage(group: string, channel: string, target: Position, options?: CallOptions): Promise<void> {
+    await this.askInOrder(`${keyOf({ group, channel })}\n${target.seq}`, 'PinMessage', { group, channel, ...target }, options);
+  }
+
+  /** Opens the live view of a thread. Close it when it leaves the screen. */
+  threadView(group: string, channel: string, root: Position): threads.MessageList {
+    return new threads.MessageList(this, this.channel(group, channel), root);
+  }
+
+  /** Opens the live list of a channel's pinned messages. */
+  pinsView(group: string, channel: string): threads.MessageList {
+    return new threads.MessageList(this, this.channel(group, channel));
+  }
+
+  // ---- read receipts
+
+  /** Returns how far the other members of a direct chat or capped group have read. Rejects with `receipts_unavailable` if a setting forbids it. */
+  receipts(group: string, channel: string, options?: CallOptions): Promise<Receipt[]> {
+    return this.watches.readOnce({ group, channel }, options);
+  }
+
+  /** Follows the receipts of a channel, across reconnects. A connection watches at most 16 channels. */
+  watchReceipts(group: string, channel: string): LiveReceipts {
+    return this.watches.openHandle({ group, channel });
+  }
+
+  /** Opts the user in or out on all devices. A user who has opted out neither gives nor sees receipts. */
+  shareReceipts(sharing: boolean, options?: CallOptions): Promise<ReceiptSharing> {
+    return this.watches.setSharing(sharing, options);
+  }
+
+  /** Returns the app's and the user's setting for read receipts. */
+  receiptSharing(options?: CallOptions): Promise<ReceiptSharing> {
+    return this.watches.setSharing(undefined, options);
   }
 
   // ---- reading
@@ -801,7 +874,9 @@ export class Client {
         this.user = session.welcome.user;
         this.userNumber = session.welcome.user_number;
         void this.store.set(USER, [this.user, this.userNumber]);
+        this.lastSession = session;
         this.follows.opened(session);
+        this.watches.renewAll();
         this.listing.refresh();
         // Watches end with their connection.
         if (isReconnect) this.profilesChanged(ALL_PROFILES);
@@ -822,6 +897,8 @@ export class Client {
     else if (name === 'InboxNews') this.emit(name, fields);
     else if (name === 'ProfilesChanged') this.profilesChanged(fields);
     else if (name === 'ReactionChanged') this.channels.get(keyOf(fields))?.reactionState.noticed(fields);
+    else if (name === 'Receipts') this.watches.takeFrame(fields as Receipts & Place);
+    else if (name === 'ReceiptsChanged') this.watches.takeFrame(fields);
     else if (name === 'Signalled') {
       const signal = signalOf(fields);
       if (signal.isTyping && signal.sender !== this.user) this.channels.get(keyOf(signal))?.typingState.add(signal.sender);

@@ -41,6 +41,7 @@ const CODES = [
     'rejected',
     'under_review',
     'reactions_full',
+    'receipts_unavailable',
   ],
   ['unavailable', 'store_failed', 'draining', 'overloaded', 'internal'],
 ] as const;

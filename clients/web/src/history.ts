@@ -15,6 +15,8 @@ export interface PageOptions extends CallOptions {
 export type HistoryOptions = PageOptions & {
   /** If `before` is a sequence number: the page ends before the publications of reaction counts that directly precede it. An older edge ignores this. */
   skipPublications?: boolean | undefined;
+  /** With `skipPublications`: also skips the replies among them that are only in their threads. */
+  skipReplies?: boolean | undefined;
 } & ({ before?: number | Date | undefined; after?: undefined } | { after: number | Date; before?: undefined });
 
 /** Entries of a log, and the log's extent when they were read. */
@@ -55,10 +57,11 @@ export const pageOf = (page: Page): HistoryPage => ({
   oldest: Number(page.oldest),
 });
 
-export async function history(client: Client, place: Place, { before, after, limit, skipPublications, signal }: HistoryOptions): Promise<HistoryPage> {
+export async function history(client: Client, place: Place, options: HistoryOptions): Promise<HistoryPage> {
+  const { before, after, limit, skipPublications, skipReplies, signal } = options;
   const isAfter = after !== undefined;
   const at = after ?? before;
-  const anchor = at instanceof Date ? { ts: timestamp(at, isAfter) } : { anchor: at, skip_publications: skipPublications };
+  const anchor = at instanceof Date ? { ts: timestamp(at, isAfter) } : { anchor: at, skip_publications: skipPublications, skip_replies: skipReplies };
   return pageOf(await client.request('History', { ...place, ...anchor, direction: isAfter ? 'After' : 'Before', limit }, { signal }));
 }
 
@@ -67,7 +70,7 @@ export async function sync(client: Client, place: Place, after: Position | Date,
   return pageOf(await client.request('Sync', { ...place, ...from, limit }, { signal }));
 }
 
-export async function messages(client: Client, place: Place, epoch: number, seqs: readonly number[], options?: CallOptions): Promise<Entry[]> {
+export async function messages(client: Client, place: Place, epoch: number, seqs: readonly number[], options?: CallOptions | number): Promise<Entry[]> {
   const found: Entry[] = [];
   for (let left = ascending(seqs); left.length > 0; ) {
     const batch = left.slice(0, SEQS_MAX);

@@ -55,6 +55,15 @@ export interface ReactionCount {
   count: number;
 }
 
+/** The replies to a message, without recalled and deleted ones. */
+export interface ThreadSummary {
+  count: number;
+  /** The seq of the last reply. */
+  last: number;
+  /** Its time, in Unix milliseconds. */
+  lastMs: number;
+}
+
 /** The part of a message that the cluster owns. */
 export interface Annotations {
   /** The time of the last edit, in Unix milliseconds; 0 for none. */
@@ -65,6 +74,12 @@ export interface Annotations {
   revision: number;
   /** The revision at which a moderator last cleared a reaction; 0 for none. */
   cleared: number;
+  /** For a reply: the seq of its thread's root. */
+  threadRoot?: number;
+  /** For the root of a thread: the published summary of its replies. */
+  replies?: ThreadSummary;
+  /** If the message is pinned: since when, in Unix milliseconds. */
+  pinnedMs?: number;
 }
 
 /** An entry of a log: a message, or a change to one. It never changes; a view replaces a changed message with a new object. */
@@ -122,6 +137,9 @@ export interface StoredEntry {
 /** Whether an entry only publishes new annotations of its message. */
 export const isPublication = ({ kind, hole, expansion, removed }: StoredEntry): boolean =>
   kind === 'expansion' && hole === 'none' && expansion.size + removed.length === 0;
+
+/** Whether a message stays out of the channel's view. A removed reply has lost its root, so that includes all uncounted placeholders. */
+export const isOnlyInThread = ({ uncounted, hole, annotations }: Entry): boolean => uncounted && (hole !== 'none' || annotations?.threadRoot !== undefined);
 
 export const NO_QUALITIES: Qualities = {
   content_type: '',
@@ -184,10 +202,15 @@ export const entriesOf = ({ epoch, entries }: { epoch: number; entries: WireEntr
 
 export const bodyOf = (body: Body): Uint8Array => (typeof body === 'string' ? bytes(body) : body);
 
-function annotationsOf({ edited_ms, reactions, reaction_counts, reactions_revision, reactions_cleared }: Required<WireEntry>): Annotations | undefined {
-  if (!(edited_ms || reactions_revision || reactions_cleared || reactions.length > 0)) return undefined;
+function annotationsOf(wire: Required<WireEntry>): Annotations | undefined {
+  const { edited_ms, reactions, reaction_counts, reactions_revision, reactions_cleared, thread_root, replies, pinned_ms } = wire;
+  if (!(edited_ms || reactions_revision || reactions_cleared || thread_root || replies || pinned_ms || reactions.length > 0)) return undefined;
   const counts = reactions.map((reaction, at) => ({ reaction, count: Number(reaction_counts[at]) }));
-  return { editedMs: Number(edited_ms), reactions: counts, revision: Number(reactions_revision), cleared: Number(reactions_cleared) };
+  const all: Annotations = { editedMs: Number(edited_ms), reactions: counts, revision: Number(reactions_revision), cleared: Number(reactions_cleared) };
+  if (thread_root) all.threadRoot = Number(thread_root);
+  if (replies) all.replies = { count: Number(replies), last: Number(wire.last_reply), lastMs: Number(wire.last_reply_ms) };
+  if (pinned_ms) all.pinnedMs = Number(pinned_ms);
+  return all;
 }
 
 function fromWire(wire: WireEntry): StoredEntry {

@@ -163,7 +163,8 @@ export class ReactionState {
   private async refetch(session: Session): Promise<void> {
     const { timeline } = this;
     const { epoch } = timeline;
-    const seqs = timeline.messages.flatMap(({ seq, version, hole }) => (version > 0 && hole === 'none' ? seq : []));
+    // A reply has annotations from the start, and always a quote.
+    const seqs = timeline.messages.flatMap(({ seq, version, hole, quote }) => ((version > 0 || quote) && hole === 'none' ? seq : []));
     const copies = await messages(this.client, this.place, epoch, seqs);
     timeline.refetched(epoch, copies);
     this.applied(copies);

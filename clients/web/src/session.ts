@@ -8,7 +8,7 @@ import type { Fields, Intent, Messages, Responses, Welcome, Error as WireError }
 
 /** What a session tells its client. */
 export interface Events {
-  /** A frame that is no response, or an `Error` that redirects the client. */
+  /** A frame that is no response, an `Error` that redirects the client, or `Receipts` with the fields of its request. */
   heard(message: Message): void;
   /** Once, when the session is over. */
   closed(why: ThrongError): void;
@@ -47,7 +47,7 @@ export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
 const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
 const LARGE_RESPONSES =
-  /^(History|Sync|Changes|ReadMessages|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
+  /^(History|Sync|Changes|ReadMessages|ReadIndexed|ReadReceipts|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
 /** How long a session sends one request at a time, after the edge has closed the previous one for a malformed frame. */
 const ISOLATE_MS = 10_000;
 /** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */
@@ -146,7 +146,9 @@ export class Session {
   ask<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
     return new Promise((resolve, reject) => {
       if (this.isOver || this.leaving) return reject(new ThrongError('closed', 'the connection was closed', true));
-      if (!this.supports(name)) return reject(new ThrongError('not_supported', `${name} is not supported: the edge is older than this SDK; upgrade it`));
+      // An edge without threads would store a reply as an ordinary message.
+      const needed = name === 'Send' && (fields as Fields<Messages['Send']>).thread_seq ? 'ReadIndexed' : name;
+      if (!this.supports(needed)) return reject(new ThrongError('not_supported', `${needed} is not supported: the edge is older than this SDK; upgrade it`));
       const transferMs = LARGE_RESPONSES.test(name) ? FRAME_TRANSFER_MS : 0;
       this.queue.push({ transferMs, isInTransit: false, fields, frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });
       this.fill();
@@ -291,6 +293,8 @@ export class Session {
     if (name === 'Error') waiting.reject(refusal(fields, waiting.fields));
     else waiting.resolve(fields);
     if (name === 'Error' && fields.class === 'Redirect') this.events.heard(message);
+    // A promise resolves too late: a `ReceiptsChanged` that refines this response may follow in the same task.
+    if (name === 'Receipts') this.events.heard({ name, fields: { ...waiting.fields, ...fields } });
     this.fill();
   }
 

@@ -49,7 +49,19 @@ const READS = /^(Read|Find|Query|History|Sync|Changes)/;
 const EVENTS = ['state', 'rateLimits', 'list', 'signal', 'outgoing', 'dropped', 'profiles', 'warning'];
 
 // The SDK's own types are assignable to those of some arguments. Their other keys are ignored there.
-const SEND_KEYS: (keyof SendOptions)[] = ['id', 'contentType', 'quote', 'targets', 'uncounted', 'lowPriority', 'expansion', 'pushText', 'silent'];
+const SEND_KEYS: (keyof SendOptions)[] = [
+  'id',
+  'contentType',
+  'quote',
+  'targets',
+  'uncounted',
+  'lowPriority',
+  'expansion',
+  'pushText',
+  'silent',
+  'thread',
+  'alsoInChannel',
+];
 const OUTGOING_KEYS: (keyof Outgoing)[] = ['group', 'channel', 'order', 'key', 'firstAttemptMs', 'body', 'groupMentions', 'refused', 'code', 'isTooOld'];
 const ROW_KEYS: (keyof Listed | keyof GroupChannel)[] = [
   ...(['group', 'groupTitle', 'peer', 'channel', 'private', 'archived', 'isDefault', 'pinned', 'hidden', 'draft', 'stale', 'unconfirmed', 'last'] as const),
@@ -125,6 +137,8 @@ const sendOptions = withRule(
         uncounted: flag,
         lowPriority: flag,
         silent: flag,
+        thread: target,
+        alsoInChannel: flag,
         pushText: text(1_024),
         expansion: extensions(0, text(VALUE_BYTES_MAX)),
       },
@@ -140,11 +154,10 @@ const sendOptions = withRule(
 );
 const modifyOptions = optionsWith({ mentions }, {}, [...SEND_KEYS, ...OUTGOING_KEYS]);
 const limit = integer(0, SEQS_MAX);
-const historyOptions = withRule(
-  optionsWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit, skipPublications: flag }),
-  'with before or after, not both',
-  (value) => value?.before === undefined || value.after === undefined,
-);
+const pagingWith = (checks: Checks): Check =>
+  withRule(optionsWith(checks), 'with before or after, not both', (value) => value?.before === undefined || value.after === undefined);
+const historyOptions = pagingWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit, skipPublications: flag, skipReplies: flag });
+const indexOptions = pagingWith({ before: seqOrZero, after: seqOrZero, limit });
 const mentionOptions = optionsWith({ cursor: text(16_384), limit: integer(0, 50) });
 const listOptions = optionsWith({ limit: integer(0) });
 const loadOptions = optionsWith({ gap: must('one of gaps', ({ from, to }) => isInteger(from, 1) && isInteger(to, 1)) });
@@ -241,7 +254,11 @@ export const CLIENT_THROWING: Signatures = {
         }
       : {},
   follow: { ...PLACE, from: optional(position), options },
-  chat: { ...VIEW, options: optional(record({ allowSkip: flag })) },
+  chat: { ...VIEW, options: optional(record({ allowSkip: flag, hideReplies: flag })) },
+  threadView: { ...VIEW, root: target },
+  pinsView: VIEW,
+  watchReceipts: PLACE,
+  supports: { request },
   channel: VIEW,
   typing: PLACE,
   hasRead: ([first]) => (isRecord(first) ? { read } : { ...PLACE, position }),
@@ -288,6 +305,15 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   reactors: { ...REACTION, options: optionsWith({ cursor: reactorCursor, limit: integer(0, 100) }) },
   ownReactions: { ...PLACE, epoch, seqs: array(seq), options: readOptions },
   allowedReactions: { ...GROUP, options: readOptions },
+  reply: { ...PLACE, root: target, body, options: sendOptions },
+  thread: { ...PLACE, root: target, options: indexOptions },
+  threads: { ...PLACE, options: indexOptions },
+  pinMessage: { ...MESSAGE, options },
+  unpinMessage: { ...MESSAGE, options },
+  pins: { ...PLACE, options: readOptions },
+  receipts: { ...PLACE, options: readOptions },
+  shareReceipts: { sharing: flag, options },
+  receiptSharing: { options: readOptions },
   react: { ...MESSAGE, reaction, options },
   unreact: { ...MESSAGE, reaction, options },
   history: { ...PLACE, options: historyOptions },

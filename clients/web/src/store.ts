@@ -26,6 +26,9 @@ export interface Outgoing {
   expansion?: Record<string, string>;
   pushText?: string;
   silent?: boolean;
+  /** For a reply: the root of its thread. */
+  thread?: { epoch: number; seq: number };
+  alsoInChannel?: boolean;
   /** The reason for a refusal. A refused message is not resent until the user retries it. */
   refused?: string;
   /** The code of the refusal. */

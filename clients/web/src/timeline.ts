@@ -42,9 +42,11 @@ export class Timeline {
   private stretches: Stretch[] = [];
   /** The gaps as of the last skip. */
   private skips: Gap[] = [];
-  /** Disjoint ranges that hold only publications. They are not gaps, but their changes are unknown. */
+  /** Disjoint ranges that hold only publications, and replies that no chat shows. They are not gaps, but their changes are unknown. */
   private runs: Range[] = [];
   private held = new Map<number, Entry>();
+  /** Messages that an index has supplied. They get changes like any other, but are in `messages` only once their range is loaded. */
+  private indexed = new Set<number>();
   private waiting = new Map<number, Map<number, Entry>>();
   private sorted: Entry[] = [];
   private isSorted = true;
@@ -92,8 +94,31 @@ export class Timeline {
     }
     for (const seq of seqs) if (!this.isLoaded(seq)) this.skips.push({ from: seq, to: seq, skipped: 1 });
     this.skips = this.gaps(head);
-    this.drop((seq) => !this.isLoaded(seq));
+    this.drop((seq) => !this.isLoaded(seq) && !this.indexed.has(seq));
     return true;
+  }
+
+  /** @internal Applies messages from an index, which say nothing about the entries between them. */
+  addIndexed(epoch: number, entries: Entry[]): void {
+    if (epoch < this.epoch) return;
+    this.enter(epoch);
+    for (const { seq } of this.take(entries)) this.indexed.add(seq);
+  }
+
+  /** @internal Drops the messages that only an index has supplied: nothing would refetch them after a skip. */
+  dropIndexed(): void {
+    this.drop((seq) => this.indexed.has(seq) && !this.isLoaded(seq));
+    this.indexed.clear();
+  }
+
+  /** @internal Turns the runs into gaps again. */
+  dropRuns(): void {
+    this.runs = [];
+  }
+
+  /** @internal The held messages that pass a test, oldest first. */
+  heldWhere(test: (one: Entry) => boolean): Entry[] {
+    return [...this.held.values()].filter(test).sort((one, other) => one.seq - other.seq);
   }
 
   /** @internal Applies a page of history. `anchor` is that of a request that skips publications. */
@@ -101,7 +126,7 @@ export class Timeline {
     this.enter(said.epoch);
     const last = this.take(entriesOf(said)).at(-1);
     if (last) this.hold({ from: Number(said.prev) + 1, to: last.seq, since: Number(said.head) });
-    const run = { from: (last?.seq ?? anchor) + 1, to: Math.min(anchor - 1, Number(said.head)) };
+    const run = { from: (last?.seq ?? 0) + 1, to: Math.min(anchor - 1, Number(said.head)) };
     if (run.from <= run.to) this.runs = [...this.runs.filter((one) => !overlap(one, run)), run].slice(-RUNS_MAX);
     this.keepFrom(Number(said.oldest));
   }
@@ -149,7 +174,7 @@ export class Timeline {
   /** The loaded messages, oldest first. The array keeps its identity until they change. */
   get messages(): Entry[] {
     if (this.isSorted) return this.sorted;
-    const now = [...this.held.values()].sort((one, other) => one.seq - other.seq);
+    const now = this.heldWhere(({ seq }) => !this.indexed.has(seq) || this.isLoaded(seq));
     this.sorted = stable(this.sorted, now);
     this.isSorted = true;
     return this.sorted;
@@ -242,6 +267,7 @@ export class Timeline {
     this.stretches = [];
     this.skips = [];
     this.runs = [];
+    this.indexed.clear();
     this.drop(() => true);
   }
 

@@ -30,6 +30,10 @@ export interface SendOptions extends CallOptions {
   pushText?: string | undefined;
   /** Whether the message causes no push notification. */
   silent?: boolean | undefined;
+  /** Makes the message a reply in the thread of this root. An older edge refuses it with `not_supported`. */
+  thread?: Position | undefined;
+  /** With `thread`: the reply is also in the channel's view, and counts as unread. */
+  alsoInChannel?: boolean | undefined;
 }
 
 /** The options of an edit. */
@@ -69,6 +73,7 @@ const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => (
 /** A new pending message, from checked arguments. */
 export function outgoing(place: Place, body: Body, options: SendOptions): Outgoing {
   const { id, contentType = '', quote, targets = [], uncounted = false, lowPriority = false, expansion, pushText = '', silent = false } = options;
+  const { thread, alsoInChannel = false } = options;
   const { users, ...groupMentions } = mentionsOf(options.mentions);
   return {
     ...place,
@@ -85,6 +90,7 @@ export function outgoing(place: Place, body: Body, options: SendOptions): Outgoi
     expansion: { ...expansion },
     pushText,
     silent,
+    ...(thread && { thread, alsoInChannel, uncounted: uncounted || !alsoInChannel }),
     ...(id !== undefined && { id: BigInt(id) }),
     ...(quote && { quote: { epoch: quote.epoch, seq: quote.seq, ...(quote.channel && { channel: quote.channel }) } }),
   };
@@ -112,6 +118,8 @@ export function sendFields(message: Outgoing): Fields<Send> {
     values: Object.values(expansion),
     push_text: message.pushText,
     silent: message.silent,
+    thread_epoch: message.thread?.epoch,
+    thread_seq: message.thread?.seq,
   };
 }
 

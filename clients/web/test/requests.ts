@@ -42,7 +42,7 @@ const RULES: Rules = {
   Changes: ({ epoch, from, to }) => noPlace(epoch, from) || to < from || to - from >= 300n,
   ReadVersions: ({ epoch, from, to }) => noPlace(epoch, from) || to < from,
   Signal: ({ users, priority }) => users.length > 300 || priority > 1,
-  Send: ({ keys }) => keys.length > 20 || isTwice(keys),
+  Send: ({ keys, thread_epoch, thread_seq }) => keys.length > 20 || isTwice(keys) || !thread_epoch !== !thread_seq,
   Change: (fields) => {
     const { kind, epoch, target, keys, removed, qualities: said } = fields;
     const all = [...keys, ...removed];
@@ -74,6 +74,9 @@ const RULES: Rules = {
   React: ({ action }) => action < 1 || action > 3,
   ReadReactors: ({ limit }) => limit > 100,
   ReadOwnReactions: ({ seqs }) => seqs.length === 0 || seqsWrong({ seqs }),
+  ReadIndexed: ({ index, root_epoch, root_seq, direction }) =>
+    index < 1 || index > 3 || !root_epoch !== !root_seq || (index === 1) === !root_seq || typeof direction === 'number',
+  ShareReceipts: ({ change }) => change > 2,
   Ban: ({ delete_messages_s }) => delete_messages_s > 86_400,
   ReadReports: ({ cursor }) => Buffer.byteLength(cursor) > REPORTS_CURSOR_BYTES_MAX,
 };

@@ -12,7 +12,7 @@ import type { InboxItem } from '../src/wire/schema.ts';
 import { edge, message } from './edge.ts';
 
 /** The most bytes, gzipped, of the package's client with its worker. */
-const BYTES_MAX = 50_000;
+const BYTES_MAX = 51_500;
 /** The same for the parser of `@throng/client/push`, in a service worker's bundle. */
 const PARSER_BYTES_MAX = 1_000;
 /** The same for the files that the web app loads before it shows a message. */

@@ -46,7 +46,9 @@ export function chatStore(client: Client, channel: Channel, options?: ChatOption
   let snapshot: ChatSnapshot | undefined;
   return {
     get() {
-      snapshot ??= { channel, messages: channel.messages, outgoing: channel.outgoing, gaps: channel.gaps, error: channel.error };
+      if (snapshot) return snapshot;
+      const { messages, outgoing } = options?.hideReplies ? channel.withoutReplies : channel;
+      snapshot = { channel, messages, outgoing, gaps: channel.gaps, error: channel.error };
       return snapshot;
     },
     subscribe(changed) {

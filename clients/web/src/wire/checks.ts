@@ -22,6 +22,7 @@ export const REPORTS_CURSOR_BYTES_MAX = 128;
 const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 const REACTIONS_MAX = 50;
+const RECEIPTS_MAX = 500;
 
 const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender', 'peer'];
 /** The most bytes of a string, or of each string in a vector. */
@@ -133,6 +134,8 @@ const EDGE_RULES: Rules = {
   Reports: ({ reports, next }) => reports.length > 100 || size(next) > REPORTS_CURSOR_BYTES_MAX || reports.some((one: Fields) => one['reasons'].length > 20),
   Reactors: ({ users }) => users.length > 100,
   OwnReactions: ({ messages }) => messages.length > SEQS_MAX,
+  Receipts: ({ receipts }) => receipts.length > RECEIPTS_MAX,
+  ReceiptsChanged: ({ receipts }) => receipts.length > 2 * RECEIPTS_MAX,
   Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 

@@ -97,6 +97,8 @@ export interface Send {
   values: string[];
   push_text: string;
   silent: boolean;
+  thread_epoch?: number;
+  thread_seq?: bigint;
 }
 
 export interface Ack {
@@ -159,6 +161,11 @@ export interface Entry {
   reaction_counts?: bigint[];
   reactions_revision?: bigint;
   reactions_cleared?: bigint;
+  thread_root?: bigint;
+  replies?: bigint;
+  last_reply?: bigint;
+  last_reply_ms?: bigint;
+  pinned_ms?: bigint;
 }
 
 export interface Deliver {
@@ -194,6 +201,7 @@ export interface History {
   limit: number;
   ts: bigint;
   skip_publications: boolean;
+  skip_replies?: boolean;
 }
 
 export interface Page {
@@ -1046,6 +1054,64 @@ export interface ReactionChanged {
   count: bigint;
 }
 
+export interface PinMessage {
+  request: bigint;
+  group: string;
+  channel: string;
+  epoch: number;
+  seq: bigint;
+  pinned: boolean;
+}
+
+export interface ReadIndexed {
+  request: bigint;
+  group: string;
+  channel: string;
+  index: number;
+  root_epoch: number;
+  root_seq: bigint;
+  anchor: bigint;
+  direction: Direction;
+  limit: number;
+}
+
+export interface ReadReceipts {
+  request: bigint;
+  group: string;
+  channel: string;
+  watch: boolean;
+}
+
+export interface Receipt {
+  user: string;
+  seq: bigint;
+}
+
+export interface Receipts {
+  request: bigint;
+  epoch: number;
+  receipts: Receipt[];
+}
+
+export interface ReceiptsChanged {
+  group: string;
+  channel: string;
+  epoch: number;
+  receipts: Receipt[];
+  ended: boolean;
+}
+
+export interface ShareReceipts {
+  request: bigint;
+  change: number;
+}
+
+export interface ReceiptSharing {
+  request: bigint;
+  enabled: boolean;
+  sharing: boolean;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -1160,6 +1226,13 @@ export interface Messages {
   ReadOwnReactions: ReadOwnReactions;
   OwnReactions: OwnReactions;
   ReactionChanged: ReactionChanged;
+  PinMessage: PinMessage;
+  ReadIndexed: ReadIndexed;
+  ReadReceipts: ReadReceipts;
+  Receipts: Receipts;
+  ReceiptsChanged: ReceiptsChanged;
+  ShareReceipts: ShareReceipts;
+  ReceiptSharing: ReceiptSharing;
 }
 
 /** The requests that have one response, with its type. */
@@ -1222,6 +1295,10 @@ export interface Responses {
   React: Reacted;
   ReadReactors: Reactors;
   ReadOwnReactions: OwnReactions;
+  PinMessage: Done;
+  ReadIndexed: Page;
+  ReadReceipts: Receipts;
+  ShareReceipts: ReceiptSharing;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -1229,7 +1306,7 @@ export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> |
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
 /** The frames that a client sends with a request id. */
-export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions'.split(' ');
+export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions PinMessage ReadIndexed ReadReceipts ShareReceipts'.split(' ');
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
@@ -1251,7 +1328,7 @@ CreateChannel,,group:s,channel:s;\
 Join,,group:s;\
 Leave,,group:s;\
 Done,;\
-Send,,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b;\
+Send,,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b,thread_epoch:i,thread_seq;\
 Ack,,channel,epoch:i,seq,ts,repeat:b,before;\
 Subscribe,,group:s,channel:s,epoch:i,seq,ts,allow_skip:b,audience:b;\
 Subscribed,,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts;\
@@ -1259,7 +1336,7 @@ Unsubscribe,,channel;\
 Deliver,channel,epoch:i,prev,entries:[@Entry,oldest;\
 ClientAck,channel,epoch:i,seq;\
 Sync,,group:s,channel:s,epoch:i,seq,limit:i,ts;\
-History,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts,skip_publications:b;\
+History,,group:s,channel:s,anchor,direction:#Direction,limit:i,ts,skip_publications:b,skip_replies:b;\
 Page,,channel,epoch:i,prev,head,entries:[@Entry,oldest;\
 Ping,nonce;\
 Pong,nonce,time_ms;\
@@ -1353,11 +1430,18 @@ ReadReactors,,group:s,channel:s,epoch:i,seq,reaction:s,after,limit:i;\
 Reactors,,users:[s,count,next;\
 ReadOwnReactions,,group:s,channel:s,epoch:i,seqs:[l;\
 OwnReactions,,messages:[@OwnReactionSet,through;\
-ReactionChanged,group:s,channel:s,epoch:i,seq,reaction:s,own:b,revision,count`,
+ReactionChanged,group:s,channel:s,epoch:i,seq,reaction:s,own:b,revision,count;\
+PinMessage,,group:s,channel:s,epoch:i,seq,pinned:b;\
+ReadIndexed,,group:s,channel:s,index:y,root_epoch:i,root_seq,anchor,direction:#Direction,limit:i;\
+ReadReceipts,,group:s,channel:s,watch:b;\
+Receipts,,epoch:i,receipts:[@Receipt;\
+ReceiptsChanged,group:s,channel:s,epoch:i,receipts:[@Receipt,ended:b;\
+ShareReceipts,,change:y;\
+ReceiptSharing,,enabled:b,sharing:b`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
-Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities,edited_ms,reactions:[s,reaction_counts:[l,reactions_revision,reactions_cleared;\
+Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities,edited_ms,reactions:[s,reaction_counts:[l,reactions_revision,reactions_cleared,thread_root,replies,last_reply,last_reply_ms,pinned_ms;\
 Place,group:s,channel:s,epoch:i,seq,ts;\
 Mention,channel:s,number,epoch:i,seq,ts,sender:s,sender_number,all:b,role:b,user_group:b,user:b;\
 ListedChannel,channel:s,number,private:b,archived:b;\
@@ -1375,5 +1459,6 @@ Typist,user:s,user_number,sent_ms;\
 InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more:b,state:y;\
 BannedUser,user:s,until_ms;\
 ReportedMessage,channel:s,epoch:i,seq,reported_ms,reasons:[y;\
-OwnReactionSet,seq,revision,reactions:[s`,
+OwnReactionSet,seq,revision,reactions:[s;\
+Receipt,user:s,seq`,
 ];

@@ -1,0 +1,59 @@
+// Hooks for threads, pinned messages and read receipts.
+import type { Client, MessageList, Position, Receipt } from '../index.ts';
+import { useClient, useStore } from './client.ts';
+import type { Store } from './store.ts';
+
+/** A snapshot of a thread or of the pinned messages. Each array keeps its identity until it changes. */
+export type ListSnapshot = Pick<MessageList, 'root' | 'messages' | 'outgoing' | 'hasOlder' | 'isLoading' | 'error' | 'loadOlder'>;
+
+const LOADING: ListSnapshot = { root: undefined, messages: [], outgoing: [], hasOlder: false, isLoading: true, error: undefined, loadOlder: async () => {} };
+const NO_RECEIPTS: readonly Receipt[] = [];
+
+/** A store of a handle that is open while the store is subscribed. */
+function handleStore<Handle extends Pick<MessageList, 'on' | 'close'>, T>(initial: T, open: () => Handle | undefined, read: (handle: Handle) => T): Store<T> {
+  let snapshot = initial;
+  return {
+    get: () => snapshot,
+    subscribe(changed) {
+      const handle = open();
+      if (!handle) return () => {};
+      const renew = (): void => {
+        snapshot = read(handle);
+        changed();
+      };
+      handle.on(renew);
+      renew();
+      return () => handle.close();
+    },
+  };
+}
+
+function snapshotOf(list: MessageList): ListSnapshot {
+  const { root, messages, outgoing, hasOlder, isLoading, error } = list;
+  return { root, messages, outgoing, hasOlder, isLoading, error, loadOlder: (options) => list.loadOlder(options) };
+}
+
+/** Follows a thread while the component is mounted. */
+export function useThread(group: string, channel: string, root: Position): ListSnapshot {
+  const client = useClient();
+  return useStore(() => handleStore(LOADING, () => client.threadView(group, channel, root), snapshotOf), [client, group, channel, root.epoch, root.seq]);
+}
+
+/** Follows the pinned messages of a channel while the component is mounted. */
+export function usePins(group: string, channel: string): ListSnapshot {
+  const client = useClient();
+  return useStore(() => handleStore(LOADING, () => client.pinsView(group, channel), snapshotOf), [client, group, channel]);
+}
+
+/** How far the other members have read a channel; empty while that is unavailable, and unless `isWanted`. */
+export function useReceipts(group: string, channel: string, isWanted = true): readonly Receipt[] {
+  const client = useClient();
+  const open = () => (isWanted ? client.watchReceipts(group, channel) : undefined);
+  return useStore(() => handleStore(NO_RECEIPTS, open, ({ receipts }) => receipts), [client, group, channel, isWanted]);
+}
+
+/** Whether the edge serves a request, for hiding a feature at an older one. */
+export function useSupports(request: Parameters<Client['supports']>[0]): boolean {
+  const client = useClient();
+  return useStore(() => ({ get: () => client.supports(request), subscribe: (changed) => client.on('state', changed) }), [client, request]);
+}
