@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import axe from 'axe-core';
 import type { Browser } from 'puppeteer-core';
-import { Group, User, unique, WIDTHS } from './app.ts';
+import { DESKTOP, Group, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
 import { api, link } from './cluster.ts';
-import { choose, dismiss, fill, go, has, keys, openAccount, rowOf, submit } from './shell.ts';
+import { act, at } from './compose.ts';
+import { choose, dismiss, fill, go, has, keys, lacks, openAccount, rowOf, submit, textsOf } from './shell.ts';
 
 let browser: Browser;
 before(async () => {
@@ -17,7 +18,7 @@ after(() => browser.close());
 /** Runs in the page. Content that its container clips on purpose, such as a long name, does not count. */
 function overflowing(): string[] {
   const scrolls = (one: Element): boolean => one.scrollWidth > one.clientWidth + 1 && one.checkVisibility({ visibilityProperty: true });
-  const panes = document.querySelectorAll('html, .app, .bar, .scroller, .row, .log, .members, .results, .choose, .toast, dialog');
+  const panes = document.querySelectorAll('html, .app, .bar, .scroller, .row, .log, .replies, .members, .results, .choose, .toast, dialog');
   return [...panes].filter(scrolls).map((one) => `${one.localName}.${one.className} overflows`);
 }
 
@@ -159,18 +160,122 @@ async function checkRows(user: User, group: Group, channel: string): Promise<voi
   assert.equal(new Set(tops).size, 1);
 }
 
+/** Returns a check that adds to `faults`. */
+function checker(user: User, faults: string[]): Check {
+  return async (screen, selector) => {
+    await has(user, selector);
+    // A reload removes it.
+    if (!(await user.page.evaluate(() => 'axe' in window))) await user.page.evaluate(axe.source);
+    faults.push(...(await audit(user, screen)));
+    if (await user.page.$('dialog')) await dismiss(user);
+  };
+}
+
+async function tourThread(user: User, group: Group, bob: string, root: string, check: Check): Promise<void> {
+  const reply = async (text: string): Promise<void> => {
+    await fill(user, '.thread textarea', text);
+    await keys(user, 'Enter');
+    await user.sees('.thread .message[data-seq]', text);
+  };
+  await act(user, root, 'Reply in thread');
+  await user.sees('.thread', 'No replies yet');
+  await has(user, '.thread textarea:focus');
+  assert.equal(await user.page.$eval('.log', (log) => log.checkVisibility({ visibilityProperty: true })), user.page.viewport()?.width === DESKTOP);
+  await reply('Only in here');
+  const { place: answer } = await group.api<{ place: string }>('POST', 'channels/general/messages', { sender: bob, text: 'An answer', thread: root });
+  await user.click('.thread [type=checkbox]');
+  await reply('For everybody');
+  await Promise.all([user.sees('.log .thread-link', '3 replies'), user.sees('.log .message[data-seq]', 'For everybody')]);
+  assert.doesNotMatch((await textsOf(user, '.log')).join(), /Only in here|An answer/);
+
+  await fill(user, '.thread textarea', 'A draft');
+  await user.page.reload();
+  await user.sees('.thread', 'An answer');
+  await user.placed();
+  assert.deepEqual(await user.page.$$eval('textarea', (all) => all.map(({ value }) => value)), ['', 'A draft']);
+  await check('thread', `.thread ${at(root)}`);
+  await user.page.evaluate(() => history.back());
+  await lacks(user, '.thread');
+
+  await choose(user, 'Channel actions', 'Threads');
+  await check('threads', '.panel .excerpt');
+  await user.click('.panel .excerpt');
+  await has(user, '.thread textarea:focus');
+  await keys(user, 'Escape');
+  await user.press('Close', '[aria-label=Threads].panel');
+
+  // The cluster has added the mention. A push links to the reply without its thread.
+  await go(user, `${link}/mentions`);
+  await user.click('.mentioned .excerpt');
+  await has(user, `.thread ${at(answer)}.target`);
+  await go(user, group.url('general', answer));
+  await user.until('the address of the thread', (end) => location.hash.endsWith(end), `/thread/${root}/${answer}`);
+  await user.press('Close', '.thread');
+  await lacks(user, '.thread');
+}
+
+async function tourPins(user: User, root: string, check: Check): Promise<void> {
+  // The count appears once the user's permissions are known.
+  await has(user, '.bar .count');
+  await act(user, root, 'More');
+  await user.press('Pin message');
+  await user.sees(`${at(root)} .label`, 'Pinned');
+  await choose(user, 'Channel actions', 'Pinned messages');
+  await check('pins', '.pin');
+  await user.click('.pin .excerpt');
+  await has(user, `.log ${at(root)}.target`);
+  if (user.page.viewport()?.width !== DESKTOP) await choose(user, 'Channel actions', 'Pinned messages');
+  await user.press('Unpin message', '.panel');
+  await Promise.all([user.sees('.panel', 'No message is pinned.'), lacks(user, `${at(root)} .label`)]);
+  await user.press('Close', '.panel');
+}
+
+async function tourTicks(user: User, bob: string, check: Check): Promise<void> {
+  const { group } = await api<{ group: string }>('PUT', `../direct/${user.name}/${bob}`);
+  const url = `${link}/${group}/chat`;
+  const toggleSharing = async (state: string): Promise<void> => {
+    await openAccount(user, 'Read receipts');
+    await has(user, `[name=sharing]${state}`);
+    await user.click('[name=sharing]');
+    await user.press('Save');
+    await lacks(user, 'dialog');
+    await go(user, url);
+  };
+  await api('POST', `${group}/channels/chat/messages`, { sender: bob, text: 'Hello' });
+  await go(user, url);
+  await has(user, `textarea[placeholder="Message ${bob}"]`);
+  await user.send('Seen this?');
+  await has(user, '.tick[aria-label=Sent]');
+  await api('PUT', `../users/${bob}/groups/${group}/channels/chat/read`, {});
+  await check('ticks', '.tick[aria-label=Read]');
+  await toggleSharing(':checked');
+  await has(user, '.tick[aria-label=Sent]');
+  await toggleSharing(':not(:checked)');
+  await has(user, '.tick[aria-label=Read]');
+  await openAccount(user, 'Read receipts');
+  await check('receipts', '[name=sharing]');
+}
+
 for (const width of WIDTHS) {
+  test(`threads, pins and ticks at ${width} px`, async (context) => {
+    const [name, bob] = [unique('ann'), unique('bob')];
+    const group = await Group.create([name, bob], ['general']);
+    const root = await group.say('general', name, 'A question');
+    const user = await User.signIn(context, browser, width, name, group.url('general'));
+    const faults: string[] = [];
+    const check = checker(user, faults);
+    await tourThread(user, group, bob, root, check);
+    await tourPins(user, root, check);
+    await tourTicks(user, bob, check);
+    assert.deepEqual(faults, []);
+  });
+
   test(`no screen has a serious accessibility violation or overflows at ${width} px`, async (context) => {
     const [name, longest] = [unique('ann'), 'W'.repeat(64)];
     const group = await furnish(name, longest);
     const user = await User.visit(context, browser, width, name, group.url('general'));
-    await user.page.evaluate(axe.source);
     const faults: string[] = [];
-    const check: Check = async (screen, selector) => {
-      await has(user, selector);
-      faults.push(...(await audit(user, screen)));
-      if (await user.page.$('dialog')) await dismiss(user);
-    };
+    const check = checker(user, faults);
     await check('sign-in', 'form.choose');
     await submit(user, 'name', name);
     await user.placed();

@@ -219,7 +219,7 @@ for (const width of WIDTHS) {
       await bob.frames();
       await bob.page.keyboard.press('ArrowDown');
       await bob.page.waitForSelector(`${at(place)}:focus`);
-      for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'Enter'] as const) await bob.page.keyboard.press(key);
+      for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'Tab', 'Enter'] as const) await bob.page.keyboard.press(key);
       await bob.sees('dialog', 'Delete this message?');
       await bob.page.keyboard.press('Enter');
       await ann.sees(at(place), 'This message was deleted.');

@@ -46,7 +46,7 @@ export function Workspace({ user }: { user: string }): ReactNode {
         <Sidebar />
         {view === 'home' && <Home user={user} />}
         {view === 'mentions' && <Mentions />}
-        {typeof view === 'object' && <Conversation key={keyOf(view)} group={view.group} channel={view.channel} message={view.message} />}
+        {typeof view === 'object' && <Conversation key={keyOf(view)} group={view.group} channel={view.channel} thread={view.thread} message={view.message} />}
       </div>
       <Background />
       <ConnectionStatus />

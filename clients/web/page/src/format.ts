@@ -1,5 +1,5 @@
 // Formats times and counts in the user's locale, and formats and validates names.
-import type { Listed } from '@throng/client';
+import type { Entry, Listed } from '@throng/client';
 import { AppError } from './site.ts';
 
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
@@ -35,7 +35,13 @@ export function countdownOf(ms: number): string {
   return `${hours > 0 ? `${hours}:${padded(minutes)}` : minutes}:${padded(seconds % 60)}`;
 }
 
-export const plural = (count: number, noun: string): string => `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
+export const plural = (count: number, noun: string, nouns = `${noun}s`): string => `${count.toLocaleString()} ${count === 1 ? noun : nouns}`;
+
+/** Such as `3 replies · last 14:02`; `undefined` for a message without replies. */
+export function repliesOf({ annotations }: Entry): string | undefined {
+  const replies = annotations?.replies;
+  return replies && `${plural(replies.count, 'reply', 'replies')} · last ${briefTimeOf(new Date(replies.lastMs))}`;
+}
 
 /** The name of a channel as plain text. */
 export const labelOf = (row: Listed): string => row.peer || `${row.title || row.channel} · ${row.groupTitle || row.group}`;

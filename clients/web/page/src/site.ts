@@ -2,10 +2,11 @@
 import type { Addresses } from '@throng/client';
 import { notified } from './state/pushOwner.ts';
 
-/** A channel's address. */
+/** A channel's address. With `root`, that of a thread in it, which has its own draft and attachments. */
 export interface Place {
   group: string;
   channel: string;
+  root?: { epoch: number; seq: number } | undefined;
 }
 
 /** A group that anybody may join. */

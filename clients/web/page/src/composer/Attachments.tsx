@@ -1,6 +1,6 @@
 // Pictures that wait in the composer, with their previews.
 import { ImagePlus, X } from 'lucide-react';
-import { type ReactElement, useRef } from 'react';
+import { type DOMAttributes, type DragEvent, type ReactElement, useRef } from 'react';
 import { Thumbnail } from '../content/Picture.tsx';
 import { PICTURE_TYPES, type PictureData, prepare } from '../content/pictures.ts';
 import { AppError, type Place } from '../site.ts';
@@ -40,6 +40,16 @@ export function attach(place: Place, files: File[]): void {
     scaling = scaling.then(() => scale(id, file));
     attachments.set([...attachments.get(), { id, placeKey, name: file.name, ready: scaling }]);
   }
+}
+
+/** The handlers of an element that attaches the pictures that are dropped on it. */
+export function dropOn(place: Place): DOMAttributes<HTMLElement> {
+  const onDrag = (event: DragEvent): void => {
+    if (!event.dataTransfer.types.includes('Files')) return;
+    event.preventDefault();
+    if (event.type === 'drop') attach(place, [...event.dataTransfer.files]);
+  };
+  return { onDragOver: onDrag, onDrop: onDrag };
 }
 
 async function scale(id: number, file: File): Promise<PictureData | undefined> {

@@ -1,5 +1,6 @@
 // The box in which the user writes, replies and edits. Its text lives in the draft store, so it survives whatever happens to the component.
-import { useChannelList, useChat, useClient } from '@throng/client/react';
+import { type Entry, isDirect } from '@throng/client';
+import { useChannelList, useClient } from '@throng/client/react';
 import { Check, SendHorizontal, Smile, X } from 'lucide-react';
 import { type ReactElement, type RefObject, useCallback, useEffect } from 'react';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
@@ -7,6 +8,7 @@ import { Quoted } from '../content/Excerpt.tsx';
 import type { Access } from '../conversation/access.ts';
 import type { Place } from '../site.ts';
 import { useAttention } from '../state/attention.ts';
+import { useChannel } from '../state/chat.ts';
 import { useEntry } from '../state/session.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { AttachButton, Attachments, useAttachments } from './Attachments.tsx';
@@ -21,11 +23,13 @@ interface Props {
   /** The channel's name, for the placeholder. */
   label: string;
   box: RefObject<HTMLTextAreaElement | null>;
+  /** The messages above it, if they are not the channel's. */
+  messages?: readonly Entry[];
   onSent: () => void;
 }
 
-export function Composer({ place, access, label, box, onSent }: Props): ReactElement {
-  const { channel, error } = useChat(place.group, place.channel);
+export function Composer({ place, access, label, box, messages, onSent }: Props): ReactElement {
+  const { channel, error, messages: inChannel } = useChannel(place);
   const draft = useDraft(place);
   const { editing, replyTo } = draft;
   const text = (editing ? draft.edits[editing.seq] : draft.text) ?? '';
@@ -56,7 +60,7 @@ export function Composer({ place, access, label, box, onSent }: Props): ReactEle
         )}
         {pictures.length > 0 && !editing && <Attachments all={pictures} />}
         <AttachButton place={place} disabled={Boolean(editing || access.restriction)} onPicked={focus} />
-        <TextBox place={place} access={access} label={label} box={box} text={text} onSubmit={submit} onCancel={cancel} />
+        <TextBox place={place} access={access} label={label} box={box} messages={messages ?? inChannel} text={text} onSubmit={submit} onCancel={cancel} />
         <IconButton
           icon={Smile}
           label="Emoji"
@@ -74,6 +78,16 @@ export function Composer({ place, access, label, box, onSent }: Props): ReactEle
           }}
         />
       </div>
+      {place.root && (
+        <label className="check">
+          <input
+            type="checkbox"
+            checked={draft.alsoInChannel ?? false}
+            onChange={(event) => updateDraft(place, { alsoInChannel: event.currentTarget.checked })}
+          />
+          Also send to the {isDirect(place.group) ? 'chat' : 'channel'}
+        </label>
+      )}
     </div>
   );
 }

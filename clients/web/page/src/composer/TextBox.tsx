@@ -1,5 +1,6 @@
 // The composer's text area, with its keys and the completion of names.
-import { useChat, useClient } from '@throng/client/react';
+import type { Entry } from '@throng/client';
+import { useClient } from '@throng/client/react';
 import { type KeyboardEvent, type ReactElement, type RefObject, type SyntheticEvent, useEffect, useLayoutEffect, useState } from 'react';
 import { directionOf, isInFence } from '../content/markdown.ts';
 import type { Access } from '../conversation/access.ts';
@@ -19,6 +20,7 @@ interface Props {
   /** The channel's name, for the placeholder. */
   label: string;
   box: RefObject<HTMLTextAreaElement | null>;
+  messages: readonly Entry[];
   text: string;
   onSubmit: () => void;
   onCancel: () => void;
@@ -31,10 +33,10 @@ export function insert(input: HTMLTextAreaElement | null, text: string, from?: n
   input?.dispatchEvent(new Event('input', { bubbles: true }));
 }
 
-export function TextBox({ place, access, label, box, text, onSubmit, onCancel }: Props): ReactElement {
+export function TextBox({ place, access, label, box, messages, text, onSubmit, onCancel }: Props): ReactElement {
   const client = useClient();
-  const { channel, messages } = useChat(place.group, place.channel);
-  const { editing } = draftOf(place);
+  const channel = client.channel(place.group, place.channel);
+  const { editing, replyTo } = draftOf(place);
   /** 0 without the focus, which closes the suggestions. */
   const [caret, setCaret] = useState(0);
   const trackCaret = (event: SyntheticEvent<HTMLTextAreaElement>): void => setCaret(event.currentTarget.selectionEnd);
@@ -53,16 +55,18 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
     const { selectionStart, scrollHeight, clientHeight } = event.currentTarget;
     const addsLine = event.shiftKey || matchMedia('(pointer: coarse)').matches || isInFence(text.slice(0, selectionStart));
     const pages = { PageUp: -1, PageDown: 1 }[event.key];
+    // Otherwise the same key would also close a thread's panel.
+    if (event.key === 'Escape' && (editing || replyTo)) event.stopPropagation();
     if (completion.handleKey(event)) event.stopPropagation();
     else if (event.key === 'Enter' && !addsLine) onSubmit();
-    else if (pages && scrollHeight <= clientHeight) scrollLog(pages);
+    else if (pages && scrollHeight <= clientHeight) scrollLog(place.root ? '.replies' : '.log', pages);
     else if (event.key === 'Escape') onCancel();
     else if (last) beginEdit(place, last.position, last.text);
     else return;
     event.preventDefault();
   };
   useAutoHeight(box, text);
-  useStrayTyping(box);
+  useStrayTyping(box, place.root !== undefined);
   return (
     <>
       {isCompleting && <Suggestions {...completion} />}
@@ -71,7 +75,8 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
         rows={1}
         dir={directionOf(text)}
         value={text}
-        aria-label="Write a message"
+        aria-label={place.root ? 'Write a reply' : 'Write a message'}
+        data-initial-focus={(place.root && !matchMedia('(pointer: coarse)').matches) || undefined}
         placeholder={access.restriction ? 'You cannot write here' : `Message ${label}`}
         aria-autocomplete="list"
         aria-controls={isCompleting ? LIST_ID : undefined}
@@ -85,7 +90,7 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
           setText(place, value);
           trackCaret(event);
           access.revalidate();
-          if (value && !editing && !access.restriction) channel.typing();
+          if (value && !editing && !access.restriction && !place.root) channel.typing();
         }}
         onPaste={({ clipboardData }) => attach(place, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
       />
@@ -93,20 +98,21 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
   );
 }
 
-function scrollLog(pages: number): void {
-  const log = document.querySelector('.log');
+function scrollLog(selector: string, pages: number): void {
+  const log = document.querySelector(selector);
   log?.scrollBy(0, pages * log.clientHeight * PAGE_SHARE);
 }
 
-/** A character that is typed outside any field or dialog goes to the box. A space is left to buttons and to scrolling. */
-function useStrayTyping(box: RefObject<HTMLTextAreaElement | null>): void {
+/** A character that is typed outside any field or dialog goes to the box; within a thread, to the thread's. A space is left to buttons and to scrolling. */
+function useStrayTyping(box: RefObject<HTMLTextAreaElement | null>, isInThread: boolean): void {
   useEffect(() => {
     const redirect = ({ key, ctrlKey, metaKey, target }: globalThis.KeyboardEvent): void => {
+      if (isInThread !== Boolean((target as Element).closest('.thread'))) return;
       if (/^\S$/u.test(key) && !ctrlKey && !metaKey && !(target as Element).closest('input, textarea, select, dialog')) box.current?.focus();
     };
     document.body.addEventListener('keydown', redirect);
     return () => document.body.removeEventListener('keydown', redirect);
-  }, [box]);
+  }, [box, isInThread]);
 }
 
 function useAutoHeight(box: RefObject<HTMLTextAreaElement | null>, text: string): void {

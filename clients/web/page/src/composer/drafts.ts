@@ -1,4 +1,4 @@
-// Drafts. Every keystroke is saved in the browser, and the cluster gets a copy for the user's other devices.
+// Drafts. Every keystroke is saved in the browser, and the cluster gets a copy for the user's other devices, unless it is a thread's.
 import type { Client, Position, ThrongError } from '@throng/client';
 import { byteLength } from '../format.ts';
 import type { Place } from '../site.ts';
@@ -18,6 +18,8 @@ export interface Draft {
   /** The texts that this browser has last read from the cluster and written to it. Any other is from another device. */
   known: string[];
   replyTo?: Position | undefined;
+  /** In a thread: whether the reply also goes to the channel. */
+  alsoInChannel?: boolean;
   /** The message that is being edited. `text` waits meanwhile. */
   editing?: Position | undefined;
   /** The unsaved text of each edited message, by seq. */
@@ -33,7 +35,7 @@ export const draftOf = (place: Place): Draft => drafts.get(place) ?? NO_DRAFT;
 
 export function updateDraft(place: Place, fields: Partial<Draft>): void {
   const draft = { ...draftOf(place), ...fields };
-  const isEmpty = !draft.text && !draft.isDirty && !draft.replyTo && Object.keys(draft.edits).length === 0;
+  const isEmpty = !draft.text && !draft.isDirty && !draft.replyTo && !draft.alsoInChannel && Object.keys(draft.edits).length === 0;
   drafts.set(place, isEmpty ? undefined : draft);
 }
 
@@ -42,7 +44,7 @@ export function setText(place: Place, typed: string): void {
   // The cluster's copy has no lone surrogates, and would pass for the text of another device if it differed.
   const text = typed.replace(/\p{Cs}/gu, '\ufffd');
   const { editing, edits, isShared } = draftOf(place);
-  updateDraft(place, editing ? { edits: { ...edits, [editing.seq]: text } } : { text, isDirty: text !== '' || isShared });
+  updateDraft(place, editing ? { edits: { ...edits, [editing.seq]: text } } : { text, isDirty: !place.root && (text !== '' || isShared) });
 }
 
 /** Returns a text that was not sent to the box, below any text that is there. */
@@ -67,7 +69,7 @@ const isCopyOf = (remote: string, text: string): boolean => remote === text || (
 /** Adopts the draft of another device, unless this one has newer text. */
 export async function fetchDraft(client: Client, place: Place): Promise<void> {
   const before = draftOf(place);
-  if (before.isDirty) return;
+  if (before.isDirty || place.root) return;
   const text = await client.draft(place.group, place.channel).catch(() => before.text);
   const now = draftOf(place);
   if (!isCopyOf(text, before.text) && !now.isDirty && now.text === before.text) updateDraft(place, { text, isShared: text !== '', known: [text] });

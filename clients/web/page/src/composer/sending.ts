@@ -16,11 +16,14 @@ import { restoreText } from './drafts.ts';
 const LOOKUP_WITHIN_MS = 5_000;
 /** The cluster remembers an idempotency key for 48 hours. After that, sending a text again could duplicate it. */
 const RESEND_WITHIN_MS = 24 * 3_600_000;
+/** The cluster adds the root's author and the previous replier to a reply's mentions. */
+const ADDED_MENTIONS = 2;
 
 interface Composed {
   text: string;
   quote: Position | undefined;
   mayMentionAll: boolean;
+  alsoInChannel?: boolean | undefined;
 }
 
 /** `id` is the idempotency key, which makes it safe to send the text again after a reload. `at` is the time of the first attempt. */
@@ -87,11 +90,11 @@ function forget(place: Place, id: string): void {
   journal.set(place, rest?.length ? rest : undefined);
 }
 
-function transmit(client: Client, place: Place, { id, text: typed, quote, mayMentionAll }: Journaled): void {
+function transmit(client: Client, place: Place, { id, text: typed, quote, mayMentionAll, alsoInChannel }: Journaled): void {
   enqueue(async () => {
     const { text, mentions } = await resolveText(client, place, typed, mayMentionAll);
-    mentions.users = [...new Set([...(await authorOf(client, place, quote)), ...mentions.users])].slice(0, MENTIONS_MAX);
-    const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions });
+    mentions.users = [...new Set([...(await authorOf(client, place, quote)), ...mentions.users])].slice(0, MENTIONS_MAX - (place.root ? ADDED_MENTIONS : 0));
+    const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions, thread: place.root, alsoInChannel });
     sent.then(async (fate) => {
       forget(place, id);
       // An earlier page has stored it, with other mentions.
@@ -107,11 +110,16 @@ export function sendText(client: Client, place: Place, composed: Composed): void
   transmit(client, place, message);
 }
 
-export function sendPicture(client: Client, place: Place, ready: Promise<PictureData | undefined>, quote: Position | undefined): void {
+export function sendPicture(client: Client, place: Place, ready: Promise<PictureData | undefined>, quote: Position | undefined, alsoInChannel?: boolean): void {
   enqueue(async () => {
     const picture = await ready;
     const mentions = await authorOf(client, place, quote);
-    if (picture) client.channel(place.group, place.channel).send(picture.body, { contentType: picture.contentType, quote, mentions }).catch(showError);
+    const options = { quote, mentions, thread: place.root, alsoInChannel };
+    if (picture)
+      client
+        .channel(place.group, place.channel)
+        .send(picture.body, { contentType: picture.contentType, ...options })
+        .catch(showError);
   });
 }
 

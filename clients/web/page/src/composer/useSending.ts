@@ -24,7 +24,7 @@ export function useSending(place: Place, access: Access, typed: string, onSent: 
   const client = useClient();
   const pictures = useAttachments(place);
   const [isSaving, setSaving] = useState(false);
-  const { editing, replyTo } = draftOf(place);
+  const { editing, replyTo, alsoInChannel } = draftOf(place);
   // The indentation of the first line belongs to the text.
   const text = typed.trimEnd().replace(/^\s*\n/, '');
   const mayMentionAll = access.permissions.includes('mention_all');
@@ -34,11 +34,11 @@ export function useSending(place: Place, access: Access, typed: string, onSent: 
   const send = (): void => {
     if (pictures.some(({ picture }) => !picture)) showNotice('Your message is sent as soon as its pictures are ready.');
     pictures.forEach(({ id, ready }, index) => {
-      sendPicture(client, place, ready, index === 0 ? replyTo : undefined);
+      sendPicture(client, place, ready, index === 0 ? replyTo : undefined, alsoInChannel);
       detach(id);
     });
-    if (text) sendText(client, place, { text, quote: pictures.length === 0 ? replyTo : undefined, mayMentionAll });
-    updateDraft(place, { replyTo: undefined });
+    if (text) sendText(client, place, { text, quote: pictures.length === 0 ? replyTo : undefined, mayMentionAll, alsoInChannel });
+    updateDraft(place, { replyTo: undefined, alsoInChannel: false });
     setText(place, '');
     onSent();
   };

@@ -7,6 +7,8 @@ import { briefTimeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { shownUsers } from '../people/person.ts';
 import type { Place } from '../site.ts';
+import type { Route } from '../state/path.ts';
+import { routeTo } from '../state/route.ts';
 import { Link } from '../ui/Link.tsx';
 import { applyEdits, directionOf, plainOf } from './markdown.ts';
 import { matchNames } from './mentions.ts';
@@ -83,15 +85,18 @@ interface Props {
   where?: string | undefined;
   /** The word to mark, from `wordsOf`. */
   match?: RegExp;
+  /** By default the message itself. */
+  to?: Route;
+  footer?: string | undefined;
 }
 
 /** A link to a message. */
-export function Excerpt({ place, entry, where, match }: Props): ReactElement {
+export function Excerpt({ place, entry, where, match, to = routeTo(place, entry), footer }: Props): ReactElement {
   const summary = useLabelled(summaryOf(entry), entry);
   // The source has the matches that lie in markup or beyond the summary.
   const found = match?.exec(summary.normalize('NFD')) ?? match?.exec(entry.text.normalize('NFD'));
   return (
-    <Link className="excerpt" to={{ ...place, message: entry.position }}>
+    <Link className="excerpt" to={to}>
       {entry.senderNumber !== 0n && <Avatar user={entry.sender} />}
       <span className="byline">
         <Sender entry={entry} />
@@ -101,6 +106,7 @@ export function Excerpt({ place, entry, where, match }: Props): ReactElement {
       <span className="summary" dir={directionOf(summaryOf(entry))}>
         {found ? <Marked found={found} /> : summary}
       </span>
+      {footer && <span className="where">{footer}</span>}
     </Link>
   );
 }

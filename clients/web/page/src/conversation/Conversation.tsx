@@ -1,9 +1,9 @@
 // An open channel: header, log, composer and the side panel.
 import { isDirect, type Position, type ThrongError } from '@throng/client';
-import { useAudience, useChannelList, useChat, useClient } from '@throng/client/react';
+import { useAudience, useChannelList, useClient, useSupports } from '@throng/client/react';
 import { AppWindow, UserPlus } from 'lucide-react';
-import { type DragEvent, type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
-import { attach } from '../composer/Attachments.tsx';
+import { type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
+import { dropOn } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
 import { describe, explainJoin, LOST_ACCESS } from '../errors.ts';
 import { plural } from '../format.ts';
@@ -13,7 +13,8 @@ import { AddMembers, MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
 import type { Place } from '../site.ts';
-import { hrefOf, route } from '../state/route.ts';
+import { useChannel } from '../state/chat.ts';
+import { hrefOf, leaveThread, navigate, route } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
 import { openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
@@ -21,9 +22,11 @@ import { openSecondWindow } from '../Welcome.tsx';
 import { useAccess } from './access.ts';
 import type { MessageScope } from './actions.ts';
 import { Header, type PanelName } from './Header.tsx';
+import { PinsPanel, ThreadsPanel } from './ListPanels.tsx';
 import { Log } from './Log.tsx';
 import { Reader } from './reader.ts';
 import { SearchPanel } from './SearchPanel.tsx';
+import { ThreadPanel } from './ThreadPanel.tsx';
 
 const TYPISTS_SHOWN = 3;
 
@@ -33,12 +36,19 @@ const isReload = (performance.getEntriesByType('navigation')[0] as PerformanceNa
 const reloadedLink = isReload && signedIn.get() && typeof firstView === 'object' ? firstView.message : undefined;
 
 /** Render it with a `key` for the channel: its state belongs to one channel. */
-export function Conversation({ group, channel, message }: Place & { message: Position | undefined }): ReactElement {
+export function Conversation({ group, channel, thread, message }: Place & Record<'thread' | 'message', Position | undefined>): ReactElement {
   const client = useClient();
   const place = useMemo(() => ({ group, channel }), [group, channel]);
-  const { error } = useChat(group, channel);
+  const { error } = useChannel(place);
   const access = useAccess(place);
-  const [panel, setPanel] = useState<PanelName>();
+  const hasThreads = useSupports('ReadIndexed');
+  // A thread covers the other panels, so that closing it returns to the list that has opened it.
+  const [chosen, setChosen] = useState<PanelName>();
+  const panel = thread ? undefined : chosen;
+  const setPanel = (name: PanelName | undefined): void => {
+    if (thread) navigate(place);
+    setChosen(name);
+  };
   useChannelList();
   const row = client.list.get(group, channel);
   const wasListed = useRef(false);
@@ -46,32 +56,29 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
   const peer = peerOf(group, row);
   const label = usePerson(peer ?? '').label || (peer === '' ? 'Direct chat' : `#${row?.title || channel}`);
 
-  const reader = useReader(place, message);
+  const reader = useReader(place, message, thread !== undefined);
 
   const box = useRef<HTMLTextAreaElement>(null);
   const focusComposer = useCallback(() => box.current?.focus(), []);
   useEffect(() => {
     // On a touch screen the keyboard would cover the messages.
     if (matchMedia('(pointer: coarse)').matches) return;
-    focusComposer();
+    // A thread has focused its own box.
+    if (!document.querySelector('.thread')) focusComposer();
     // Choosing the channel that is open already leads to the box too.
     return route.subscribe(() => location.hash === hrefOf(place) && focusComposer());
   }, [focusComposer, place]);
 
   const { permissions, allowedReactions, restriction, refresh } = access;
+  const canPin = hasThreads && (isDirect(group) ? !restriction : permissions.includes('manage'));
   const scope: MessageScope = useMemo(
-    () => ({ place, permissions, allowedReactions, canWrite: !restriction, focusComposer, refreshAccess: refresh }),
-    [place, permissions, allowedReactions, restriction, focusComposer, refresh],
+    () => ({ place, permissions, allowedReactions, canWrite: !restriction, hasThreads, canPin, focusComposer, refreshAccess: refresh }),
+    [place, permissions, allowedReactions, restriction, hasThreads, canPin, focusComposer, refresh],
   );
-  const onDrag = (event: DragEvent): void => {
-    if (!event.dataTransfer.types.includes('Files')) return;
-    event.preventDefault();
-    if (event.type === 'drop') attach(place, [...event.dataTransfer.files]);
-  };
-  const closePanel = (): void => setPanel(undefined);
+  const closePanel = (): void => setChosen(undefined);
   return (
     <>
-      <main className={panel ? 'conversation with-panel' : 'conversation'} onDragOver={onDrag} onDrop={onDrag}>
+      <main className={panel || thread ? 'conversation with-panel' : 'conversation'} {...dropOn(place)}>
         <Header scope={scope} row={row} label={label} panel={panel} setPanel={setPanel} />
         {error ? (
           <Closed scope={scope} error={error} wasListed={wasListed.current} />
@@ -79,7 +86,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
           <Log
             scope={scope}
             reader={reader}
-            linked={message?.seq}
+            linked={thread ? undefined : message?.seq}
             intro={peer === undefined ? <Intro place={place} isPrivate={row?.private ?? false} label={label} /> : <ChatIntro peer={peer} label={label} />}
           />
         )}
@@ -89,17 +96,31 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
       {panel === 'Members' && <MemberPanel scope={scope} isPrivate={row?.private ?? false} onClose={closePanel} />}
       {panel === 'Reports' && <ReportsPanel scope={scope} onClose={closePanel} />}
       {panel === 'Search' && <SearchPanel place={place} onClose={closePanel} />}
+      {panel === 'Threads' && <ThreadsPanel place={place} onClose={closePanel} />}
+      {panel === 'Pinned messages' && <PinsPanel scope={scope} onClose={closePanel} />}
+      {thread && (
+        <ThreadPanel
+          key={`${thread.epoch}-${thread.seq}`}
+          scope={scope}
+          access={access}
+          root={thread}
+          linked={message?.seq}
+          onClose={() => leaveThread(place)}
+        />
+      )}
     </>
   );
 }
 
-function useReader(place: Place, message: Position | undefined): Reader {
+function useReader(place: Place, message: Position | undefined, isInThread: boolean): Reader {
   const client = useClient();
   const [reader] = useState(() => new Reader(client, place));
   useLayoutEffect(() => {
+    // The log stays where it is beside a thread.
+    if (isInThread) return;
     if (!message) reader.leaveMessage();
     else if (message !== reloadedLink) void reader.showMessage(message);
-  }, [reader, message]);
+  }, [reader, message, isInThread]);
   useLayoutEffect(() => reader.watch(), [reader]);
   return reader;
 }
@@ -146,7 +167,7 @@ function Closed({ scope, error, wasListed }: { scope: MessageScope; error: Thron
   const join = async (): Promise<void> => {
     await client.join(group).catch(explainJoin);
     // A private channel does not return to the list, so only another attempt to open it renews the error.
-    client.chat(group, channel).close();
+    client.chat(group, channel, { hideReplies: true }).close();
     if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
   };
   if (isDirect(group)) return <p className="closed">This direct chat is not available to you.</p>;

@@ -1,7 +1,7 @@
 // The bar above a conversation: its name and topic, and its tools.
 import type { Listed } from '@throng/client';
-import { useChannelProfile, useClient } from '@throng/client/react';
-import { ArrowLeft, BellOff, Ellipsis, Hash, Info, Lock, Pencil, Search, Users } from 'lucide-react';
+import { useChannelProfile, useClient, useSupports } from '@throng/client/react';
+import { ArrowLeft, BellOff, Ellipsis, Hash, Info, Lock, MessagesSquare, Pencil, Pin, Search, Users } from 'lucide-react';
 import type { MouseEvent, ReactElement, ReactNode } from 'react';
 import { TOPIC_CHARS_MAX } from '../format.ts';
 import { moderationActions } from '../moderation/Settings.tsx';
@@ -23,7 +23,12 @@ import { anchorOf, openMenu } from '../ui/Menu.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
 
-export type PanelName = 'Members' | 'Search' | 'Reports';
+export type PanelName = 'Members' | 'Search' | 'Reports' | 'Threads' | 'Pinned messages';
+
+const LISTS = [
+  { label: 'Threads', icon: MessagesSquare },
+  { label: 'Pinned messages', icon: Pin },
+] as const;
 
 interface Props {
   scope: Scope;
@@ -44,6 +49,7 @@ export function Header({ scope, row, label, panel, setPanel }: Props): ReactElem
   const isBlocked = useStore(blockedUsers).includes(peer ?? '');
   const count = useMemberCount(place.group, row?.private === false && !isChat && permissions.includes('list_members'));
   const mayManage = !useIsMuted(place.group) && permissions.includes('manage');
+  const lists = useSupports('ReadIndexed') && row ? LISTS : [];
   const Icon = row?.private ? Lock : Hash;
   const toggle = (name: PanelName): { 'aria-pressed': boolean; onClick: () => void } => ({
     'aria-pressed': panel === name,
@@ -69,6 +75,7 @@ export function Header({ scope, row, label, panel, setPanel }: Props): ReactElem
       openMenu(anchorOf(event), 'Channel actions', [
         topic !== '' && showTopic,
         mayManage && editTopic,
+        ...lists.map((list) => ({ ...list, run: () => setPanel(list.label) })),
         ...channelActions(client, row),
         ...moderationActions(client, scope, mayManage, () => setPanel('Reports')),
       ]);
@@ -94,6 +101,9 @@ export function Header({ scope, row, label, panel, setPanel }: Props): ReactElem
         )}
       </div>
       {row && <MutedButton row={row} />}
+      {lists.map((list) => (
+        <IconButton key={list.label} className="roomy" {...list} {...toggle(list.label)} />
+      ))}
       {row && !isChat && (
         <button type="button" className="icon-button" title="Members" {...toggle('Members')}>
           <Users size={18} />

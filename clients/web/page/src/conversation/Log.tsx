@@ -1,6 +1,6 @@
 // The messages of a channel, as a virtual list.
-import type { Channel, Entry, Gap } from '@throng/client';
-import { useChannelList, useChat, useClient } from '@throng/client/react';
+import { type Channel, type Entry, type Gap, isDirect } from '@throng/client';
+import { useChannelList, useClient, useReceipts, useSupports } from '@throng/client/react';
 import { ArrowDown } from 'lucide-react';
 import {
   type DOMAttributes,
@@ -17,6 +17,8 @@ import {
 import { flushSync } from 'react-dom';
 import { summaryOf } from '../content/Excerpt.tsx';
 import { dayOf, plural } from '../format.ts';
+import type { Place } from '../site.ts';
+import { useChannel } from '../state/chat.ts';
 import { useEntry } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { countsOf, isCounted, readHere } from '../state/unread.ts';
@@ -39,7 +41,7 @@ interface Props {
 
 export function Log({ scope, reader, linked, intro }: Props): ReactElement {
   const client = useClient();
-  const chat = useChat(scope.place.group, scope.place.channel);
+  const chat = useChannel(scope.place);
   const { target, line, hold } = useStore(reader.state);
   const [starts] = useState(() => new Set<number>());
   const at = target?.seq ?? Number.POSITIVE_INFINITY;
@@ -55,6 +57,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
 
   const keys = keyboardOf({ scroller, list, rows, focused, setFocusedKey, scope, reader });
 
+  const tickOf = useTicks(scope.place);
   const render = (row: Row, start: number): ReactNode => {
     if (row.kind === 'day') return <div className="day">{dayOf(row.time)}</div>;
     if (row.kind === 'skip') {
@@ -75,6 +78,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
         original={chat.channel.original(entry)}
         isContinued={isContinued}
         isTarget={entry.seq === linked}
+        tick={tickOf(entry)}
         scope={scope}
       />
     );
@@ -110,6 +114,17 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
       <Announcer channel={chat.channel} last={chat.messages.at(-1)} />
     </div>
   );
+}
+
+/** Returns a function that gives the tick of a message: the user's own messages in a direct chat have one. */
+function useTicks({ group, channel }: Place): (entry: Entry) => 'Sent' | 'Read' | undefined {
+  const client = useClient();
+  const hasTicks = useSupports('ReadReceipts') && isDirect(group);
+  const read = useReceipts(group, channel, hasTicks)[0]?.read;
+  return ({ senderNumber, position }) => {
+    if (!hasTicks || senderNumber !== client.userNumber) return undefined;
+    return read?.epoch === position.epoch && read.seq >= position.seq ? 'Read' : 'Sent';
+  };
 }
 
 interface KeyboardOptions extends Pick<Props, 'scope' | 'reader'> {

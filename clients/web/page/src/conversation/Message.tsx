@@ -2,8 +2,8 @@
 
 import { type Entry, isDirect, type Outgoing, type ShownReaction, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { Clock, CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
-import { type MouseEvent, memo, type ReactElement } from 'react';
+import { Check, CheckCheck, Clock, CornerUpRight, Ellipsis, MessagesSquare, SmilePlus } from 'lucide-react';
+import { type MouseEvent, memo, type ReactElement, type ReactNode } from 'react';
 import { restoreText } from '../composer/drafts.ts';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
 import { isMarkdown, isText, Quoted, Sender } from '../content/Excerpt.tsx';
@@ -11,9 +11,11 @@ import { Picture } from '../content/Picture.tsx';
 import { isPicture } from '../content/pictures.ts';
 import { RichText } from '../content/RichText.tsx';
 import { REFUSED, rejectionOf, sentenceFor } from '../errors.ts';
-import { fullTimeOf, timeOf } from '../format.ts';
+import { fullTimeOf, repliesOf, timeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { openPerson } from '../people/PersonCard.tsx';
+import type { Place } from '../site.ts';
+import { routeTo } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
@@ -37,14 +39,20 @@ interface Props {
   isContinued: boolean;
   /** Whether the address names it. */
   isTarget: boolean;
+  /** For the user's own message in a direct chat. */
+  tick?: 'Sent' | 'Read' | undefined;
   scope: MessageScope;
 }
 
-export const Message = memo(function Message({ entry, reactions, original, isContinued, isTarget, scope }: Props): ReactElement {
+export const Message = memo(function Message({ entry, reactions, original, isContinued, isTarget, tick, scope }: Props): ReactElement {
   const { user } = useClient();
   const { quote, mentions, time } = entry;
   const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
   const classes = { message: true, continued: isContinued, target: isTarget, highlighted: mentions.all || mentions.users.includes(user) };
+  const { root } = scope.place;
+  // A root is in the log and in its panel at once.
+  const contentId = `content-${entry.seq}${root ? '-thread' : ''}`;
+  const Tick = tick === 'Read' ? CheckCheck : Check;
   const clock = (
     <time dateTime={time.toISOString()} title={fullTimeOf(time)}>
       {timeOf(time)}
@@ -59,9 +67,9 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
       data-seq={entry.seq}
       tabIndex={-1}
       aria-label={`${entry.sender}${isApp ? ' (app)' : ''}, ${timeOf(time)}`}
-      aria-describedby={`content-${entry.seq}`}
+      aria-describedby={contentId}
     >
-      {quote && !isGone && (
+      {quote && !isGone && (quote.channel || quote.seq !== root?.seq) && (
         <Link className="quote" to={{ group: scope.place.group, channel: quote.channel ?? scope.place.channel, message: quote }}>
           <CornerUpRight size={14} />
           <Quoted entry={original} />
@@ -75,17 +83,36 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
           </button>
           {clock}
           {entry.targets.length > 0 && <small className="label">Only visible to some members</small>}
+          {entry.annotations?.pinnedMs && <small className="label">Pinned</small>}
         </header>
       )}
-      <div className="content" id={`content-${entry.seq}`}>
+      <div className="content" id={contentId}>
         {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} scope={scope} />}
         {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">(edited)</small>}
       </div>
       {(reactions.length + entry.reactions.length > 0 || entry.expansionElsewhere) && <Reactions entry={entry} counted={reactions} scope={scope} />}
+      {scope.hasThreads && !root && <ThreadLink entry={entry} place={scope.place} />}
+      {tick && !isGone && (
+        <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={tick} title={tick}>
+          <Tick size={14} />
+        </span>
+      )}
       {!isGone && <Toolbar entry={entry} scope={scope} />}
     </article>
   );
 });
+
+/** Leads from a root to its replies, or from a reply that is also in the channel to its thread. */
+function ThreadLink({ entry, place }: { entry: Entry; place: Place }): ReactNode {
+  const replies = repliesOf(entry);
+  if (!replies && !entry.annotations?.threadRoot) return null;
+  return (
+    <Link className="thread-link link" to={replies ? { ...place, thread: entry.position } : routeTo(place, entry)}>
+      <MessagesSquare size={14} />
+      {replies ?? 'View thread'}
+    </Link>
+  );
+}
 
 type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & { mentions: { users: string[]; all: boolean }; scope: MessageScope; seq?: number };
 
@@ -144,15 +171,17 @@ function reasonOf({ group, code, refused = '' }: Outgoing): string {
 export function PendingMessage({ message, isContinued, isNext, scope }: PendingProps): ReactElement {
   const { outbox } = useClient();
   const { key, body, contentType, refused, code, quote } = message;
+  // A reply that also goes to the channel waits in both places, but its text belongs to the thread.
+  const origin = { ...scope.place, root: message.thread };
   const mentions = { users: message.mentions, all: message.groupMentions?.all ?? false };
   const edit = (): void => {
-    restoreText(scope.place, text(body), quote);
+    restoreText(origin, text(body), quote);
     void outbox.discard(key);
     scope.focusComposer();
   };
   const cancel = async (): Promise<void> => {
     scope.focusComposer();
-    if ((await outbox.cancel(key)) && isText(contentType)) restoreText(scope.place, text(body), quote);
+    if ((await outbox.cancel(key)) && isText(contentType)) restoreText(origin, text(body), quote);
   };
   return (
     <article

@@ -1,12 +1,13 @@
 // The reactions below a message, and the list of the users who have reacted.
 import { canonicalReaction, type Entry, type ReactorPage, reactions, type ShownReaction, type ThrongError } from '@throng/client';
-import { useChat, useClient } from '@throng/client/react';
+import { useClient } from '@throng/client/react';
 import { Users } from 'lucide-react';
 import { type ReactElement, useCallback, useEffect, useState } from 'react';
 import { plural } from '../format.ts';
 import { directoryOf } from '../people/directory.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { AppError } from '../site.ts';
+import { useChannel } from '../state/chat.ts';
 import { useStore } from '../state/store.ts';
 import { confirm, Loading } from '../ui/Form.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
@@ -102,7 +103,7 @@ export function Reactions({ entry, counted, scope }: Props & { counted: readonly
 
 function ReactorsDialog({ entry: opened, scope }: Props): ReactElement {
   const { user } = useClient();
-  const view = useChat(scope.place.group, scope.place.channel).channel;
+  const view = useChannel(scope.place).channel;
   const entry = view.timeline.get(opened.seq) ?? opened;
   const all = merge(entry, view.reactions(entry), user);
   const [chosen, setChosen] = useState('');

@@ -1,11 +1,11 @@
 // Searches the messages that are loaded. The cluster has no full-text index.
-import { useChat } from '@throng/client/react';
 import { type KeyboardEvent, type ReactElement, useMemo, useState } from 'react';
 import { Excerpt, isText } from '../content/Excerpt.tsx';
 import { plural } from '../format.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import type { Place } from '../site.ts';
-import { navigate } from '../state/route.ts';
+import { useChannel } from '../state/chat.ts';
+import { navigate, routeTo } from '../state/route.ts';
 import { isComposing } from '../ui/keys.ts';
 import { closeAfterLink, isPanelCovering, Panel } from '../ui/Panel.tsx';
 
@@ -14,7 +14,9 @@ const RESULTS_MAX = 50;
 const OLDER_PAGES = 10;
 
 export function SearchPanel({ place, onClose }: { place: Place; onClose: () => void }): ReactElement {
-  const { channel, messages, gaps } = useChat(place.group, place.channel);
+  const { channel, gaps } = useChannel(place);
+  // With the replies that are loaded.
+  const { messages } = channel;
   const [query, setQuery] = useState('');
   const words = useMemo(() => wordsOf(query), [query]);
   const [match] = words;
@@ -29,7 +31,7 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
     const newest = found.at(-1);
     if (event.key !== 'Enter' || isComposing(event) || !newest) return;
     event.preventDefault();
-    navigate({ ...place, message: newest.position });
+    navigate(routeTo(place, newest));
     if (isPanelCovering()) onClose();
   };
   const hasSkipped = gaps.some((gap) => gap.from > (messages[0]?.seq ?? gap.from));

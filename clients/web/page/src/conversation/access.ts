@@ -1,11 +1,12 @@
 // The user's permissions in a channel, and the reason if the user cannot write there.
 import { isDirect, type Permission, type Rights } from '@throng/client';
-import { useChat, useClient, useConnectionState } from '@throng/client/react';
+import { useClient, useConnectionState } from '@throng/client/react';
 import { useCallback, useEffect, useRef, useState } from 'react';
 import { sentenceFor } from '../errors.ts';
 import { deadlineOf } from '../format.ts';
 import type { Place } from '../site.ts';
 import { hasAttention, useAttention } from '../state/attention.ts';
+import { useChannel } from '../state/chat.ts';
 import { noteMute } from '../state/muted.ts';
 
 /** The cluster announces neither mutes nor roles, so they are read again this often while the user types, or is restricted in a focused window. */
@@ -25,7 +26,7 @@ export interface Access {
 
 export function useAccess({ group, channel }: Place): Access {
   const client = useClient();
-  const { error, outgoing } = useChat(group, channel);
+  const { error, outgoing } = useChannel({ group, channel });
   const isConnected = useConnectionState().is === 'open';
   const [rights, setRights] = useState(ASSUMED);
   const [isArchived, setArchived] = useState(false);

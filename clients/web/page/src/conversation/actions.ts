@@ -1,19 +1,23 @@
 // The actions on a message, for its toolbar and its menu.
 import type { Client, Entry, Position } from '@throng/client';
-import { Copy, EyeOff, Flag, Link2, MailWarning, Pencil, Reply, Trash2, UserRound } from 'lucide-react';
+import { Copy, EyeOff, Flag, Link2, MailWarning, MessagesSquare, Pencil, Pin, PinOff, Reply, Trash2, UserRound } from 'lucide-react';
 import { beginEdit, draftOf, endEdit, updateDraft } from '../composer/drafts.ts';
 import { isText } from '../content/Excerpt.tsx';
+import { explain } from '../errors.ts';
 import { openReport } from '../moderation/Reports.tsx';
 import { openPerson, type Scope } from '../people/PersonCard.tsx';
 import type { Place } from '../site.ts';
-import { urlOf } from '../state/route.ts';
+import { navigate, routeTo, urlOf } from '../state/route.ts';
 import { confirm } from '../ui/Form.tsx';
 import type { MenuItems } from '../ui/Menu.tsx';
-import { copy } from '../ui/Toasts.tsx';
+import { copy, showError } from '../ui/Toasts.tsx';
 
 /** Everything that a message needs to know about its channel. Its identity is stable, so that messages can be memoized. */
 export interface MessageScope extends Scope {
   canWrite: boolean;
+  /** Whether the edge has threads and pins. */
+  hasThreads: boolean;
+  canPin: boolean;
   /** `undefined` if the group allows all. */
   allowedReactions: readonly string[] | undefined;
   focusComposer: () => void;
@@ -34,8 +38,14 @@ export function deleteMessage(client: Client, place: Place, target: Position, me
   });
 }
 
+export function setPinned(client: Client, { group, channel }: Place, { position }: Entry, isPinned: boolean): void {
+  client[isPinned ? 'pinMessage' : 'unpinMessage'](group, channel, position)
+    .catch(explain('group_limit', 'A channel can have 100 pinned messages. Unpin one first.'))
+    .catch(showError);
+}
+
 /** The actions that the toolbar shows as well. */
-export function mainActions(client: Client, entry: Entry, { place, permissions, canWrite, focusComposer }: MessageScope): MenuItems {
+export function mainActions(client: Client, entry: Entry, { place, permissions, canWrite, hasThreads, focusComposer }: MessageScope): MenuItems {
   const { position } = entry;
   const reply = (): void => {
     updateDraft(place, { replyTo: position, editing: undefined });
@@ -45,9 +55,12 @@ export function mainActions(client: Client, entry: Entry, { place, permissions, 
     beginEdit(place, position, entry.text);
     focusComposer();
   };
+  const thread = { epoch: position.epoch, seq: entry.annotations?.threadRoot ?? position.seq };
+  const mayThread = canWrite && hasThreads && !place.root && entry.targets.length === 0;
   const method = isOwn(entry, client) || permissions.includes('recall_others') ? 'recall' : permissions.includes('delete_messages') && 'delete';
   return [
     canWrite && { label: 'Reply', icon: Reply, run: reply },
+    mayThread && { label: 'Reply in thread', icon: MessagesSquare, run: () => navigate({ ...place, thread }) },
     canWrite && isEditable(entry, client) && { label: 'Edit', icon: Pencil, run: edit },
     method && { label: 'Delete', icon: Trash2, isDangerous: true, run: () => deleteMessage(client, place, position, method) },
   ];
@@ -56,17 +69,22 @@ export function mainActions(client: Client, entry: Entry, { place, permissions, 
 export function allActions(client: Client, entry: Entry, scope: MessageScope, anchor: DOMRect): MenuItems {
   const { group, channel } = scope.place;
   const { epoch, seq } = entry.position;
-  const [reply = false, edit = false, remove = false] = mainActions(client, entry, scope);
+  const [reply = false, inThread = false, edit = false, remove = false] = mainActions(client, entry, scope);
+  const isPinned = Boolean(entry.annotations?.pinnedMs);
+  const pin = { label: isPinned ? 'Unpin message' : 'Pin message', icon: isPinned ? PinOff : Pin, run: () => setPinned(client, scope.place, entry, !isPinned) };
   const hide = (): void =>
     confirm('Hide this message?', 'It disappears on all of your devices, permanently. Others still see it.', 'Hide', () =>
       client.hide(group, channel, epoch, [seq]),
     );
   return [
     reply,
+    inThread,
     edit,
-    !isOwn(entry, client) && { label: 'Mark unread', icon: MailWarning, run: () => client.markUnread(group, channel, { epoch, seq: seq - 1 }) },
+    scope.canPin && entry.targets.length === 0 && pin,
+    !isOwn(entry, client) &&
+      !scope.place.root && { label: 'Mark unread', icon: MailWarning, run: () => client.markUnread(group, channel, { epoch, seq: seq - 1 }) },
     isText(entry.contentType) && { label: 'Copy text', icon: Copy, run: () => copy(entry.text, 'Text copied.') },
-    { label: 'Copy link', icon: Link2, run: () => copy(urlOf({ group, channel, message: entry.position }), 'Link copied.') },
+    { label: 'Copy link', icon: Link2, run: () => copy(urlOf(routeTo(scope.place, entry)), 'Link copied.') },
     entry.senderNumber !== 0n && { label: 'View sender', icon: UserRound, run: () => openPerson(anchor, entry.sender, scope) },
     { label: 'Hide for me', icon: EyeOff, run: hide },
     entry.senderNumber !== 0n && !isOwn(entry, client) && { label: 'Report', icon: Flag, run: () => openReport(client, scope.place, entry.position) },

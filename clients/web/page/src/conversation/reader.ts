@@ -1,6 +1,7 @@
 // The reader's position in one channel: where the log opens, and which messages count as read.
 import type { Channel, Client, Listed, Position } from '@throng/client';
 import { AppError, type Place } from '../site.ts';
+import { hrefOf, redirect, routeTo } from '../state/route.ts';
 import { ChannelTable } from '../state/session.ts';
 import { Store } from '../state/store.ts';
 import { findUnreadStart, readOf, recordProgress } from '../state/unread.ts';
@@ -167,7 +168,15 @@ export class Reader {
     this.origin ??= { spot: spots.get(this.place) };
     const isInLog = link.epoch === this.epoch;
     await this.jump({ epoch: this.epoch, seq: isInLog ? link.seq : this.head, offset: CONTEXT_PX });
-    if (!this.channel.error && !(isInLog && this.channel.timeline.get(link.seq))) showError(new AppError('That message is no longer available.'));
+    if (this.channel.error) return;
+    const loaded = isInLog ? this.channel.timeline.get(link.seq) : undefined;
+    // History skips replies, and a push does not say that its message is one.
+    const [entry] = loaded || !isInLog ? [loaded] : await this.client.messages(this.place.group, this.place.channel, link.epoch, [link.seq]).catch(() => []);
+    if (entry?.annotations?.threadRoot) {
+      if (location.hash !== hrefOf({ ...this.place, message: link })) return;
+      this.leaveMessage();
+      redirect(routeTo(this.place, entry));
+    } else if (!loaded || (loaded.uncounted && loaded.hole !== 'none')) showError(new AppError('That message is no longer available.'));
   }
 
   /** Undoes the jumps of {@link showMessage}, as for the browser's Back. */

@@ -21,6 +21,8 @@ export interface Segment {
 
 const isShown = ({ hole }: Entry): boolean => hole === 'none' || hole === 'recalled' || hole === 'deleted';
 
+const needsByline = ({ quote, targets, annotations }: Entry): boolean => Boolean(quote || targets.length > 0 || annotations?.pinnedMs);
+
 /**
  * The segment that contains a sequence number.
  * `starts` collects the messages that were first in it or after a skip. They keep their byline when history arrives, so that their height stays.
@@ -42,7 +44,7 @@ export function segmentAt({ channel, messages, gaps, outgoing }: ChatSnapshot, s
     // Whether the first message begins a day is unknown until its predecessor is loaded.
     const isNewDay = last ? !isSameDay(last.time, entry.time) : !before;
     if (isNewDay) rows.push({ kind: 'day', key: `day ${entry.seq}`, time: entry.time });
-    const isContinued = continues(entry.senderNumber, entry.at) && !isNewDay && !entry.quote && entry.targets.length === 0 && !starts.has(entry.seq);
+    const isContinued = continues(entry.senderNumber, entry.at) && !isNewDay && !needsByline(entry) && !starts.has(entry.seq);
     rows.push({ kind: 'message', key: entry.seq, entry, isContinued });
     last = entry;
   }

@@ -1,12 +1,13 @@
 // The members of a group or a private channel, paged and virtualized.
 import { useVirtualizer } from '@tanstack/react-virtual';
-import { type MemberList, useChat, useClient, useMembers, useProfiles } from '@throng/client/react';
+import { type MemberList, useClient, useMembers, useProfiles } from '@throng/client/react';
 import { UserPlus } from 'lucide-react';
 import { type ReactElement, useCallback, useEffect, useRef, useState } from 'react';
 import { describe } from '../errors.ts';
 import { isName, plural } from '../format.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import { allowMemberList, changeAccess, type Place } from '../site.ts';
+import { useChannel } from '../state/chat.ts';
 import { type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
 import { anchorOf, moveFocus } from '../ui/Menu.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
@@ -43,7 +44,7 @@ function useFoundMembers({ group, channel }: Place, isPrivate: boolean, wanted: 
   }, [isStale, reload]);
 
   // In a large group the pages never reach the people of interest. Recent senders and the typed name are looked up, and listed first.
-  const senders = recentSenders(useThrottled(useChat(group, channel).messages, RECENT_EVERY_MS), wanted ? SEARCHED_MAX : RECENT_MAX);
+  const senders = recentSenders(useThrottled(useChannel({ group, channel }).messages, RECENT_EVERY_MS), wanted ? SEARCHED_MAX : RECENT_MAX);
   const words = wordsOf(wanted);
   const shown = wanted ? shownUsers((name) => hasWords(name, words)).slice(0, SEARCHED_MAX) : [];
   const candidates = [client.user, ...senders, ...shown, wanted, wanted.toLowerCase()].filter(isName);

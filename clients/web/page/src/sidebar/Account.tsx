@@ -1,7 +1,7 @@
 // The user's own name and avatar, with the settings of this window.
 import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { AppWindow, Ban, Bell, Keyboard, LogOut, Monitor, MonitorSmartphone, Moon, Pencil, Settings, Sun } from 'lucide-react';
+import { AppWindow, Ban, Bell, CheckCheck, Keyboard, LogOut, Monitor, MonitorSmartphone, Moon, Pencil, Settings, Sun } from 'lucide-react';
 import type { MouseEvent, ReactElement } from 'react';
 import { DevicesDialog } from '../notifications/DevicesDialog.tsx';
 import { signOut } from '../notifications/device.ts';
@@ -9,6 +9,7 @@ import { GlobalDialog } from '../notifications/GlobalDialog.tsx';
 import { BlockedDialog } from '../people/BlockedDialog.tsx';
 import { Avatar, Name } from '../people/Name.tsx';
 import { ProfileDialog } from '../people/ProfileDialog.tsx';
+import { ReceiptsDialog } from '../people/ReceiptsDialog.tsx';
 import { signedIn } from '../state/session.ts';
 import { theme } from '../state/theme.ts';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
@@ -32,6 +33,7 @@ function openSettings(client: Client, event: MouseEvent): void {
     { label: 'Notifications', icon: Bell, run: () => openOverlay(<GlobalDialog />) },
     { label: 'Devices', icon: MonitorSmartphone, run: () => openOverlay(<DevicesDialog />) },
     { label: 'Blocked users', icon: Ban, run: () => openOverlay(<BlockedDialog />) },
+    client.supports('ShareReceipts') && { label: 'Read receipts', icon: CheckCheck, run: () => openOverlay(<ReceiptsDialog />) },
     theme.get() !== 'Light' && { label: 'Light theme', icon: Sun, run: () => theme.set('Light') },
     theme.get() !== 'Dark' && { label: 'Dark theme', icon: Moon, run: () => theme.set('Dark') },
     theme.get() !== 'System' && { label: 'System theme', icon: Monitor, run: () => theme.set('System') },

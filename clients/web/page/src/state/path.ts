@@ -2,10 +2,12 @@
 import type { Position } from '@throng/client';
 import type { Place } from '../site.ts';
 
-export type Route = 'home' | 'mentions' | (Place & { message?: Position | undefined });
+/** With a `thread`, `message` is one of its replies. */
+export type Route = 'home' | 'mentions' | (Place & { thread?: Position | undefined; message?: Position | undefined });
 
 export function pathOf(to: Route): string {
   if (typeof to === 'string') return to === 'home' ? '' : `/${to}`;
+  const thread = to.thread ? `/thread/${to.thread.epoch}-${to.thread.seq}` : '';
   const message = to.message ? `/${to.message.epoch}-${to.message.seq}` : '';
-  return `/${encodeURIComponent(to.group)}/${encodeURIComponent(to.channel)}${message}`;
+  return `/${encodeURIComponent(to.group)}/${encodeURIComponent(to.channel)}${thread}${message}`;
 }

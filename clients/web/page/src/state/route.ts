@@ -1,15 +1,21 @@
-// The address of the current view: `#KEY`, `#KEY/mentions`, `#KEY/group/channel` or `#KEY/group/channel/epoch-seq`.
+// The address of the current view: `#KEY`, `#KEY/mentions` or `#KEY/group/channel`, then optionally `/thread/epoch-seq`, and `/epoch-seq` for a message.
+import type { Entry, Position } from '@throng/client';
 import { isName } from '../format.ts';
-import { key } from '../site.ts';
+import { key, type Place } from '../site.ts';
 import { pathOf, type Route } from './path.ts';
 import { Store } from './store.ts';
 
+function positionOf(part = ''): Position | undefined {
+  const [, epoch, seq] = /^([1-9]\d{0,8})-([1-9]\d{0,14})$/.exec(part) ?? [];
+  return seq ? { epoch: Number(epoch), seq: Number(seq) } : undefined;
+}
+
 function parse(): Route {
   try {
-    const [, group = '', channel = '', message = ''] = location.hash.split('/').map(decodeURIComponent);
+    const [, group = '', channel = '', ...rest] = location.hash.split('/').map(decodeURIComponent);
     if (!isName(group) || !isName(channel)) return group === 'mentions' ? 'mentions' : 'home';
-    const [, epoch, seq] = /^(\d{1,9})-(\d{1,15})$/.exec(message) ?? [];
-    return { group, channel, message: seq ? { epoch: Number(epoch), seq: Number(seq) } : undefined };
+    if (rest[0] === 'thread') return { group, channel, thread: positionOf(rest[1]), message: positionOf(rest[2]) };
+    return { group, channel, message: positionOf(rest[0]) };
   } catch {
     return 'home';
   }
@@ -57,6 +63,23 @@ export function navigate(to: Route): void {
   if (hrefOf(to) !== location.hash) history.pushState({ from: location.hash }, '', hrefOf(to));
   depth = depthOr(depth + 1);
   route.set(parse());
+}
+
+/** Like {@link navigate}, in place of the current view. */
+export function redirect(to: Route): void {
+  history.replaceState(history.state, '', hrefOf(to));
+  route.set(parse());
+}
+
+/** Leaves a thread for its channel, without growing the history if that was the previous view. */
+export function leaveThread({ group, channel }: Place): void {
+  if (history.state?.from === hrefOf({ group, channel })) history.back();
+  else navigate({ group, channel });
+}
+
+/** The address of a message. That of a reply opens its thread. */
+export function routeTo({ group, channel }: Place, { position, annotations }: Entry): Route {
+  return { group, channel, message: position, thread: annotations?.threadRoot ? { epoch: position.epoch, seq: annotations.threadRoot } : undefined };
 }
 
 /** Returns to the channel list without growing the history, if the list was the previous view. */

@@ -42,11 +42,11 @@ export function endSessionInAllWindows(): void {
 }
 
 /** Names contain no control characters, so the key is unambiguous. */
-export const keyOf = ({ group, channel }: Place): string => `${group}\n${channel}`;
+export const keyOf = ({ group, channel, root }: Place): string => `${group}\n${channel}${root ? `\n${root.epoch}\n${root.seq}` : ''}`;
 
 export function placeOf(placeKey: string): Place {
-  const [group = '', channel = ''] = placeKey.split('\n');
-  return { group, channel };
+  const [group = '', channel = '', epoch, seq] = placeKey.split('\n');
+  return { group, channel, ...(seq && { root: { epoch: Number(epoch), seq: Number(seq) } }) };
 }
 
 /** A persisted value for each channel. Beyond `entriesMax`, the least recently written entry is dropped. */

@@ -12,7 +12,16 @@ export const isPanelCovering = (): boolean => matchMedia('(max-width: 1000px)').
 export const closeAfterLink = (onClose: () => void) => (event: MouseEvent) =>
   (event.target as Element).closest('a') && isPanelCovering() && setTimeout(onClose);
 
-export function Panel({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }): ReactElement {
+interface Props {
+  title: string;
+  className?: string;
+  /** Whether it is part of the address, so that Back closes it by itself. */
+  hasAddress?: boolean;
+  onClose: () => void;
+  children: ReactNode;
+}
+
+export function Panel({ title, className = '', hasAddress, onClose, children }: Props): ReactElement {
   const ref = useRef<HTMLElement>(null);
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
@@ -21,9 +30,15 @@ export function Panel({ title, onClose, children }: { title: string; onClose: ()
     return () => void requestAnimationFrame(() => document.activeElement === document.body && opener?.focus());
   }, []);
   // biome-ignore lint/correctness/useExhaustiveDependencies: registering again would put the panel above an open dialog
-  useLayoutEffect(() => (isPanelCovering() ? closeOnBack(onClose) : undefined), []);
+  useLayoutEffect(() => (isPanelCovering() && !hasAddress ? closeOnBack(onClose) : undefined), []);
   return (
-    <aside ref={ref} className="panel" aria-label={title} tabIndex={-1} onKeyDown={(event) => event.key === 'Escape' && !isComposing(event) && onClose()}>
+    <aside
+      ref={ref}
+      className={`panel ${className}`}
+      aria-label={title}
+      tabIndex={-1}
+      onKeyDown={(event) => event.key === 'Escape' && !isComposing(event) && onClose()}
+    >
       <header className="bar">
         <h2>{title}</h2>
         <IconButton icon={X} label="Close" onClick={onClose} />

@@ -1,0 +1,81 @@
+// The lists of a channel's threads and of its pinned messages.
+import type { Entry } from '@throng/client';
+import { useClient, usePins } from '@throng/client/react';
+import { PinOff } from 'lucide-react';
+import { type ReactElement, useCallback, useState } from 'react';
+import { Excerpt } from '../content/Excerpt.tsx';
+import { describe } from '../errors.ts';
+import { repliesOf } from '../format.ts';
+import type { Place } from '../site.ts';
+import { withoutHidden } from '../state/unread.ts';
+import { IconButton } from '../ui/IconButton.tsx';
+import { closeAfterLink, Panel } from '../ui/Panel.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+import { type MessageScope, setPinned } from './actions.ts';
+
+const PAGE = 30;
+
+/** The list is read when it opens. Following it would cost each viewer a request per published reply. */
+export function ThreadsPanel({ place, onClose }: { place: Place; onClose: () => void }): ReactElement {
+  const client = useClient();
+  const [wanted, setWanted] = useState(PAGE);
+  const load = useCallback(async () => {
+    const roots: Entry[] = [];
+    let before: number | undefined;
+    do {
+      const page = await client.threads(place.group, place.channel, { before, limit: PAGE });
+      roots.push(...page.messages);
+      before = page.next;
+    } while (before && roots.length < wanted);
+    return { roots: await withoutHidden(client, place, roots), hasMore: before !== undefined };
+  }, [client, place, wanted]);
+  const { data, error } = useLoad(load);
+  return (
+    <Panel title="Threads" onClose={onClose}>
+      <div className="results">
+        {data?.roots.map((entry) => (
+          <Excerpt key={entry.seq} place={place} entry={entry} to={{ ...place, thread: entry.position }} footer={repliesOf(entry)} />
+        ))}
+        {data?.hasMore && (
+          <button type="button" className="button" onClick={() => setWanted(wanted + PAGE)}>
+            Show more
+          </button>
+        )}
+        <p className="empty" role="status">
+          {error ?? (data ? data.roots.length === 0 && 'There are no threads yet.' : 'Loading…')}
+        </p>
+      </div>
+    </Panel>
+  );
+}
+
+export function PinsPanel({ scope, onClose }: { scope: MessageScope; onClose: () => void }): ReactElement {
+  const client = useClient();
+  const { place } = scope;
+  const { messages, isLoading, error } = usePins(place.group, place.channel);
+  return (
+    <Panel title="Pinned messages" onClose={onClose}>
+      <div className="results" onClickCapture={closeAfterLink(onClose)}>
+        {messages.map((entry) => (
+          <div key={entry.seq} className="pin">
+            <Excerpt place={place} entry={entry} />
+            {scope.canPin && (
+              <IconButton
+                icon={PinOff}
+                label="Unpin message"
+                onClick={({ currentTarget }) => {
+                  // The button is about to disappear.
+                  currentTarget.closest<HTMLElement>('.panel')?.focus();
+                  setPinned(client, place, entry, false);
+                }}
+              />
+            )}
+          </div>
+        ))}
+        <p className="empty" role="status">
+          {error ? describe(error) : isLoading ? 'Loading…' : messages.length === 0 && 'No message is pinned.'}
+        </p>
+      </div>
+    </Panel>
+  );
+}

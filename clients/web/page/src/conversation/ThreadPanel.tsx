@@ -1,0 +1,97 @@
+// A thread beside its channel: the root, the replies and a composer of its own.
+import type { Entry, Position } from '@throng/client';
+import { useClient, useThread } from '@throng/client/react';
+import { type KeyboardEvent, type ReactElement, useCallback, useEffect, useMemo, useRef } from 'react';
+import { dropOn } from '../composer/Attachments.tsx';
+import { Composer } from '../composer/Composer.tsx';
+import { describe } from '../errors.ts';
+import { plural } from '../format.ts';
+import { Boundary } from '../ui/Boundary.tsx';
+import { moveFocus } from '../ui/Menu.tsx';
+import { Panel } from '../ui/Panel.tsx';
+import type { Access } from './access.ts';
+import type { MessageScope } from './actions.ts';
+import { Message, PendingMessage } from './Message.tsx';
+
+/** A link loads this many replies on its way back to an older one. */
+const SEARCHED_MAX = 600;
+
+interface Props {
+  /** The channel's. */
+  scope: MessageScope;
+  access: Access;
+  root: Position;
+  /** The seq of the reply that the address names. */
+  linked: number | undefined;
+  onClose: () => void;
+}
+
+/** Render it with a `key` for the root. */
+export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked, onClose }: Props): ReactElement {
+  const place = useMemo(() => ({ ...outer.place, root: { epoch, seq } }), [outer.place, epoch, seq]);
+  const channel = useClient().channel(place.group, place.channel);
+  const { root, messages, outgoing, hasOlder, isLoading, error, loadOlder } = useThread(place.group, place.channel, place.root);
+  const box = useRef<HTMLTextAreaElement>(null);
+  const scroller = useRef<HTMLDivElement>(null);
+  const focusComposer = useCallback(() => box.current?.focus(), []);
+  const isRootGone = !isLoading && !error && root?.hole !== 'none';
+  const restriction = access.restriction ?? (isRootGone ? 'The first message of this thread is gone, so it takes no more replies.' : undefined);
+  const scope = useMemo(() => ({ ...outer, place, focusComposer }), [outer, place, focusComposer]);
+
+  const first = messages[0]?.seq ?? 0;
+  const mustSearch = linked !== undefined && linked < first && hasOlder && !error && messages.length < SEARCHED_MAX;
+  const hasLinked = messages.some((entry) => entry.seq === linked);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: each page leads to the next
+  useEffect(() => void (mustSearch && loadOlder()), [mustSearch, first]);
+  useEffect(() => {
+    if (hasLinked) scroller.current?.querySelector(`[data-seq="${linked}"]`)?.scrollIntoView({ block: 'nearest' });
+  }, [hasLinked, linked]);
+
+  const onKeyDown = (event: KeyboardEvent<HTMLElement>): void => {
+    if (event.altKey) return;
+    if (event.target === event.currentTarget && event.key === 'ArrowUp') [...event.currentTarget.querySelectorAll('article')].at(-1)?.focus();
+    else moveFocus(event, 'article');
+  };
+  const render = (entry: Entry): ReactElement => (
+    <Boundary key={entry.seq} fallback={<p className="empty">This message cannot be shown.</p>}>
+      <Message
+        entry={entry}
+        reactions={channel.reactions(entry)}
+        original={channel.original(entry)}
+        isContinued={false}
+        isTarget={entry.seq === linked}
+        scope={scope}
+      />
+    </Boundary>
+  );
+  const count = hasOlder ? Math.max(messages.length, root?.annotations?.replies?.count ?? 0) : messages.length;
+  const next = outgoing.find(({ refused }) => !refused);
+  return (
+    <Panel title="Thread" className="thread" hasAddress onClose={onClose}>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages */}
+      <div ref={scroller} className="replies" role="log" aria-label="Replies" tabIndex={0} onKeyDown={onKeyDown} {...dropOn(place)}>
+        <div>
+          {root && render(root)}
+          <p className="day">{error ? describe(error) : isLoading ? 'Loading…' : count > 0 ? plural(count, 'reply', 'replies') : 'No replies yet'}</p>
+          {hasOlder && (
+            <button type="button" className="button" onClick={() => loadOlder()}>
+              Show earlier replies
+            </button>
+          )}
+          {messages.map(render)}
+          {outgoing.map((message) => (
+            <PendingMessage key={String(message.key)} message={message} isContinued={false} isNext={message === next} scope={scope} />
+          ))}
+        </div>
+      </div>
+      <Composer
+        place={place}
+        access={{ ...access, restriction }}
+        label="the thread"
+        box={box}
+        messages={messages}
+        onSent={() => scroller.current?.scrollTo(0, 0)}
+      />
+    </Panel>
+  );
+}
