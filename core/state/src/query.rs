@@ -112,7 +112,7 @@ pub use reads::{channel_read, draft, read_all};
 pub use references::{SelectedReferences, has_journal, references};
 pub use reports::{changes_report, reports};
 #[doc(hidden)]
-pub use threads::{IndexWanted, forecast_pin, indexed, reply_recipients, skip_replies};
+pub use threads::{IndexWanted, added_mentions, forecast_pin, indexed, reply_recipients, skip_replies};
 pub use unread::{has_changed, unread};
 
 /// The shard's cluster version.

@@ -24,7 +24,8 @@ use crate::shard::replica::Replica;
 enum Addressed {
     /// The readers of a targeted message. Its mentions reach only them, and need no check of their own.
     Readers(Vec<UserNumber>),
-    /// The users that an untargeted message mentions by name, and those whom `apply` will add because it is a reply.
+    /// The users that an untargeted message mentions by name, and those whom `apply` will add because it is a reply. For the edit of a
+    /// reply, `named` ends with those whom it has added.
     Mentioned {
         named: Vec<UserId>,
         added: Vec<UserNumber>,
@@ -48,7 +49,7 @@ pub(in crate::dispatch) fn submit<'a>(
 }
 
 fn addressed(replica: &Replica, command: &MessageCommand) -> Result<Option<Addressed>, Refusal> {
-    let mut added = Vec::new();
+    let (mut added, mut renewed) = (Vec::new(), Vec::new());
     let (readers, mentions) = match command {
         MessageCommand::Append(message) => match message.qualities.as_deref() {
             Some(kept) if message.claims.number != UserNumber(0) => {
@@ -70,6 +71,9 @@ fn addressed(replica: &Replica, command: &MessageCommand) -> Result<Option<Addre
             };
             let (channel, seq, by) = (change.channel, change.target.seq, change.claims.number);
             let readers = replica.read(|view| query::targeted_readers(view, channel, seq, by))?;
+            if mentions.is_some() {
+                renewed = replica.read(|view| query::added_mentions(view, channel, seq))?;
+            }
             (readers, mentions)
         }
         _ => return Ok(None),
@@ -77,7 +81,8 @@ fn addressed(replica: &Replica, command: &MessageCommand) -> Result<Option<Addre
     if !readers.is_empty() {
         return Ok(Some(Addressed::Readers(readers)));
     }
-    let named = mentions.map_or_else(Vec::new, |mentions| mentions.users.clone());
+    let mut named = mentions.map_or_else(Vec::new, |mentions| mentions.users.clone());
+    named.extend(renewed);
     let needs_check = !named.is_empty() || !added.is_empty();
     Ok(needs_check.then_some(Addressed::Mentioned { named, added }))
 }

@@ -195,13 +195,17 @@ pub(super) fn own_edit(entry: &EntryRecord, change: &Change) -> Outcome<Option<C
 }
 
 /// The mentions of a message after an edit that sets `new` ones. A reply keeps those that the shard has added.
+///
+/// The edit renews them, so blocks apply again: in `new`, the marks of the added users follow those of the named ones.
 pub(super) fn keep_added(view: &dyn View, entry: &EntryRecord, new: KeptMentions) -> Outcome<KeptMentions> {
     let Some(kept) = entry.reply_options() else {
         return Ok(new);
     };
     let (mut users, added) = (routed(&new), added_users(kept));
     users.retain(|(user, _)| added.iter().all(|(other, _)| other != user));
-    for ((user, route), number) in added.into_iter().zip(&kept.replying.added) {
+    let indexes = new.said.users.len()..;
+    for (((user, route), number), index) in added.into_iter().zip(&kept.replying.added).zip(indexes) {
+        let route = new.found.is_blocker(index).then_some(Found::BLOCKED).or(route);
         // An erasure that is under way would take a name in an edit for that of a new user.
         users.push((unless_erased(view, user, *number)?, route));
     }
@@ -210,7 +214,8 @@ pub(super) fn keep_added(view: &dyn View, entry: &EntryRecord, new: KeptMentions
     Ok(new)
 }
 
-fn added_users(kept: &KeptQualities) -> Vec<Routed> {
+/// The mentions that the shard has added to a reply.
+pub(crate) fn added_users(kept: &KeptQualities) -> Vec<Routed> {
     let mut users = routed(&kept.mentions());
     users.split_off(users.len().saturating_sub(kept.replying.added.len()))
 }

@@ -13,7 +13,7 @@ use crate::limits::PINS_PAGE_BYTES_MAX;
 use crate::message::page::before;
 use crate::message::{changes, pin, publication, thread};
 use crate::outcome::{Outcome, Stop, verdict};
-use crate::record::{ChangedRecord, LogRecord, Record as _, ThreadRecord, read, read_present};
+use crate::record::{ChangedRecord, EntryRecord, LogRecord, Record as _, ThreadRecord, read, read_present};
 use crate::{ApplyError, Verdict, View, keys};
 
 /// A query for a page of an index.
@@ -99,6 +99,13 @@ pub fn reply_recipients(
     let mut users: Vec<_> = recipients.map(|(number, (user, _))| (user, number)).collect();
     users.dedup();
     Ok(users)
+}
+
+/// The users whom the shard has added to the mentions of a reply, for the leader to look up their blocks before an edit.
+pub fn added_mentions(view: &dyn View, channel: ChannelNumber, seq: Seq) -> Result<Vec<UserId>, ApplyError> {
+    let options = read::<EntryRecord>(view, &keys::entry(channel, seq))?.and_then(|entry| entry.qualities);
+    let added = options.as_deref().map(thread::added_users).unwrap_or_default();
+    Ok(added.into_iter().map(|(user, _)| user).collect())
 }
 
 /// A dry run of a command: whether it has an effect, or its refusal.

@@ -146,6 +146,18 @@ fn added_mentions_reach_inboxes_respect_blocks_and_survive_edits_outside_the_gro
     }
     let update = update(shard, shard.index - 5).expect("has entries");
     assert!(update.last.is_none() && update.entries.is_empty() && update.ask.is_empty());
+    // The root's author blocks a replier, whose edit must not renew the added mention.
+    let named = [
+        vec![user(9)],
+        query::added_mentions(shard, C, Seq(2)).expect("readable"),
+    ]
+    .concat();
+    let (body, mentions) = ("edited".into(), Some(Box::new(mentions_of(false, &[], &[9]))));
+    let mut edit = change(2, 2, 2, Change::Modify { body, mentions });
+    edit.change.found.mark_blockers(&named, &[user(1)]);
+    applies_change(shard, &command(&edit));
+    let kept = shown(shard).remove(1).qualities.expect("has options");
+    assert_eq!([0, 1].map(|index| kept.found.is_blocker(index)), [false, true]);
 }
 
 #[test]
