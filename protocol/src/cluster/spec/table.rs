@@ -478,7 +478,7 @@ impl ThreadsRequest {
             .paid(Payer::sender(&self.by));
         match self.operation {
             ThreadOperation::Pin { .. } => spec,
-            ThreadOperation::Read { .. } => spec.harmless(),
+            ThreadOperation::Read { limit, .. } => spec.harmless().page(limit as usize),
         }
     }
 }
