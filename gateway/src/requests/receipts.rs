@@ -35,10 +35,11 @@ impl Requests {
             let text = format!("a session watches the receipts of at most {RECEIPT_WATCHES_MAX} channels");
             return Err(Refused::new(Code::TooManySubscriptions, text));
         }
-        self.receipts(&read).await.map_err(|refused| {
-            watches.registry().release(session, &name, read.request);
-            needing_receipts(refused)
-        })
+        let answer = self.receipts(&read).await;
+        watches.registry().release(session, &name, read.request);
+        // Changes were held back while the request ran.
+        self.member.watch.receipts_changed();
+        answer.map_err(needing_receipts)
     }
 
     async fn receipts(&self, read: &ReadReceipts) -> Result<Answer, Refused> {

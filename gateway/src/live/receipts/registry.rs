@@ -15,8 +15,8 @@ use tokio::sync::Notify;
 /// The receipts that one viewer sees.
 type Visible<'a> = BTreeMap<&'a UserId, Seq>;
 
-/// A session's watches, each with the last request that asked for it. A watch has no view until a response arms it.
-type Watches = BTreeMap<ChannelName, (RequestId, Option<View>)>;
+/// A session's watches, each with the last request for it while that runs. A watch has no view until a response arms it.
+type Watches = BTreeMap<ChannelName, (Option<RequestId>, Option<View>)>;
 
 /// `W` wakes a session.
 #[derive(Debug)]
@@ -63,15 +63,18 @@ impl<W: Clone> Registry<W> {
         let watches = self.sessions.entry(session).or_default();
         let has_room = watches.len() < RECEIPT_WATCHES_MAX || watches.contains_key(name);
         if has_room {
-            watches.entry(name.clone()).or_insert((request, None)).0 = request;
+            watches.entry(name.clone()).or_default().0 = Some(request);
         }
         has_room
     }
 
-    /// Frees the reservation of a request that has failed, unless another request needs it.
+    /// Completes a request. Frees its reservation, unless that is armed or a later request needs it.
     pub fn release(&mut self, session: SessionId, name: &ChannelName, request: RequestId) {
-        let watch = self.sessions.get(&session).and_then(|watches| watches.get(name));
-        if matches!(watch, Some((last, None)) if *last == request) {
+        let watch = self.sessions.get_mut(&session).and_then(|all| all.get_mut(name));
+        if let Some((running, view)) = watch
+            && running.take_if(|running| *running == request).is_some()
+            && view.is_none()
+        {
             self.end(session, name);
         }
     }
@@ -186,8 +189,9 @@ impl<W: Clone> Registry<W> {
     /// Takes the frames that bring a session up to date.
     pub fn take_changes(&mut self, session: SessionId, viewer: UserNumber) -> Vec<ReceiptsChanged> {
         let mut frames = Vec::new();
-        for ((group, channel), (_, view)) in self.sessions.get_mut(&session).into_iter().flatten() {
-            let Some(view) = view else { continue };
+        for ((group, channel), watch) in self.sessions.get_mut(&session).into_iter().flatten() {
+            // An `ended` from an earlier read must not remove the watch that a running request is about to confirm.
+            let (None, Some(view)) = watch else { continue };
             let watched = self.channels.get(&view.channel);
             let Some(watched) = watched.filter(|watched| watched.published > view.read) else {
                 continue;
@@ -293,7 +297,19 @@ mod tests {
         let mut registry = Registry::new();
         assert!(registry.reserve(SESSION, &name(0), 1));
         let wake = registry.arm(SESSION, &(), &name(0), CHANNEL, receipts(1, 5));
+        registry.release(SESSION, &name(0), 1);
         (registry, wake.unwrap())
+    }
+
+    #[test]
+    fn a_refused_read_does_not_end_a_watch_that_is_being_renewed() {
+        let (mut registry, _) = watching();
+        registry.begin_read(CHANNEL);
+        registry.reserve(SESSION, &name(0), 2);
+        registry.publish(CHANNEL, None);
+        assert!(registry.take_changes(SESSION, UserNumber(0)).is_empty());
+        registry.release(SESSION, &name(0), 2);
+        assert!(registry.take_changes(SESSION, UserNumber(0))[0].ended);
     }
 
     #[test]
