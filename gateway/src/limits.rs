@@ -403,6 +403,9 @@ pub(crate) const INBOX_READ_PLACES: u32 = 4;
 /// The cost of a `Report` or `ReadReports` under [`PLACES_RATE`], which thus allows 20 a second: each may scan its group's queue.
 pub(crate) const REPORT_PLACES: u32 = 10;
 
+/// The cost of a `ReadReceipts` under [`PLACES_RATE`], which thus allows 10 a second: each may read 500 members' records on many shards.
+pub(crate) const RECEIPTS_READ_PLACES: u32 = 20;
+
 /// The maximum number of bytes of `InboxNews` queued for a slow client. Once it is reached, a hint replaces further frames.
 pub(crate) const INBOX_NEWS_BYTES_MAX: usize = 256 * 1024;
 

@@ -10,7 +10,7 @@ use throng_protocol::session::server::ServerRequest;
 
 use crate::limits::{
     CONTROL_FRAMES_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, INBOX_READ_PLACES, PLACES_RATE,
-    REPORT_PLACES, SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
+    RECEIPTS_READ_PLACES, REPORT_PLACES, SETTING_WRITES_RATE, SIGNALS_RATE, TYPING_RATE,
 };
 
 /// The frame types of ping, pong and error, which are also charged to a lower rate of their own.
@@ -53,6 +53,7 @@ impl Budget {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
             ServerRequest::ReadInbox(_) => INBOX_READ_PLACES,
             ServerRequest::Report(_) | ServerRequest::ReadReports(_) => REPORT_PLACES,
+            ServerRequest::ReadReceipts(_) => RECEIPTS_READ_PLACES,
             ServerRequest::CloseReport(_) => 1,
             ServerRequest::Resume(resume) => u32::try_from(resume.places.len()).unwrap_or(u32::MAX),
             ServerRequest::ReadMembers(_)
@@ -60,7 +61,6 @@ impl Budget {
             | ServerRequest::OpenDirect(_)
             | ServerRequest::ReadBans(_)
             | ServerRequest::ReadBlocks(_)
-            | ServerRequest::ReadReceipts(_)
             | ServerRequest::ReadReactors(_)
             | ServerRequest::ReadOwnReactions(_)
             | ServerRequest::ReadGroupProfile(_)
