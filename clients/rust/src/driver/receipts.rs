@@ -31,6 +31,15 @@ impl ReceiptWatch {
     fn is_live(&self) -> bool {
         self.state.borrow().is_ok()
     }
+
+    /// Wakes the handles only for a difference. A program that reacts with a call that renews the watch would otherwise loop.
+    fn set(&self, new: Result<Receipts, RequestError>) {
+        self.state.send_if_modified(|state| {
+            let differs = *state != new;
+            *state = new;
+            differs
+        });
+    }
 }
 
 impl Shared {
@@ -59,13 +68,10 @@ impl Shared {
         let Some(watch) = all.get_mut(key) else { return };
         match outcome {
             Ok(Answer::Other(Message::Receipts(read))) if is_watched => {
-                let receipts = Receipts::default().with(read.epoch, &read.receipts);
-                watch.state.send_modify(|state| *state = Ok(receipts));
+                watch.set(Ok(Receipts::default().with(read.epoch, &read.receipts)));
             }
             Err(error) if is_watched && !matches!(error, MachineError::Deadline { .. }) => {
-                watch
-                    .state
-                    .send_modify(|state| *state = Err(error.clone().into()));
+                watch.set(Err(error.clone().into()));
             }
             // The request has timed out, or has ended a watch that is wanted by now.
             _ => watch.is_due = true,
