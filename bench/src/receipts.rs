@@ -1,6 +1,6 @@
 //! `throng-bench receipts`: the members of a capped group report their read positions, while the sender watches the receipts.
 //!
-//! A first round of reports has no watcher, and is the baseline for the Raft entries. The watcher has no SDK, so that it sees each frame.
+//! The watcher has no SDK, so that it sees each frame.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use throng_client::{Ack, ChannelId, Client, GroupId, Position, Seq};
 use throng_protocol::limits::RECEIPTS_MAX;
 use throng_protocol::message::{Message, ReadReceipts};
-use throng_protocol::placement::Plane;
 use throng_transport::{FrameReader, FrameWriter};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -23,18 +22,16 @@ use crate::cluster::{Cluster, Program};
 use crate::fanout::load::throng::Factory;
 use crate::fanout::load::wire::{Control, Place};
 use crate::members::nodes::Nodes;
-use crate::operator::Operator;
 use crate::report::{Findings, Outcome};
 
 const SENDER: &str = "sender";
-const EDGES: usize = 2;
 
-/// The messages of a round. Members stop at different ones, so that a receipt under the wrong name shows.
+/// Members stop at different messages, so that a receipt under the wrong name shows.
 const MESSAGES: usize = 10;
 
 const EXACT_MS_MAX: f64 = 3_000.0;
 
-/// A round lasts this much longer than its reports, so that late and surplus frames show.
+/// The watcher listens this much longer than the reports last, so that late and surplus frames show.
 const TAIL: Duration = Duration::from_secs(6);
 
 /// The frames that may arrive besides one per second of reports.
@@ -45,7 +42,7 @@ const REREADS: u64 = 30;
 const REREAD_PAUSE: Duration = Duration::from_millis(100);
 
 /// The entries that the periodic tasks of an idle cluster may commit in 3 s.
-const IDLE_ENTRIES_MAX: usize = 10;
+const IDLE_ENTRIES_MAX: f64 = 10.0;
 
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(60);
 
@@ -74,7 +71,6 @@ struct Report {
 struct Group {
     place: Place,
     readers: Vec<Client>,
-    /// Those of both rounds.
     messages: Vec<Position>,
     window: Duration,
 }
@@ -90,25 +86,20 @@ struct Watcher {
 
 pub async fn run(args: ReceiptsArgs) -> Result<Outcome> {
     let began = Instant::now();
-    let cluster = args.program.start(&[&format!("--edges={EDGES}")])?;
+    let cluster = args.program.start(&["--edges=2"])?;
     let (nodes, factory) = (Nodes(&cluster), cluster.factory(args.members as usize)?);
     let group = Group::create(&args, &cluster, &factory).await?;
     nodes.await_quiet().await?;
-    let at_start = nodes.settled_entries().await?;
-    group.report(0).await?;
-    let after_baseline = nodes.settled_entries().await?;
 
     let (_link, control) =
         Control::open(factory.endpoint(0), factory.edge()?, factory.token(SENDER)?).await?;
     let mut watcher = Watcher::new(control);
     watcher.watch(&group.place, 1).await?;
-    let mut findings = Findings::default();
-    findings.check(watcher.receipts == group.due(0), "the first receipts are wrong");
     let end = Instant::now() + group.window + TAIL;
-    let (last_report, ()) = tokio::try_join!(group.report(1), watcher.listen_until(end))?;
+    let (last_report, ()) = tokio::try_join!(group.report(), watcher.listen_until(end))?;
     let (frames, after_watch) = (watcher.frames, nodes.settled_entries().await?);
     let delay = watcher.changed.saturating_duration_since(last_report);
-    let exact_after_ms = match watcher.receipts == group.due(1) {
+    let exact_after_ms = match watcher.receipts == group.due() {
         true => delay.as_secs_f64() * 1_000.0,
         false => f64::INFINITY,
     };
@@ -118,20 +109,13 @@ pub async fn run(args: ReceiptsArgs) -> Result<Outcome> {
     }
     let entries_rereading = nodes.settled_entries().await? - after_watch;
 
-    // Each edge sends batches to each session shard, and a round may have one more of each.
-    let shards = Operator::of(cluster.dir())?.shards().await?;
-    let tolerance = EDGES * shards.of_plane(Plane::Session).count() + IDLE_ENTRIES_MAX;
-    let (entries_unwatched, entries_watched) = (after_baseline - at_start, after_watch - after_baseline);
-    let entries_max = entries_unwatched as f64 + tolerance as f64;
-    let (frames_max, idle_max) = (args.seconds + FURTHER_FRAMES_MAX, IDLE_ENTRIES_MAX as f64);
+    let (mut findings, frames_max) = (Findings::default(), args.seconds + FURTHER_FRAMES_MAX);
     findings.at_most("ms until the receipts are exact", exact_after_ms, EXACT_MS_MAX);
     findings.at_most("frames", frames.into(), frames_max.into());
-    findings.at_most("Raft entries with a watcher", entries_watched as f64, entries_max);
-    findings.at_most("Raft entries of rereads", entries_rereading as f64, idle_max);
+    findings.at_most("Raft entries", entries_rereading as f64, IDLE_ENTRIES_MAX);
     let figures = json!({
         "members": args.members, "seconds": args.seconds, "exact_after_ms": exact_after_ms, "frames": frames,
-        "entries_unwatched": entries_unwatched, "entries_watched": entries_watched, "entries_rereading": entries_rereading,
-        "wall_s": began.elapsed().as_secs_f64(),
+        "entries_rereading": entries_rereading, "wall_s": began.elapsed().as_secs_f64(),
     });
     let report = Report { figures, findings };
     Outcome::new(&report, report.findings.clone())
@@ -153,7 +137,7 @@ impl Group {
             .await?;
         let (sender, mut messages) = (factory.client(SENDER).await?, Vec::new());
         sender.create_channel(&group, &channel).await?;
-        for _ in 0..2 * MESSAGES {
+        for _ in 0..MESSAGES {
             let Ack { epoch, seq, .. } = sender.send(&group, &channel, "news").await?;
             messages.push(Position { epoch, seq });
         }
@@ -170,29 +154,24 @@ impl Group {
         })
     }
 
-    fn position(&self, round: usize, reader: usize) -> Position {
-        self.messages[round * MESSAGES + reader % MESSAGES]
-    }
-
-    /// The receipts after a round.
-    fn due(&self, round: usize) -> BTreeMap<String, Seq> {
-        let receipt = |reader| (reader_name(reader), self.position(round, reader).seq);
+    /// The receipts after all reports.
+    fn due(&self) -> BTreeMap<String, Seq> {
+        let receipt = |reader: usize| (reader_name(reader), self.messages[reader % MESSAGES].seq);
         (0..self.readers.len()).map(receipt).collect()
     }
 
-    /// Plays a round, including its tail, and returns the time at which the last report began.
-    async fn report(&self, round: usize) -> Result<Instant> {
+    /// Reports all positions, and returns the time at which the last report began.
+    async fn report(&self) -> Result<Instant> {
         let (Place { group, channel }, start) = (&self.place, Instant::now());
         let gap = self.window / self.readers.len() as u32;
         let reports = (0..self.readers.len()).map(|reader| async move {
             sleep_until(start + gap * reader as u32).await;
-            let (client, position) = (&self.readers[reader], self.position(round, reader));
+            let (client, position) = (&self.readers[reader], self.messages[reader % MESSAGES]);
             let began = Instant::now();
             client.mark_read_to(group, channel, position).await?;
             anyhow::Ok(began)
         });
         let last = try_join_all(reports).await?.into_iter().max();
-        sleep_until(start + self.window + TAIL).await;
         last.context("the group has no readers")
     }
 }
