@@ -38,17 +38,20 @@ impl Timeline {
             ..
         } = read.frame;
         self.enter(epoch);
-        for entry in &read.frame.entries {
-            self.put(entry, Some(&read.annotations));
-            self.note(entry.seq, entry.seq, head);
-        }
-        self.kept_from(epoch, read.frame.oldest);
         let (after, before) = match (direction, anchor, next) {
             (Direction::After, _, Seq(0)) => (anchor, head.next()),
             (Direction::After, ..) => (anchor, next),
             (Direction::Before, Seq(0), _) => (next, head.next()),
             (Direction::Before, ..) => (next, anchor),
         };
+        if self.predates_eviction(after.next(), before, head) {
+            return;
+        }
+        for entry in &read.frame.entries {
+            self.put(entry, Some(&read.annotations));
+            self.note(entry.seq, entry.seq, head);
+        }
+        self.kept_from(epoch, read.frame.oldest);
         self.skip_publications(epoch, Some(after), before, head);
         if let Some(MessageIndex::Replies(root)) = self.index {
             self.skip_publications(epoch, None, root.seq.next(), head);

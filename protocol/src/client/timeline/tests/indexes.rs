@@ -1,8 +1,8 @@
 //! Views without replies, and of a thread.
 
 use super::*;
-use crate::frames::message::SkipReason;
-use crate::model::ids::Position;
+use crate::frames::message::{Annotated, Direction, Page, SkipReason};
+use crate::model::ids::{ChannelNumber, Position};
 
 fn at(seq: u64) -> Position {
     let (epoch, seq) = (EPOCH, Seq(seq));
@@ -58,7 +58,7 @@ fn loaded_recalled_and_skipped_replies_are_omitted_only_while_replies_are_hidden
 }
 
 #[test]
-fn a_thread_loses_a_recalled_reply_but_none_to_eviction() {
+fn eviction_neither_loses_a_reply_nor_lets_a_late_page_restore_a_recalled_one() {
     let mut thread = Timeline::default().for_index(MessageIndex::Replies(at(1)));
     deliver(&mut thread, message(1, 0), |_| {});
     reply(&mut thread, 2, true);
@@ -74,10 +74,25 @@ fn a_thread_loses_a_recalled_reply_but_none_to_eviction() {
             revalidate: false,
         });
         reply(&mut thread, seq + 2, true);
-        deliver(&mut thread, message(seq + 3, 0), |_| {});
+        match seq {
+            6 => recall(&mut thread, 9, 8),
+            _ => deliver(&mut thread, message(seq + 3, 0), |_| {}),
+        }
     }
+    let page = Page {
+        request: 1,
+        channel: ChannelNumber(1),
+        epoch: EPOCH,
+        prev: Seq(0),
+        head: Seq(8),
+        entries: vec![message(8, 0)],
+        oldest: Seq(1),
+    };
+    let late = Annotated::new(page, AnnotationMap::default());
+    thread.indexed_page(Seq(0), Direction::Before, &late);
+    assert_eq!(thread.get(Seq(8)), Shown::NotLoaded);
     assert_eq!(
         (thread.messages().count(), thread.get(Seq(6))),
-        (100, Shown::NotLoaded)
+        (99, Shown::NotLoaded)
     );
 }
