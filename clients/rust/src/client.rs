@@ -122,6 +122,8 @@ pub struct PendingSend {
     pub client_message_id: ClientMessageId,
     /// The body and its options.
     pub draft: Draft,
+    /// For a reply in a thread: its root.
+    pub thread: Option<Position>,
     pub(crate) answer: oneshot::Receiver<Result<Ack, SendError>>,
 }
 

@@ -30,7 +30,7 @@ impl Driver {
         let mut pending = Vec::new();
         for message in self.config.store.load_unsent()? {
             let (reply, answer) = oneshot::channel();
-            let send = StoredSend::from(message.clone());
+            let (send, thread) = (StoredSend::from(message.clone()), message.request.thread);
             let request = message.request.clone();
             let taken = self.machine.send_request(0, request, message.first_attempt_ms);
             // An invalid message can never be sent. Remove it from the store, so that its failure is reported only once.
@@ -43,6 +43,7 @@ impl Driver {
                 channel: send.channel,
                 client_message_id: send.client_message_id,
                 draft: send.draft,
+                thread,
                 answer,
             });
         }
