@@ -220,7 +220,7 @@ pub const DIRECTORY_SEARCH_RECORDS: usize = 10_000;
 
 /// The maximum number of removed mentions that a message remembers: twice as many as it can have. Once that many are stored, mentions
 /// that an edit adds count as part of the original message, and cause no new notification.
-pub const FORMER_MENTIONS_MAX: usize = 2 * throng_protocol::limits::MENTIONS_MAX;
+pub const FORMER_MENTIONS_MAX: usize = 2 * MENTIONS_MAX;
 
 /// The maximum number of records of a deleted group that one command purges, about 100 bytes each. Ten million members take 5,000 steps of
 /// about 20 ms, and a group of hundreds takes one.

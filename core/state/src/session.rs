@@ -87,16 +87,10 @@ pub(crate) fn apply(
                 channel: *channel,
                 epoch: *epoch,
             };
-            hidden::hide(
-                view,
-                UserRef { app, user },
-                log,
-                seqs,
-                bounds.hidden_blocks,
-                effects,
-            )?;
+            let user = UserRef { app, user };
+            hidden::hide(view, user, log, seqs, bounds.hidden_blocks, effects)?;
             if effects.level().tracks_lists() {
-                list_settings::touch(view, index, UserRef { app, user }, *channel, effects)?;
+                list_settings::touch(view, index, user, *channel, effects)?;
             }
             inbox::bump(view, [(key, *channel)], effects)?;
             Ok(Reply::Done)
