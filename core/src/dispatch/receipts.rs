@@ -131,8 +131,13 @@ async fn gather(ctx: &Context, info: &ChannelInfo, purpose: Purpose) -> Result<C
     };
     let blocking: Vec<UserNumber> = match purpose {
         Purpose::App => Vec::new(),
-        Purpose::Request | Purpose::Watch => members.iter().map(|(_, number)| *number).collect(),
+        Purpose::Request | Purpose::Watch => members.iter().map(|(_, number, _)| *number).collect(),
     };
+    let since: BTreeMap<_, _> = members.iter().map(|member| (member.1, member.2)).collect();
+    let members = members
+        .into_iter()
+        .map(|(user, number, _)| (user, number))
+        .collect();
     let (marks, blocks) = tokio::try_join!(positions(ctx, info, members), blocks(ctx, app, blocking))?;
     // After the positions were read, so that the log has every entry that they name.
     replica.linearize().await?;
@@ -140,8 +145,9 @@ async fn gather(ctx: &Context, info: &ChannelInfo, purpose: Purpose) -> Result<C
     let epoch = epoch.ok_or_else(|| channel_unknown(number))?;
     let readers = read_each(&replica, marks.len(), |view, at| {
         let (reader, mark) = &marks[at];
+        let since_ms = since.get(&reader.number).copied().unwrap_or(0);
         let read = mark
-            .map(|mark| receipts::read_seq(view, number, epoch, mark))
+            .map(|mark| receipts::read_seq(view, number, epoch, mark, since_ms, ctx.cluster.now_ms()))
             .transpose()?;
         Ok(Reader {
             read,

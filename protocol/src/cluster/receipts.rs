@@ -17,6 +17,9 @@ pub const READ_CHANGES_MAX: usize = 10_000;
 /// Some users, each with name and number.
 pub type Users = Vec<(UserId, UserNumber)>;
 
+/// Members, each with name, number and the start of their access to a channel in Unix milliseconds, or 0.
+pub type Members = Vec<(UserId, UserNumber, u64)>;
+
 /// A request about read receipts. Answered with the [`ReceiptsReply`] of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReceiptsRequest {
@@ -68,7 +71,7 @@ pub enum ReceiptsReply {
         sharing: bool,
     },
     /// Ascending by number.
-    Members(Users),
+    Members(Members),
     /// In the order of the request; `None` for a user who has opted out.
     Positions(Vec<Option<ReadMark>>),
     /// Pairs of indexes into the request's users.

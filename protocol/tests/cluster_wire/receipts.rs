@@ -21,7 +21,7 @@ pub fn add(samples: &mut Samples) {
             change: Some(false),
         },
         ReceiptsRequest::Members(info()),
-        ReceiptsRequest::Positions(shard, info(), users.clone()),
+        ReceiptsRequest::Positions(shard, info(), users),
         ReceiptsRequest::Blocks(shard, vec![NUMBER]),
     ];
     samples.requests(requests, Request::from);
@@ -40,7 +40,7 @@ pub fn add(samples: &mut Samples) {
             blocks: [(0, 1)].into(),
         }),
         ReceiptsReply::Sharing { enabled, sharing },
-        ReceiptsReply::Members(users),
+        ReceiptsReply::Members(vec![(user(), NUMBER, 1_700_000_000_000)]),
         ReceiptsReply::Positions(vec![Some(ReadMark { position, all }), None]),
         ReceiptsReply::Blocks(vec![(0, 1)]),
     ];

@@ -1,20 +1,21 @@
 //! The parts of read receipts that each plane holds.
 
-use throng_protocol::cluster::receipts::{ReadMark, Users};
-use throng_protocol::cluster::{BLOCKS_PER_SHARD_MAX, CAPPED_MEMBERS_MAX, ChannelInfo};
+use throng_protocol::cluster::receipts::{Members, ReadMark};
+use throng_protocol::cluster::{BLOCKS_PER_SHARD_MAX, CAPPED_MEMBERS_MAX, ChannelInfo, GroupKind};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserId, UserNumber, UserRef};
 
 use super::member_index::member;
-use super::unread::place_of;
+use super::unread::{place_of, plausible_ms};
 use crate::management::access::MemberAccess;
+use crate::management::membership::joined_at_ms;
 use crate::record::{
-    ChannelRecord, GroupRecord, LogRecord, ReadRecord, TailRecord, UserSettingsRecord, read,
+    ChannelRecord, EntryStamp, GroupRecord, LogRecord, ReadRecord, TailRecord, UserSettingsRecord, read,
 };
 use crate::{ApplyError, View, keys};
 
 /// Management: the members who can access a channel of a capped group, ascending by number, or the code of the refusal.
-pub fn members(view: &dyn View, info: &ChannelInfo) -> Result<Result<Users, Code>, ApplyError> {
+pub fn members(view: &dyn View, info: &ChannelInfo) -> Result<Result<Members, Code>, ApplyError> {
     let of = info.group_ref();
     let group = read::<GroupRecord>(view, &keys::group(of.app, of.group))?;
     let channel = read::<ChannelRecord>(view, &keys::channel(of.app, of.group, &info.channel))?;
@@ -25,18 +26,20 @@ pub fn members(view: &dyn View, info: &ChannelInfo) -> Result<Result<Users, Code
     if !group.kind.is_capped() {
         return Ok(Err(Code::ReceiptsUnavailable));
     }
-    let can_access = |number: UserNumber| match MemberAccess::of(view, of, number)? {
-        Some(access) => access.can_access(&channel),
-        None => Ok(false),
-    };
     let (from, to) = keys::members_after(of.app, of.group, UserNumber(0));
     let mut members = Vec::new();
     for (key, _) in view.scan(&from, &to, CAPPED_MEMBERS_MAX as usize)? {
         if let Some(number) = keys::member_number(&key)
             && let Some(record) = member(view, of, number)?
-            && (channel.access.private == 0 || can_access(number)?)
+            && let Some(access) = MemberAccess::of(view, of, number)?
+            && access.can_access(&channel)?
         {
-            members.push((record.name, number));
+            let since_ms = match group.kind {
+                // Every message is for both users, and the first can seem older than the chat by another leader's clock.
+                GroupKind::Direct => 0,
+                _ => joined_at_ms(view, of, number)?.max(access.access_ms(&channel)?.unwrap_or(0)),
+            };
+            members.push((record.name, number, since_ms));
         }
     }
     Ok(Ok(members))
@@ -84,19 +87,28 @@ pub fn read_mark(
     }))
 }
 
-/// Message: the last entry that a mark covers in the log of `epoch`; 0 for none.
+/// Message: the last entry that a mark covers in the log of `epoch`; 0 for none. "Mark all as read" spans the whole shard, so it
+/// counts only if it covers a retained entry from `since_ms` on, when the member's access began.
 pub fn read_seq(
     view: &dyn View,
     channel: ChannelNumber,
     epoch: Epoch,
     mark: ReadMark,
+    since_ms: u64,
+    now_ms: u64,
 ) -> Result<Seq, ApplyError> {
     let Some(tail) = read::<TailRecord>(view, &keys::tail(channel))? else {
         return Ok(Seq(0));
     };
     let position = mark.position.filter(|position| position.epoch == epoch);
     let seq = position.map_or(Seq(0), |position| position.seq).min(tail.head);
-    Ok(seq.max(place_of(view, channel, &tail, seq, mark.all)?))
+    let all = place_of(view, channel, &tail, seq, mark.all)?;
+    if all <= seq || all < tail.oldest {
+        return Ok(seq);
+    }
+    let sent_ms = EntryStamp::read(view, &keys::entry(channel, all))?.ts.millis();
+    let had_access = sent_ms >= plausible_ms(since_ms, now_ms);
+    Ok(if had_access { all } else { seq })
 }
 
 /// Message: the epoch of a channel's log.

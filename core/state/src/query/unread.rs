@@ -41,7 +41,7 @@ pub fn unread(
     let position = ask.position.filter(|position| position.epoch == log.epoch);
     let read_to = position.map_or(Seq(0), |position| position.seq).min(tail.head);
     let read_to = read_to.max(place_of(view, channel, &tail, read_to, ask.all)?);
-    let mut after = access_start(view, channel, &tail, read_to, since_ms(ask, now_ms))?;
+    let mut after = access_start(view, channel, &tail, read_to, plausible_ms(ask.since_ms, now_ms))?;
     if ask.since_ms == 0 && !ask.again {
         // The start of access is unknown, as for members from before cluster version 2. Messages from before that upgrade then count only
         // after a "mark as unread".
@@ -79,10 +79,10 @@ pub fn unread(
 }
 
 /// The start of the user's access; 0 if it is so far in the future that its clock was wrong.
-fn since_ms(ask: &UnreadAsk, now_ms: u64) -> u64 {
-    match ask.since_ms > now_ms.saturating_add(LEADERS_APART_MS) {
+pub(super) fn plausible_ms(since_ms: u64, now_ms: u64) -> u64 {
+    match since_ms > now_ms.saturating_add(LEADERS_APART_MS) {
         true => 0,
-        false => ask.since_ms,
+        false => since_ms,
     }
 }
 

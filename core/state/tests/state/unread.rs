@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use throng_protocol::cluster::receipts::ReadMark;
 use throng_protocol::cluster::{ReadUpTo, UnreadAsk};
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, UserNumber};
 use throng_protocol::model::{Change, Level, Mentions, Permissions, Qualities};
@@ -453,6 +454,19 @@ fn a_sweep_of_messages_with_many_recipients_is_bounded() {
 fn a_channel_purge_covers_the_same_tables_as_ever_at_cluster_version_1() {
     let tables = |level| keys::of_channel(C, level).len();
     assert_eq!((tables(Level::FIRST), tables(Level::SECOND)), (8, 12));
+}
+
+#[test]
+fn mark_all_as_read_gives_no_receipt_for_messages_from_before_the_access() {
+    let mut shard = message_shard(1);
+    shard.reply(&append(&at(NOW, message(1, 1, "hi"))));
+    let (position, all) = (None, u64::MAX);
+    let mark = ReadMark { position, all };
+    // The last start of access comes from a wrong clock.
+    for (since_ms, seq) in [(0, 1), (NOW, 1), (NOW + 1, 0), (NOW + 300_000_000, 1)] {
+        let found = query::receipts::read_seq(&shard, C, Epoch(1), mark, since_ms, NOW);
+        assert_eq!(found.expect("readable"), Seq(seq), "{since_ms}");
+    }
 }
 
 #[test]
