@@ -4,7 +4,7 @@ use futures_util::future::{BoxFuture, FutureExt, Shared};
 use throng_client::{PendingSend, SendError};
 
 use crate::failure::Failure;
-use crate::types::Ack;
+use crate::types::{Ack, Place};
 
 type Answer = Shared<BoxFuture<'static, Result<throng_client::Ack, SendError>>>;
 
@@ -14,6 +14,7 @@ pub struct Unsent {
     group: String,
     channel: String,
     body: Vec<u8>,
+    thread_root: Option<Place>,
     answer: Answer,
 }
 
@@ -23,6 +24,7 @@ impl From<PendingSend> for Unsent {
             group: pending.group.as_str().to_owned(),
             channel: pending.channel.as_str().to_owned(),
             body: pending.draft.body.to_vec(),
+            thread_root: pending.thread.map(Place::from),
             answer: pending.answer().boxed().shared(),
         }
     }
@@ -43,6 +45,11 @@ impl Unsent {
     /// The message body.
     pub fn body(&self) -> Vec<u8> {
         self.body.clone()
+    }
+
+    /// For a reply in a thread: its root.
+    pub fn thread_root(&self) -> Option<Place> {
+        self.thread_root
     }
 
     /// Waits for the ack.

@@ -44,6 +44,8 @@ public struct UnsentMessage: Sendable {
     public var channel: String { native.channel() }
     /// The content.
     public var body: Data { native.body() }
+    /// For a reply in a thread: its root.
+    public var threadRoot: Place? { native.threadRoot().map(Place.init) }
 
     /// Waits for the ack.
     public func stored() async throws -> Ack {

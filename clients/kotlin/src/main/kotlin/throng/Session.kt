@@ -42,6 +42,9 @@ class UnsentMessage internal constructor(
     val channel: String = native.channel()
     val body: ByteArray = native.body()
 
+    /** For a reply in a thread: its root. */
+    val threadRoot: Place? = native.threadRoot()?.translated()
+
     /** Waits for the ack. */
     suspend fun stored(): Ack = awaited { native.stored().translated() }
 }
