@@ -71,8 +71,10 @@ impl NewMessage {
     /// The root of a reply.
     fn root(&self) -> Result<Option<Position>, ApiError> {
         if self.also_in_channel && (self.thread.is_none() || self.qualities.uncounted) {
-            let text = "`also_in_channel` needs a `thread`, and excludes `qualities.uncounted`";
-            return Err(ApiError::invalid(text));
+            return Err(ApiError::invalid(match self.thread {
+                None => "`also_in_channel` needs a `thread`",
+                Some(_) => "`also_in_channel` excludes `qualities.uncounted`",
+            }));
         }
         let place = self.thread.as_deref();
         place.map(|place| changes::position("thread", place)).transpose()

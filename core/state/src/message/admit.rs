@@ -187,6 +187,10 @@ pub(super) fn check_claims(
         let mut text = format!("{} may not do this in {}", claims.user, claims.group);
         if claims.permissions == Permissions::NONE && direct_users(&claims.group).is_some() {
             text.push_str(": the other user has blocked them, or their roles permit nothing");
+        } else if let Some((name, _)) =
+            (Permissions::NAMES.iter()).find(|(_, one)| permission.has(*one) && !claims.permissions.has(*one))
+        {
+            text = format!("{text} without the permission `{name}`");
         }
         return Err(Stop::refused(Code::Forbidden, text));
     }
