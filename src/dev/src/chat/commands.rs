@@ -20,7 +20,7 @@ const COMMANDS: &[Command] = &[
     command(
         "quote",
         &["N TEXT", "CHANNEL N TEXT"],
-        "reply to message N, in this or another channel",
+        "quote message N, in this or another channel",
     ),
     command("react", &["N REACTION"], "react to message N, as in /react 7 👍"),
     command("unreact", &["N REACTION"], "remove your reaction to message N"),
