@@ -171,7 +171,7 @@ function optionsOf(request: Request): SendOptions {
   return { id, contentType, quote: quoted, mentions: mentionsOf(request), targets, uncounted, lowPriority, expansion, pushText, silent };
 }
 
-const indexedOf = ({ messages, next }: { messages: Entry[]; next?: number }): object => ({ messages: messages.map(entryOf), next });
+const indexedOf = ({ messages, next }: { messages: Entry[]; next: number | undefined }): object => ({ messages: messages.map(entryOf), next });
 const receiptsOf = (all: readonly { user: string; read: Position }[]): object => Object.fromEntries(all.map(({ user, read }) => [user, read]));
 
 function followView({ op, group, channel }: Request, view: ReturnType<Client['pinsView']>): void {
