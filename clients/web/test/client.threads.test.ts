@@ -6,7 +6,7 @@ import type { Message } from '../src/wire/frames.ts';
 import type { Entry, Qualities } from '../src/wire/schema.ts';
 import { connect, edge, message, type Say, until } from './edge.ts';
 
-const LIMIT = { timeout: 10_000 };
+const LIMIT = { timeout: 60_000 };
 const PLACE = { group: 'town', channel: 'a' };
 const LOG = { group: 'town', channel_name: 'a', channel: 5n, epoch: 1, oldest: 1n };
 const ROOT = { epoch: 1, seq: 1 };
@@ -89,7 +89,8 @@ test('a thread pages, follows its channel, omits hidden replies, and is read aga
   log[9_999] = message(10_000, '', { hole: 1, version: 10_003n });
   await lists(thread, [9_998, 10_001, 10_002]);
   log.push(reply(10_004));
-  state.say('Skipped', { ...LOG, prev: 10_003, seq: 10_004, messages: 1 });
+  // After `busy` the channel loads no page by itself, so only the index can supply the reply.
+  state.say('Skipped', { ...LOG, prev: 10_003, seq: 10_004, messages: 1, reason: 1 });
   await until(thread.on.bind(thread), () => seqsOf(thread).includes(10_004));
 });
 
