@@ -83,6 +83,7 @@ export function Composer({ place, access, label, box, messages, onSent }: Props)
           <input
             type="checkbox"
             checked={draft.alsoInChannel ?? false}
+            disabled={Boolean(access.restriction)}
             onChange={(event) => updateDraft(place, { alsoInChannel: event.currentTarget.checked })}
           />
           Also send to the {isDirect(place.group) ? 'chat' : 'channel'}

@@ -77,7 +77,7 @@ export function TextBox({ place, access, label, box, messages, text, onSubmit, o
         value={text}
         aria-label={place.root ? 'Write a reply' : 'Write a message'}
         data-initial-focus={(place.root && !matchMedia('(pointer: coarse)').matches) || undefined}
-        placeholder={access.restriction ? 'You cannot write here' : `Message ${label}`}
+        placeholder={access.restriction ? 'You cannot write here' : `${place.root ? 'Reply in' : 'Message'} ${label}`}
         aria-autocomplete="list"
         aria-controls={isCompleting ? LIST_ID : undefined}
         aria-activedescendant={isCompleting ? `${LIST_ID}-${completion.selected}` : undefined}

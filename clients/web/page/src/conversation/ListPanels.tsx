@@ -42,7 +42,7 @@ export function ThreadsPanel({ place, onClose }: { place: Place; onClose: () => 
           </button>
         )}
         <p className="empty" role="status">
-          {error ?? (data ? data.roots.length === 0 && 'There are no threads yet.' : 'Loading…')}
+          {error ?? (data ? data.roots.length === 0 && 'There are no threads yet. Choose “Reply in thread” on a message to start one.' : 'Loading…')}
         </p>
       </div>
     </Panel>
@@ -73,7 +73,7 @@ export function PinsPanel({ scope, onClose }: { scope: MessageScope; onClose: ()
           </div>
         ))}
         <p className="empty" role="status">
-          {error ? describe(error) : isLoading ? 'Loading…' : messages.length === 0 && 'No message is pinned.'}
+          {error ? describe(error) : isLoading ? 'Loading…' : messages.length === 0 && `No message is pinned.${scope.canPin ? ' Pin one from its menu.' : ''}`}
         </p>
       </div>
     </Panel>

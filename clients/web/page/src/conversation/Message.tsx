@@ -11,7 +11,7 @@ import { Picture } from '../content/Picture.tsx';
 import { isPicture } from '../content/pictures.ts';
 import { RichText } from '../content/RichText.tsx';
 import { REFUSED, rejectionOf, sentenceFor } from '../errors.ts';
-import { fullTimeOf, repliesOf, timeOf } from '../format.ts';
+import { briefTimeOf, fullTimeOf, repliesOf, timeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { openPerson } from '../people/PersonCard.tsx';
 import type { Place } from '../site.ts';
@@ -48,14 +48,18 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
   const { user } = useClient();
   const { quote, mentions, time } = entry;
   const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
-  const classes = { message: true, continued: isContinued, target: isTarget, highlighted: mentions.all || mentions.users.includes(user) };
   const { root } = scope.place;
+  // The cluster adds a root's author to the mentions of every reply, which would highlight the whole thread.
+  const isMentioned = mentions.users.includes(user) && (!root || entry.text.includes(`@${user}`));
+  const classes = { message: true, continued: isContinued, target: isTarget, highlighted: mentions.all || isMentioned };
   // A root is in the log and in its panel at once.
   const contentId = `content-${entry.seq}${root ? '-thread' : ''}`;
+  const quoted = { group: scope.place.group, channel: quote?.channel ?? scope.place.channel };
   const Tick = tick === 'Read' ? CheckCheck : Check;
   const clock = (
     <time dateTime={time.toISOString()} title={fullTimeOf(time)}>
-      {timeOf(time)}
+      {/* A thread has no lines between its days. */}
+      {root ? briefTimeOf(time) : timeOf(time)}
     </time>
   );
   const openSender = (event: MouseEvent): void => openPerson(anchorOf(event), entry.sender, scope);
@@ -70,7 +74,7 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
       aria-describedby={contentId}
     >
       {quote && !isGone && (quote.channel || quote.seq !== root?.seq) && (
-        <Link className="quote" to={{ group: scope.place.group, channel: quote.channel ?? scope.place.channel, message: quote }}>
+        <Link className="quote" to={root && original ? routeTo(quoted, original) : { ...quoted, message: quote }}>
           <CornerUpRight size={14} />
           <Quoted entry={original} />
         </Link>
@@ -89,14 +93,14 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
       <div className="content" id={contentId}>
         {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} scope={scope} />}
         {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">(edited)</small>}
+        {tick && !isGone && (
+          <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={tick} title={tick}>
+            <Tick size={14} />
+          </span>
+        )}
       </div>
       {(reactions.length + entry.reactions.length > 0 || entry.expansionElsewhere) && <Reactions entry={entry} counted={reactions} scope={scope} />}
       {scope.hasThreads && !root && <ThreadLink entry={entry} place={scope.place} />}
-      {tick && !isGone && (
-        <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={tick} title={tick}>
-          <Tick size={14} />
-        </span>
-      )}
       {!isGone && <Toolbar entry={entry} scope={scope} />}
     </article>
   );

@@ -35,7 +35,7 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   const scroller = useRef<HTMLDivElement>(null);
   const focusComposer = useCallback(() => box.current?.focus(), []);
   const isRootGone = !isLoading && !error && root?.hole !== 'none';
-  const restriction = access.restriction ?? (isRootGone ? 'The first message of this thread is gone, so it takes no more replies.' : undefined);
+  const restriction = access.restriction ?? (isRootGone ? 'The first message of this thread is gone, so you cannot reply.' : undefined);
   const scope = useMemo(() => ({ ...outer, place, focusComposer }), [outer, place, focusComposer]);
 
   const first = messages[0]?.seq ?? 0;
@@ -87,7 +87,7 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
       <Composer
         place={place}
         access={{ ...access, restriction }}
-        label="the thread"
+        label="thread"
         box={box}
         messages={messages}
         onSent={() => scroller.current?.scrollTo(0, 0)}
