@@ -1295,6 +1295,11 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func inbox(cursor: String?, fromBeginning: Bool) throws  -> Notices
     
     /**
+     * Watches the read receipts of a channel.
+     */
+    func liveReceipts(group: String, channel: String) throws  -> LiveReceipts
+    
+    /**
      * Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
      */
     func networkChanged() async throws 
@@ -1354,6 +1359,11 @@ public protocol ClientProtocol: AnyObject, Sendable {
      * Returns the authenticated user; before the first session, that of the configuration.
      */
     func user()  -> String?
+    
+    /**
+     * Opens a live view of a channel, one of its threads or its pins. The views of a channel share a subscription.
+     */
+    func view(group: String, channel: String, kind: ViewKind) throws  -> Chat
     
 }
 /**
@@ -1591,6 +1601,19 @@ open func inbox(cursor: String?, fromBeginning: Bool)throws  -> Notices  {
 }
     
     /**
+     * Watches the read receipts of a channel.
+     */
+open func liveReceipts(group: String, channel: String)throws  -> LiveReceipts  {
+    return try  FfiConverterTypeLiveReceipts_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
+    uniffi_throng_ffi_fn_method_client_live_receipts(
+            self.uniffiCloneHandle(),
+        FfiConverterString.lower(group),
+        FfiConverterString.lower(channel),$0
+    )
+})
+}
+    
+    /**
      * Migrates the connection, or reconnects a WebSocket. Call it when the operating system reports a network change.
      */
 open func networkChanged()async throws   {
@@ -1776,6 +1799,20 @@ open func user() -> String?  {
     return try!  FfiConverterOptionString.lift(try! rustCall() {
     uniffi_throng_ffi_fn_method_client_user(
             self.uniffiCloneHandle(),$0
+    )
+})
+}
+    
+    /**
+     * Opens a live view of a channel, one of its threads or its pins. The views of a channel share a subscription.
+     */
+open func view(group: String, channel: String, kind: ViewKind)throws  -> Chat  {
+    return try  FfiConverterTypeChat_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
+    uniffi_throng_ffi_fn_method_client_view(
+            self.uniffiCloneHandle(),
+        FfiConverterString.lower(group),
+        FfiConverterString.lower(channel),
+        FfiConverterTypeViewKind_lower(kind),$0
     )
 })
 }
@@ -2072,6 +2109,158 @@ public func FfiConverterTypeEntries_lift(_ handle: UInt64) throws -> Entries {
 #endif
 public func FfiConverterTypeEntries_lower(_ value: Entries) -> UInt64 {
     return FfiConverterTypeEntries.lower(value)
+}
+
+
+
+
+
+
+/**
+ * A watch of a channel's read receipts. Releasing the object ends it.
+ */
+public protocol LiveReceiptsProtocol: AnyObject, Sendable {
+    
+    /**
+     * Ends the watch, and fails any pending `next`.
+     */
+    func end() 
+    
+    /**
+     * Returns the last read entry by user, as soon as that differs from `last`. An error is final. Cancel-safe.
+     */
+    func next(last: [String: Place]?) async throws  -> [String: Place]
+    
+}
+/**
+ * A watch of a channel's read receipts. Releasing the object ends it.
+ */
+open class LiveReceipts: LiveReceiptsProtocol, @unchecked Sendable {
+    fileprivate let handle: UInt64
+
+    /// Used to instantiate a [FFIObject] without an actual handle, for fakes in tests, mostly.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public struct NoHandle {
+        public init() {}
+    }
+
+    // TODO: We'd like this to be `private` but for Swifty reasons,
+    // we can't implement `FfiConverter` without making this `required` and we can't
+    // make it `required` without making it `public`.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    required public init(unsafeFromHandle handle: UInt64) {
+        self.handle = handle
+    }
+
+    // This constructor can be used to instantiate a fake object.
+    // - Parameter noHandle: Placeholder value so we can have a constructor separate from the default empty one that may be implemented for classes extending [FFIObject].
+    //
+    // - Warning:
+    //     Any object instantiated with this constructor cannot be passed to an actual Rust-backed object. Since there isn't a backing handle the FFI lower functions will crash.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public init(noHandle: NoHandle) {
+        self.handle = 0
+    }
+
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public func uniffiCloneHandle() -> UInt64 {
+        return try! rustCall { uniffi_throng_ffi_fn_clone_livereceipts(self.handle, $0) }
+    }
+    // No primary constructor declared for this class.
+
+    deinit {
+        if handle == 0 {
+            // Mock objects have handle=0 don't try to free them
+            return
+        }
+
+        try! rustCall { uniffi_throng_ffi_fn_free_livereceipts(handle, $0) }
+    }
+
+    
+
+    
+    /**
+     * Ends the watch, and fails any pending `next`.
+     */
+open func end()  {try! rustCall() {
+    uniffi_throng_ffi_fn_method_livereceipts_end(
+            self.uniffiCloneHandle(),$0
+    )
+}
+}
+    
+    /**
+     * Returns the last read entry by user, as soon as that differs from `last`. An error is final. Cancel-safe.
+     */
+open func next(last: [String: Place]?)async throws  -> [String: Place]  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_livereceipts_next(
+                    self.uniffiCloneHandle(),
+                    FfiConverterOptionDictionaryStringTypePlace.lower(last)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_rust_buffer,
+            completeFunc: ffi_throng_ffi_rust_future_complete_rust_buffer,
+            freeFunc: ffi_throng_ffi_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterDictionaryStringTypePlace.lift,
+            errorHandler: FfiConverterTypeFailure_lift
+        )
+}
+    
+
+    
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeLiveReceipts: FfiConverter {
+    typealias FfiType = UInt64
+    typealias SwiftType = LiveReceipts
+
+    public static func lift(_ handle: UInt64) throws -> LiveReceipts {
+        return LiveReceipts(unsafeFromHandle: handle)
+    }
+
+    public static func lower(_ value: LiveReceipts) -> UInt64 {
+        return value.uniffiCloneHandle()
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> LiveReceipts {
+        let handle: UInt64 = try readInt(&buf)
+        return try lift(handle)
+    }
+
+    public static func write(_ value: LiveReceipts, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLiveReceipts_lift(_ handle: UInt64) throws -> LiveReceipts {
+    return try FfiConverterTypeLiveReceipts.lift(handle)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeLiveReceipts_lower(_ value: LiveReceipts) -> UInt64 {
+    return FfiConverterTypeLiveReceipts.lower(value)
 }
 
 
@@ -2772,6 +2961,11 @@ public protocol UnsentProtocol: AnyObject, Sendable {
      */
     func stored() async throws  -> Ack
     
+    /**
+     * For a reply in a thread: its root.
+     */
+    func threadRoot()  -> Place?
+    
 }
 /**
  * An unacknowledged message of an earlier run. The client retries it automatically.
@@ -2880,6 +3074,17 @@ open func stored()async throws  -> Ack  {
             liftFunc: FfiConverterTypeAck_lift,
             errorHandler: FfiConverterTypeFailure_lift
         )
+}
+    
+    /**
+     * For a reply in a thread: its root.
+     */
+open func threadRoot() -> Place?  {
+    return try!  FfiConverterOptionTypePlace.lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_unsent_thread_root(
+            self.uniffiCloneHandle(),$0
+    )
+})
 }
     
 
@@ -5029,6 +5234,18 @@ public struct LogEntry: Equatable, Hashable {
      * Only in a channel view: the reactions to display, which include the user's unpublished changes.
      */
     public let shownReactions: [ShownReaction]
+    /**
+     * For a reply in a thread: its root.
+     */
+    public let threadRoot: Place?
+    /**
+     * For a message with replies: their summary.
+     */
+    public let replies: ThreadSummary?
+    /**
+     * For a pinned message: the time of the pin, in Unix milliseconds.
+     */
+    public let pinnedMs: UInt64?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5104,7 +5321,16 @@ public struct LogEntry: Equatable, Hashable {
          */reactionCounts: [ReactionCount] = [], 
         /**
          * Only in a channel view: the reactions to display, which include the user's unpublished changes.
-         */shownReactions: [ShownReaction] = []) {
+         */shownReactions: [ShownReaction] = [], 
+        /**
+         * For a reply in a thread: its root.
+         */threadRoot: Place? = nil, 
+        /**
+         * For a message with replies: their summary.
+         */replies: ThreadSummary? = nil, 
+        /**
+         * For a pinned message: the time of the pin, in Unix milliseconds.
+         */pinnedMs: UInt64? = nil) {
         self.place = place
         self.tsMs = tsMs
         self.kind = kind
@@ -5129,6 +5355,9 @@ public struct LogEntry: Equatable, Hashable {
         self.editedMs = editedMs
         self.reactionCounts = reactionCounts
         self.shownReactions = shownReactions
+        self.threadRoot = threadRoot
+        self.replies = replies
+        self.pinnedMs = pinnedMs
     }
 
     
@@ -5170,7 +5399,10 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
                 reactions: FfiConverterSequenceTypeReaction.read(from: &buf), 
                 editedMs: FfiConverterOptionUInt64.read(from: &buf), 
                 reactionCounts: FfiConverterSequenceTypeReactionCount.read(from: &buf), 
-                shownReactions: FfiConverterSequenceTypeShownReaction.read(from: &buf)
+                shownReactions: FfiConverterSequenceTypeShownReaction.read(from: &buf), 
+                threadRoot: FfiConverterOptionTypePlace.read(from: &buf), 
+                replies: FfiConverterOptionTypeThreadSummary.read(from: &buf), 
+                pinnedMs: FfiConverterOptionUInt64.read(from: &buf)
         )
     }
 
@@ -5199,6 +5431,9 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
         FfiConverterOptionUInt64.write(value.editedMs, into: &buf)
         FfiConverterSequenceTypeReactionCount.write(value.reactionCounts, into: &buf)
         FfiConverterSequenceTypeShownReaction.write(value.shownReactions, into: &buf)
+        FfiConverterOptionTypePlace.write(value.threadRoot, into: &buf)
+        FfiConverterOptionTypeThreadSummary.write(value.replies, into: &buf)
+        FfiConverterOptionUInt64.write(value.pinnedMs, into: &buf)
     }
 }
 
@@ -5988,6 +6223,14 @@ public struct Outgoing: Equatable, Hashable {
      * Sends no push notification for the message.
      */
     public let silent: Bool
+    /**
+     * Makes the message a reply in the thread of this root.
+     */
+    public let thread: Place?
+    /**
+     * Shows a reply in the channel too, where it counts as unread.
+     */
+    public let alsoInChannel: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -6024,7 +6267,13 @@ public struct Outgoing: Equatable, Hashable {
          */pushText: String = "", 
         /**
          * Sends no push notification for the message.
-         */silent: Bool = false) {
+         */silent: Bool = false, 
+        /**
+         * Makes the message a reply in the thread of this root.
+         */thread: Place? = nil, 
+        /**
+         * Shows a reply in the channel too, where it counts as unread.
+         */alsoInChannel: Bool = false) {
         self.body = body
         self.id = id
         self.contentType = contentType
@@ -6036,6 +6285,8 @@ public struct Outgoing: Equatable, Hashable {
         self.expansion = expansion
         self.pushText = pushText
         self.silent = silent
+        self.thread = thread
+        self.alsoInChannel = alsoInChannel
     }
 
     
@@ -6064,7 +6315,9 @@ public struct FfiConverterTypeOutgoing: FfiConverterRustBuffer {
                 lowPriority: FfiConverterBool.read(from: &buf), 
                 expansion: FfiConverterDictionaryStringString.read(from: &buf), 
                 pushText: FfiConverterString.read(from: &buf), 
-                silent: FfiConverterBool.read(from: &buf)
+                silent: FfiConverterBool.read(from: &buf), 
+                thread: FfiConverterOptionTypePlace.read(from: &buf), 
+                alsoInChannel: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -6080,6 +6333,8 @@ public struct FfiConverterTypeOutgoing: FfiConverterRustBuffer {
         FfiConverterDictionaryStringString.write(value.expansion, into: &buf)
         FfiConverterString.write(value.pushText, into: &buf)
         FfiConverterBool.write(value.silent, into: &buf)
+        FfiConverterOptionTypePlace.write(value.thread, into: &buf)
+        FfiConverterBool.write(value.alsoInChannel, into: &buf)
     }
 }
 
@@ -7652,6 +7907,85 @@ public func FfiConverterTypeSkip_lower(_ value: Skip) -> RustBuffer {
 
 
 /**
+ * The published summary of a message's replies.
+ */
+public struct ThreadSummary: Equatable, Hashable {
+    /**
+     * The number of replies, without recalled and deleted ones.
+     */
+    public let count: UInt64
+    /**
+     * The sequence number of the last reply.
+     */
+    public let last: UInt64
+    /**
+     * The time of the last reply, in Unix milliseconds.
+     */
+    public let lastMs: UInt64
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The number of replies, without recalled and deleted ones.
+         */count: UInt64, 
+        /**
+         * The sequence number of the last reply.
+         */last: UInt64, 
+        /**
+         * The time of the last reply, in Unix milliseconds.
+         */lastMs: UInt64) {
+        self.count = count
+        self.last = last
+        self.lastMs = lastMs
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension ThreadSummary: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeThreadSummary: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ThreadSummary {
+        return
+            try ThreadSummary(
+                count: FfiConverterUInt64.read(from: &buf), 
+                last: FfiConverterUInt64.read(from: &buf), 
+                lastMs: FfiConverterUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: ThreadSummary, into buf: inout [UInt8]) {
+        FfiConverterUInt64.write(value.count, into: &buf)
+        FfiConverterUInt64.write(value.last, into: &buf)
+        FfiConverterUInt64.write(value.lastMs, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeThreadSummary_lift(_ buf: RustBuffer) throws -> ThreadSummary {
+    return try FfiConverterTypeThreadSummary.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeThreadSummary_lower(_ value: ThreadSummary) -> RustBuffer {
+    return FfiConverterTypeThreadSummary.lower(value)
+}
+
+
+/**
  * The unread count of a channel.
  */
 public struct Unread: Equatable, Hashable {
@@ -8046,6 +8380,19 @@ public enum ChannelCommand: Equatable, Hashable {
      */
     case readOwnReactions(epoch: UInt32, seqs: [UInt64]
     )
+    /**
+     * Reads a page of the roots of threads, latest reply first, starting with 0. Reply: `FoundIndexed`.
+     */
+    case readThreads(before: UInt64, limit: UInt32
+    )
+    /**
+     * Reads all pinned messages, latest pin first. Reply: `FoundIndexed`.
+     */
+    case readPins
+    /**
+     * Reads how far the other members have read. Reply: `FoundReceipts`.
+     */
+    case readReceipts
 
 
 
@@ -8126,6 +8473,13 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
         
         case 22: return .readOwnReactions(epoch: try FfiConverterUInt32.read(from: &buf), seqs: try FfiConverterSequenceUInt64.read(from: &buf)
         )
+        
+        case 23: return .readThreads(before: try FfiConverterUInt64.read(from: &buf), limit: try FfiConverterUInt32.read(from: &buf)
+        )
+        
+        case 24: return .readPins
+        
+        case 25: return .readReceipts
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -8250,6 +8604,20 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
             FfiConverterUInt32.write(epoch, into: &buf)
             FfiConverterSequenceUInt64.write(seqs, into: &buf)
             
+        
+        case let .readThreads(before,limit):
+            writeInt(&buf, Int32(23))
+            FfiConverterUInt64.write(before, into: &buf)
+            FfiConverterUInt32.write(limit, into: &buf)
+            
+        
+        case .readPins:
+            writeInt(&buf, Int32(24))
+        
+        
+        case .readReceipts:
+            writeInt(&buf, Int32(25))
+        
         }
     }
 }
@@ -8452,6 +8820,11 @@ public enum Command: Equatable, Hashable {
      * Lists the blocked users. Reply: `Names`.
      */
     case blocked
+    /**
+     * Sets whether the user gives and sees read receipts; without `sharing`, only reads that. Reply: `FoundSharing`.
+     */
+    case shareReceipts(sharing: Bool?
+    )
 
 
 
@@ -8523,6 +8896,9 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         )
         
         case 19: return .blocked
+        
+        case 20: return .shareReceipts(sharing: try FfiConverterOptionBool.read(from: &buf)
+        )
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -8631,6 +9007,11 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         case .blocked:
             writeInt(&buf, Int32(19))
         
+        
+        case let .shareReceipts(sharing):
+            writeInt(&buf, Int32(20))
+            FfiConverterOptionBool.write(sharing, into: &buf)
+            
         }
     }
 }
@@ -9519,6 +9900,19 @@ public enum MessageCommand: Equatable, Hashable {
      */
     case readReactors(reaction: String, cursor: UInt64?, limit: UInt32
     )
+    /**
+     * Pins the message for all readers. Reply: `Done`.
+     */
+    case pinMessage
+    /**
+     * Unpins the message. Reply: `Done`.
+     */
+    case unpinMessage
+    /**
+     * Reads a page of the message's replies before or after `anchor`, starting with 0. Reply: `FoundIndexed`.
+     */
+    case readThread(anchor: UInt64, after: Bool, limit: UInt32
+    )
 
 
 
@@ -9573,6 +9967,13 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         )
         
         case 13: return .readReactors(reaction: try FfiConverterString.read(from: &buf), cursor: try FfiConverterOptionUInt64.read(from: &buf), limit: try FfiConverterUInt32.read(from: &buf)
+        )
+        
+        case 14: return .pinMessage
+        
+        case 15: return .unpinMessage
+        
+        case 16: return .readThread(anchor: try FfiConverterUInt64.read(from: &buf), after: try FfiConverterBool.read(from: &buf), limit: try FfiConverterUInt32.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -9645,6 +10046,21 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
             writeInt(&buf, Int32(13))
             FfiConverterString.write(reaction, into: &buf)
             FfiConverterOptionUInt64.write(cursor, into: &buf)
+            FfiConverterUInt32.write(limit, into: &buf)
+            
+        
+        case .pinMessage:
+            writeInt(&buf, Int32(14))
+        
+        
+        case .unpinMessage:
+            writeInt(&buf, Int32(15))
+        
+        
+        case let .readThread(anchor,after,limit):
+            writeInt(&buf, Int32(16))
+            FfiConverterUInt64.write(anchor, into: &buf)
+            FfiConverterBool.write(after, into: &buf)
             FfiConverterUInt32.write(limit, into: &buf)
             
         }
@@ -10008,6 +10424,12 @@ public enum Reply: Equatable, Hashable {
     )
     case foundAllowedReactions(reactions: [String]?
     )
+    case foundIndexed(messages: [LogEntry], next: UInt64?
+    )
+    case foundReceipts(receipts: [String: Place]
+    )
+    case foundSharing(enabled: Bool, sharing: Bool
+    )
 
 
 
@@ -10113,6 +10535,15 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 29: return .foundAllowedReactions(reactions: try FfiConverterOptionSequenceString.read(from: &buf)
+        )
+        
+        case 30: return .foundIndexed(messages: try FfiConverterSequenceTypeLogEntry.read(from: &buf), next: try FfiConverterOptionUInt64.read(from: &buf)
+        )
+        
+        case 31: return .foundReceipts(receipts: try FfiConverterDictionaryStringTypePlace.read(from: &buf)
+        )
+        
+        case 32: return .foundSharing(enabled: try FfiConverterBool.read(from: &buf), sharing: try FfiConverterBool.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -10270,6 +10701,23 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         case let .foundAllowedReactions(reactions):
             writeInt(&buf, Int32(29))
             FfiConverterOptionSequenceString.write(reactions, into: &buf)
+            
+        
+        case let .foundIndexed(messages,next):
+            writeInt(&buf, Int32(30))
+            FfiConverterSequenceTypeLogEntry.write(messages, into: &buf)
+            FfiConverterOptionUInt64.write(next, into: &buf)
+            
+        
+        case let .foundReceipts(receipts):
+            writeInt(&buf, Int32(31))
+            FfiConverterDictionaryStringTypePlace.write(receipts, into: &buf)
+            
+        
+        case let .foundSharing(enabled,sharing):
+            writeInt(&buf, Int32(32))
+            FfiConverterBool.write(enabled, into: &buf)
+            FfiConverterBool.write(sharing, into: &buf)
             
         }
     }
@@ -11262,6 +11710,99 @@ public func FfiConverterTypeTransport_lower(_ value: Transport) -> RustBuffer {
 }
 
 
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
+ * The messages that a [`Chat`] shows.
+ */
+
+public enum ViewKind: Equatable, Hashable {
+    
+    /**
+     * The channel's messages. `hide_replies` omits the replies that are only in their threads.
+     */
+    case messages(allowSkip: Bool, hideReplies: Bool
+    )
+    /**
+     * A root and its replies.
+     */
+    case replies(root: Place
+    )
+    /**
+     * The pinned messages, latest pin first.
+     */
+    case pins
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension ViewKind: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeViewKind: FfiConverterRustBuffer {
+    typealias SwiftType = ViewKind
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ViewKind {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .messages(allowSkip: try FfiConverterBool.read(from: &buf), hideReplies: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 2: return .replies(root: try FfiConverterTypePlace.read(from: &buf)
+        )
+        
+        case 3: return .pins
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: ViewKind, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case let .messages(allowSkip,hideReplies):
+            writeInt(&buf, Int32(1))
+            FfiConverterBool.write(allowSkip, into: &buf)
+            FfiConverterBool.write(hideReplies, into: &buf)
+            
+        
+        case let .replies(root):
+            writeInt(&buf, Int32(2))
+            FfiConverterTypePlace.write(root, into: &buf)
+            
+        
+        case .pins:
+            writeInt(&buf, Int32(3))
+        
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeViewKind_lift(_ buf: RustBuffer) throws -> ViewKind {
+    return try FfiConverterTypeViewKind.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeViewKind_lower(_ value: ViewKind) -> RustBuffer {
+    return FfiConverterTypeViewKind.lower(value)
+}
+
+
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
@@ -11305,6 +11846,30 @@ fileprivate struct FfiConverterOptionUInt64: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterUInt64.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionBool: FfiConverterRustBuffer {
+    typealias SwiftType = Bool?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterBool.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterBool.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -11673,6 +12238,30 @@ fileprivate struct FfiConverterOptionTypeSkip: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeThreadSummary: FfiConverterRustBuffer {
+    typealias SwiftType = ThreadSummary?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeThreadSummary.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeThreadSummary.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeGoneReason: FfiConverterRustBuffer {
     typealias SwiftType = GoneReason?
 
@@ -11785,6 +12374,30 @@ fileprivate struct FfiConverterOptionSequenceTypeRateLimit: FfiConverterRustBuff
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterSequenceTypeRateLimit.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionDictionaryStringTypePlace: FfiConverterRustBuffer {
+    typealias SwiftType = [String: Place]?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterDictionaryStringTypePlace.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterDictionaryStringTypePlace.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -12516,6 +13129,32 @@ fileprivate struct FfiConverterDictionaryStringString: FfiConverterRustBuffer {
         return dict
     }
 }
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterDictionaryStringTypePlace: FfiConverterRustBuffer {
+    public static func write(_ value: [String: Place], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for (key, value) in value {
+            FfiConverterString.write(key, into: &buf)
+            FfiConverterTypePlace.write(value, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [String: Place] {
+        let len: Int32 = try readInt(&buf)
+        var dict = [String: Place]()
+        dict.reserveCapacity(Int(len))
+        for _ in 0..<len {
+            let key = try FfiConverterString.read(from: &buf)
+            let value = try FfiConverterTypePlace.read(from: &buf)
+            dict[key] = value
+        }
+        return dict
+    }
+}
 private let UNIFFI_RUST_FUTURE_POLL_READY: Int8 = 0
 private let UNIFFI_RUST_FUTURE_POLL_WAKE: Int8 = 1
 
@@ -12681,6 +13320,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_inbox() != 46657) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_client_live_receipts() != 16905) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_client_network_changed() != 4183) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -12717,6 +13359,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_user() != 29988) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_client_view() != 55848) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_tokens_token() != 63534) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -12747,6 +13392,12 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_notices_receive() != 18525) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_livereceipts_end() != 24996) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_livereceipts_next() != 57184) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_subscriber_open() != 13427) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -12766,6 +13417,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_unsent_stored() != 55963) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_unsent_thread_root() != 49478) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_constructor_client_start() != 55799) {

@@ -434,6 +434,11 @@ void uniffi_throng_ffi_fn_method_client_has_read(uint64_t ptr, RustBuffer group,
 uint64_t uniffi_throng_ffi_fn_method_client_inbox(uint64_t ptr, RustBuffer cursor, int8_t from_beginning, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_LIVE_RECEIPTS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_LIVE_RECEIPTS
+uint64_t uniffi_throng_ffi_fn_method_client_live_receipts(uint64_t ptr, RustBuffer group, RustBuffer channel, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_NETWORK_CHANGED
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_NETWORK_CHANGED
 uint64_t uniffi_throng_ffi_fn_method_client_network_changed(uint64_t ptr
@@ -492,6 +497,11 @@ RustBuffer uniffi_throng_ffi_fn_method_client_unsent(uint64_t ptr, RustCallStatu
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_USER
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_USER
 RustBuffer uniffi_throng_ffi_fn_method_client_user(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_VIEW
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_VIEW
+uint64_t uniffi_throng_ffi_fn_method_client_view(uint64_t ptr, RustBuffer group, RustBuffer channel, RustBuffer kind, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_TOKENS
@@ -589,6 +599,26 @@ void uniffi_throng_ffi_fn_method_notices_end(uint64_t ptr, RustCallStatus *_Nonn
 uint64_t uniffi_throng_ffi_fn_method_notices_receive(uint64_t ptr, uint64_t received
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_LIVERECEIPTS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_LIVERECEIPTS
+uint64_t uniffi_throng_ffi_fn_clone_livereceipts(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_LIVERECEIPTS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_LIVERECEIPTS
+void uniffi_throng_ffi_fn_free_livereceipts(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_LIVERECEIPTS_END
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_LIVERECEIPTS_END
+void uniffi_throng_ffi_fn_method_livereceipts_end(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_LIVERECEIPTS_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_LIVERECEIPTS_NEXT
+uint64_t uniffi_throng_ffi_fn_method_livereceipts_next(uint64_t ptr, RustBuffer last
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_SUBSCRIBER
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_SUBSCRIBER
 uint64_t uniffi_throng_ffi_fn_clone_subscriber(uint64_t handle, RustCallStatus *_Nonnull out_status
@@ -647,6 +677,11 @@ RustBuffer uniffi_throng_ffi_fn_method_unsent_group(uint64_t ptr, RustCallStatus
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_STORED
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_STORED
 uint64_t uniffi_throng_ffi_fn_method_unsent_stored(uint64_t ptr
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_THREAD_ROOT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_THREAD_ROOT
+RustBuffer uniffi_throng_ffi_fn_method_unsent_thread_root(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_PAUSE_FOR_FORK
@@ -1082,6 +1117,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_inbox(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_LIVE_RECEIPTS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_LIVE_RECEIPTS
+uint16_t uniffi_throng_ffi_checksum_method_client_live_receipts(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_NETWORK_CHANGED
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_NETWORK_CHANGED
 uint16_t uniffi_throng_ffi_checksum_method_client_network_changed(void
@@ -1154,6 +1195,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_user(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_VIEW
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_VIEW
+uint16_t uniffi_throng_ffi_checksum_method_client_view(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_TOKENS_TOKEN
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_TOKENS_TOKEN
 uint16_t uniffi_throng_ffi_checksum_method_tokens_token(void
@@ -1214,6 +1261,18 @@ uint16_t uniffi_throng_ffi_checksum_method_notices_receive(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_END
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_END
+uint16_t uniffi_throng_ffi_checksum_method_livereceipts_end(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_LIVERECEIPTS_NEXT
+uint16_t uniffi_throng_ffi_checksum_method_livereceipts_next(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_OPEN
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_OPEN
 uint16_t uniffi_throng_ffi_checksum_method_subscriber_open(void
@@ -1253,6 +1312,12 @@ uint16_t uniffi_throng_ffi_checksum_method_unsent_group(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_STORED
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_STORED
 uint16_t uniffi_throng_ffi_checksum_method_unsent_stored(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_THREAD_ROOT
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_THREAD_ROOT
+uint16_t uniffi_throng_ffi_checksum_method_unsent_thread_root(void
     
 );
 #endif
