@@ -32,16 +32,12 @@ pub(crate) fn visible_message(
     reader: UserNumber,
 ) -> Outcome<EntryRecord> {
     let tail: TailRecord = read_present(view, &keys::tail(log.info.number))?;
-    let unknown = |text: &str| Err(Stop::refused(Code::TargetUnknown, text));
-    if at.epoch == log.epoch && (1..tail.oldest.0).contains(&at.seq.0) {
-        return unknown("retention has removed the message");
-    }
-    let entry = read::<EntryRecord>(view, &keys::entry(log.info.number, at.seq))?;
-    match entry.filter(|entry| at.epoch == log.epoch && entry.is_for(reader)) {
-        Some(entry) if entry.kind == EntryKind::Message => Ok(entry),
-        Some(_) => unknown("the entry is a change; name the message that it changes"),
-        None => unknown("the channel has no such message"),
-    }
+    let is_retained = at.epoch == log.epoch && at.seq >= tail.oldest;
+    // One text for all causes, so that it does not reveal a message for others.
+    let text = "the channel has no such message; the entry may be a change, or removed by retention";
+    read::<EntryRecord>(view, &keys::entry(log.info.number, at.seq))?
+        .filter(|entry| is_retained && entry.kind == EntryKind::Message && entry.is_for(reader))
+        .ok_or_else(|| Stop::refused(Code::TargetUnknown, text))
 }
 
 /// Refuses a message that was recalled or deleted.
