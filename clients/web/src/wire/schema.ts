@@ -1434,10 +1434,10 @@ ReactionChanged,group:s,channel:s,epoch:i,seq,reaction:s,own:b,revision,count;\
 PinMessage,,group:s,channel:s,epoch:i,seq,pinned:b;\
 ReadIndexed,,group:s,channel:s,index:y,root_epoch:i,root_seq,anchor,direction:#Direction,limit:i;\
 ReadReceipts,,group:s,channel:s,watch:b;\
-Receipts,,epoch:i,receipts:[@Receipt;\
-ReceiptsChanged,group:s,channel:s,epoch:i,receipts:[@Receipt,ended:b;\
+Receipts,,epoch:i,receipts:[@Receipt;;\
 ShareReceipts,,change:y;\
-ReceiptSharing,,enabled:b,sharing:b`,
+ReceiptSharing,,enabled:b,sharing:b;\
+ReceiptsChanged,group:s,channel:s,epoch:i,receipts:[@Receipt,ended:b`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\

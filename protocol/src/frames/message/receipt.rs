@@ -14,12 +14,12 @@ macro_rules! receipt {
             ReadReceipts = 118 asks Receipts of channel,
             /// Server: the read receipts of a channel.
             Receipts = 119 answers request,
-            /// Server: watched receipts have changed.
-            ReceiptsChanged = 120,
             /// Client: reads or changes whether the user gives and sees read receipts.
             ShareReceipts = 121 asks ReceiptSharing of nothing,
             /// Server: the settings for read receipts.
             ReceiptSharing = 122 answers request,
+            /// Server: watched receipts have changed. Type 120 is not free: the conformance suite sends it as an unknown one.
+            ReceiptsChanged = 123,
         }
     };
 }
