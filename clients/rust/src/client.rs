@@ -630,6 +630,7 @@ impl Client {
 pub(crate) fn answer_of<T: TryFrom<Message>>(answer: Answer) -> Result<T, RequestError> {
     let message = match answer {
         Answer::Other(Message::AnnotatedPage(page)) => Some(Message::Page(page.frame)),
+        Answer::Other(Message::AnnotatedInbox(inbox)) => Some(Message::Inbox(inbox.into())),
         other => other.into_message(),
     };
     let answer = message.and_then(|answer| T::try_from(answer).ok());

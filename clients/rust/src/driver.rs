@@ -549,7 +549,8 @@ impl Driver {
             ClientEvent::ListNews(news) => self.shared.list_updated(Update::News(news)),
             ClientEvent::ListRead(read) => self.shared.list_updated(Update::Read(read)),
             ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
-            ClientEvent::InboxNews(news) => self.shared.inboxes.push(&news),
+            ClientEvent::InboxNews(news) => self.shared.inboxes.push(&news.into()),
+            ClientEvent::AnnotatedInboxNews(news) => self.shared.inboxes.push(&news),
             ClientEvent::ReactionChanged(changed) => self.shared.reaction_changed(changed),
             ClientEvent::ReceiptsChanged(changed) => self.shared.receipts_changed(changed),
             ClientEvent::Service {

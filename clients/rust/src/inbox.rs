@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_protocol::inbox::{InboxEvent, InboxStart, Receiver, Step};
-use throng_protocol::message::{Asked, InboxNews, Message, ReadInbox};
+use throng_protocol::message::annotated_inbox::InboxNews;
+use throng_protocol::message::{Asked, Message, ReadInbox};
 use throng_protocol::session::client::Answer;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -104,7 +105,7 @@ impl Inbox {
         self.pending = None;
         let mut receiver = self.stream.receiver.lock();
         match outcome {
-            Ok(Ok(Answer::Other(Message::Inbox(inbox)))) => receiver.handle_inbox(inbox),
+            Ok(Ok(Answer::Other(Message::AnnotatedInbox(inbox)))) => receiver.handle_inbox(inbox),
             Ok(Ok(Answer::Page(page))) => receiver.handle_page(page),
             Ok(Ok(Answer::Other(Message::AnnotatedPage(page)))) => receiver.handle_annotated_page(page),
             Ok(Err(error)) => {

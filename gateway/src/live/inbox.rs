@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::Mutex;
 use throng_protocol::cluster::inbox::Watermarks;
 use throng_protocol::limits::INBOX_ITEMS_MAX;
-use throng_protocol::message::InboxNews;
+use throng_protocol::message::annotated_inbox::InboxNews;
 
 use self::cursor::Cursor;
 use self::room::Room;

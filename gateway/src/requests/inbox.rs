@@ -13,7 +13,8 @@ use throng_protocol::cluster::inbox::{
 use throng_protocol::cluster::{Grant, Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
-use throng_protocol::message::{AnnotationMap, Inbox, InboxItem, Message, ReadInbox};
+use throng_protocol::message::annotated_inbox::{Inbox, InboxItem};
+use throng_protocol::message::{AnnotationMap, Message, ReadInbox};
 
 use super::{Answer, Requests, carry_out};
 use crate::cache::rate_limits::Origin;

@@ -16,7 +16,8 @@ use throng_protocol::limits::{
     AUTHENTICATE_TIMEOUT_MS, BODY_BYTES_MAX, IDEMPOTENCY_WINDOW_MS, PING_INTERVAL_MS, REQUESTS_IN_FLIGHT_MAX,
     SUBSCRIPTIONS_MAX,
 };
-use throng_protocol::message::{Done, InboxNews, ListChanged, Message, Service, Welcome};
+use throng_protocol::message::annotated_inbox::InboxNews;
+use throng_protocol::message::{Done, ListChanged, Message, Service, Welcome};
 use throng_protocol::session::server::{Reason, ServerEvent, ServerRequest, ServerSession};
 use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, Step};
 use tokio::sync::watch;

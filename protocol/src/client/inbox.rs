@@ -11,9 +11,9 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 pub use self::cursor::{InboxCursor, InvalidCursor};
+use crate::frames::message::annotated_inbox::{Inbox, InboxItem, InboxNews};
 use crate::frames::message::{
-    Annotated, AnnotationMap, Entry, Hole, Inbox, InboxItem, InboxNews, InboxState, Page, ReadInbox, Sync,
-    UNSENT,
+    Annotated, AnnotationMap, Entry, Hole, InboxState, Page, ReadInbox, Sync, UNSENT,
 };
 use crate::model::Annotations;
 use crate::model::code::Code;
@@ -172,7 +172,8 @@ impl Receiver {
     }
 
     /// Takes the response to a [`Step::Read`].
-    pub fn handle_inbox(&mut self, inbox: Inbox) {
+    pub fn handle_inbox(&mut self, inbox: impl Into<Inbox>) {
+        let inbox: Inbox = inbox.into();
         self.in_pass = inbox.more;
         self.accept(inbox.version, inbox.cursor, inbox.items);
     }
@@ -215,7 +216,8 @@ impl Receiver {
     }
 
     /// Takes a live update, at any time.
-    pub fn handle_news(&mut self, news: InboxNews) {
+    pub fn handle_news(&mut self, news: impl Into<InboxNews>) {
+        let news: InboxNews = news.into();
         let bytes = self.news_bytes + weight(&news);
         if bytes > NEWS_BYTES_MAX {
             self.missed = self.missed.max(news.version);

@@ -65,6 +65,7 @@ mod unread;
 #[macro_use]
 mod version;
 
+pub mod annotated_inbox;
 mod annotations;
 mod codec;
 mod decode;

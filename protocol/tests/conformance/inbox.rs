@@ -8,8 +8,8 @@ use throng_protocol::limits::{
     VERIFIER_TABLES_MAX,
 };
 use throng_protocol::message::{
-    AnnotationMap, Blocks, Direct, Inbox, InboxItem, InboxNews, InboxState, Message, OpenDirect, ReadBlocks,
-    ReadInbox, SetBlock,
+    Blocks, Direct, Inbox, InboxItem, InboxNews, InboxState, Message, OpenDirect, ReadBlocks, ReadInbox,
+    SetBlock, annotated_inbox,
 };
 
 use super::json::{entries, hex, long};
@@ -33,7 +33,6 @@ fn item(seqs: &[u64], more: bool, state: InboxState) -> InboxItem {
         head: Seq(44),
         oldest: Seq(2),
         entries: seqs.iter().map(|seq| entry(*seq, b"hello")).collect(),
-        annotations: AnnotationMap::default(),
         more,
         state,
     }
@@ -75,17 +74,27 @@ fn inbox() -> Vec<Sample> {
         item(&[], false, InboxState::Removed),
     ];
     let active = vec![item(&[42, 44], false, InboxState::Active)];
-    let mut annotated = item(&[], false, InboxState::Active);
-    (annotated.entries, annotated.annotations) = super::reactions::annotated_entries();
     vec![
         ("read_inbox_after_a_cursor", read(CURSOR, false, true)),
         ("read_inbox_from_start", read(Bytes::new(), true, false)),
         ("inbox_without_items", page(false, Vec::new())),
         ("inbox_with_ended_channels", page(true, ended)),
-        ("inbox_with_annotations", page(false, vec![annotated])),
         ("inbox_news", news(7, CURSOR, active)),
         ("inbox_hint", news(version, Bytes::new(), Vec::new())),
     ]
+}
+
+pub fn annotated_sample() -> (&'static str, Bytes) {
+    let mut annotated = annotated_inbox::InboxItem::from(item(&[], false, InboxState::Active));
+    (annotated.entries, annotated.annotations) = super::reactions::annotated_entries();
+    let inbox = annotated_inbox::Inbox {
+        request: 60,
+        cursor: CURSOR,
+        version: (1 << 53) - 1,
+        more: false,
+        items: vec![annotated],
+    };
+    ("inbox_with_annotations", Message::from(inbox).encode())
 }
 
 fn direct() -> Vec<Sample> {
@@ -121,8 +130,9 @@ fn direct() -> Vec<Sample> {
     ]
 }
 
-fn items(items: &[InboxItem]) -> Json {
-    let item = |i: &InboxItem| {
+pub fn items<T: Clone + Into<annotated_inbox::InboxItem>>(items: &[T]) -> Json {
+    let item = |i: &T| {
+        let i: annotated_inbox::InboxItem = i.clone().into();
         json!({
             "group": i.group, "channel": i.channel, "number": long(i.number.0), "epoch": i.epoch.0,
             "prev": long(i.prev.0), "head": long(i.head.0), "oldest": long(i.oldest.0),

@@ -6,7 +6,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, Seq};
 use throng_protocol::inbox::{InboxCursor, InboxEvent, InboxStart, NEWS_BYTES_MAX, Receiver, Step};
 use throng_protocol::limits::{BODY_BYTES_MAX, INBOX_CURSOR_BYTES_MAX};
-use throng_protocol::message::{AnnotationMap, Entry, Hole, Inbox, InboxItem, InboxNews, InboxState, Page};
+use throng_protocol::message::{Entry, Hole, Inbox, InboxItem, InboxNews, InboxState, Page};
 
 use super::json::{hex, unhex};
 use super::samples::{entry, group};
@@ -50,7 +50,6 @@ fn item(of: &Value) -> InboxItem {
         head: Seq(number(of, "head")),
         oldest: Seq(number(of, "oldest")),
         entries: entries(of),
-        annotations: AnnotationMap::default(),
         more: of["more"] == true,
         state: match number(of, "state") {
             0 => InboxState::Active,

@@ -73,14 +73,16 @@ pub fn annotated_samples() -> [(&'static str, Bytes); 2] {
     ]
 }
 
-/// Decodes such a frame with its annotations. Returns its `entries`, and its bytes after encoding it again.
-pub fn annotated(frame: &Frame) -> Result<Option<(Json, Bytes)>, DecodeError> {
+/// Decodes such a frame with its annotations. Returns the name and value of the field that has them, and its bytes after encoding it again.
+pub fn annotated(frame: &Frame) -> Result<Option<(&'static str, Json, Bytes)>, DecodeError> {
     Ok(if frame.kind == Annotated::<Deliver>::KIND {
         let m = Annotated::<Deliver>::decode(frame)?;
-        Some((entries(&m.frame.entries, &m.annotations), m.encode()))
+        Some(("entries", entries(&m.frame.entries, &m.annotations), m.encode()))
     } else if frame.kind == Annotated::<Page>::KIND {
         let m = Annotated::<Page>::decode(frame)?;
-        Some((entries(&m.frame.entries, &m.annotations), m.encode()))
+        Some(("entries", entries(&m.frame.entries, &m.annotations), m.encode()))
+    } else if let Ok(Some(Message::AnnotatedInbox(m))) = Message::decode_with_inbox_annotations(frame) {
+        Some(("items", super::inbox::items(&m.items), Message::from(m).encode()))
     } else {
         None
     })

@@ -33,8 +33,8 @@ fn describe(message: &Message, bytes: &[u8]) -> (Value, Bytes) {
         .expect("a frame")
         .expect("whole");
     let (mut fields, mut again) = (Value::Object(fields(message)), message.encode());
-    if let Some(annotated) = reactions::annotated(&frame).expect("sound") {
-        (fields["entries"], again) = annotated;
+    if let Some((field, value, bytes)) = reactions::annotated(&frame).expect("sound") {
+        (fields[field], again) = (value, bytes);
     }
     (fields, again)
 }
@@ -102,7 +102,10 @@ fn files() -> BTreeMap<String, Value> {
     let plain = samples::all()
         .into_iter()
         .map(|(name, message)| (name, message.encode()));
-    let plain = plain.chain([super::threads::annotated_sample()]);
+    let plain = plain.chain([
+        super::threads::annotated_sample(),
+        super::inbox::annotated_sample(),
+    ]);
     for (name, bytes) in plain.chain(reactions::annotated_samples()) {
         let message = decode(&bytes).expect("sound").expect("known");
         let file = format!(

@@ -5,7 +5,8 @@ use throng_protocol::cluster::Entry;
 use throng_protocol::cluster::inbox::{InboxChannel, InboxState, Watermarks};
 use throng_protocol::ids::{Seq, UserNumber};
 use throng_protocol::limits::INBOX_ENTRIES_MAX;
-use throng_protocol::message::{AnnotationMap, InboxItem};
+use throng_protocol::message::AnnotationMap;
+use throng_protocol::message::annotated_inbox::InboxItem;
 
 use crate::limits::PAGE_FRAME_BYTES;
 use crate::live::page::weight;

@@ -337,7 +337,7 @@ impl ClientMachine {
             Annotated::<Page>::KIND => {
                 self.handle_message(now_ms, Message::AnnotatedPage(Annotated::<Page>::decode(frame)?));
             }
-            kind => match Message::decode_of_edge(frame)? {
+            kind => match Message::decode_with_inbox_annotations(frame)? {
                 Some(message) => self.handle_message(now_ms, message),
                 None if Request::is_kind(kind) => self.out_of_order(kind),
                 None => {}
@@ -386,7 +386,10 @@ impl ClientMachine {
             Message::ListNews(news) => self.events.push_back(ClientEvent::ListNews(news)),
             Message::ListRead(read) => self.events.push_back(ClientEvent::ListRead(read)),
             Message::ProfilesChanged(changed) => self.events.push_back(ClientEvent::ProfilesChanged(changed)),
-            Message::InboxNews(news) => self.events.push_back(ClientEvent::InboxNews(news)),
+            Message::AnnotatedInboxNews(news) => self.events.push_back(match self.keeps_annotations {
+                true => ClientEvent::AnnotatedInboxNews(news),
+                false => ClientEvent::InboxNews(news.into()),
+            }),
             Message::ReactionChanged(changed) => self.events.push_back(ClientEvent::ReactionChanged(changed)),
             Message::ReceiptsChanged(changed) => self.events.push_back(ClientEvent::ReceiptsChanged(changed)),
             Message::Service(service) => self.handle_service(now_ms, service),

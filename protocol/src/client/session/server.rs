@@ -350,9 +350,9 @@ impl ServerSession {
     }
 
     /// Sends a live change of the user's inbox.
-    pub fn inbox_news(&mut self, news: message::InboxNews) {
+    pub fn inbox_news(&mut self, news: impl Into<message::annotated_inbox::InboxNews>) {
         if self.is_open() {
-            self.transmit(&news.into());
+            self.transmit(&Message::AnnotatedInboxNews(news.into()));
         }
     }
 

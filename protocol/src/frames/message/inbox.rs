@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use flatbuffers::{Vector, WIPOffset};
 
-use super::codec::{Codec, Decoded, Element, Plain, Written, optional_list};
+use super::codec::{Codec, Decoded, Element, Written, optional_list};
 use super::fields::Fields;
 use super::table::Builder;
-use super::{AnnotationMap, Entry, InboxState, RequestId, log};
+use super::{Entry, InboxState, RequestId, annotated_inbox};
 use crate::frames::wire::v1;
 use crate::model::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Seq};
 use crate::model::limits::{INBOX_CURSOR_BYTES_MAX, INBOX_ITEMS_MAX};
@@ -68,7 +68,7 @@ tables! {
 }
 
 /// The codec of an inbox cursor. It copies the bytes when decoding, because a cursor outlives its frame.
-struct Cursor;
+pub(super) struct Cursor;
 
 impl Codec<Bytes> for Cursor {
     type Input<'a> = Option<Vector<'a, u8>>;
@@ -104,8 +104,6 @@ pub struct InboxItem {
     pub oldest: Seq,
     /// The first of the due entries, ascending.
     pub entries: Vec<Entry>,
-    /// Their annotations.
-    pub annotations: AnnotationMap,
     /// Whether the client must fetch further ones with `Sync`.
     pub more: bool,
     /// The state after `head`.
@@ -115,35 +113,11 @@ pub struct InboxItem {
 impl Element for InboxItem {
     type Wire<'a> = v1::InboxItem<'a>;
 
-    fn read(fields: &Fields<'_>, _: &'static str, t: v1::InboxItem<'_>) -> Decoded<Self> {
-        Ok(Self {
-            group: fields.name("group", t.group())?,
-            channel: fields.name("channel", t.channel())?,
-            number: ChannelNumber(t.number()),
-            epoch: Epoch(t.epoch()),
-            prev: Seq(t.prev()),
-            head: Seq(t.head()),
-            oldest: Seq(t.oldest()),
-            entries: fields.entries(t.entries())?,
-            annotations: AnnotationMap::read(fields, t.entries())?,
-            more: t.more(),
-            state: Codec::<InboxState>::read(Plain, fields, "state", t.state())?,
-        })
+    fn read(fields: &Fields<'_>, field: &'static str, t: v1::InboxItem<'_>) -> Decoded<Self> {
+        annotated_inbox::InboxItem::read(fields, field, t).map(Self::from)
     }
 
     fn build<'b>(&self, b: &mut Builder<'b>) -> WIPOffset<v1::InboxItem<'b>> {
-        let args = v1::InboxItemArgs {
-            group: Some(b.create_string(self.group.as_str())),
-            channel: Some(b.create_string(self.channel.as_str())),
-            number: self.number.0,
-            epoch: self.epoch.0,
-            prev: self.prev.0,
-            head: self.head.0,
-            oldest: self.oldest.0,
-            entries: (!self.entries.is_empty()).then(|| log::entries(b, &self.entries, &self.annotations)),
-            more: self.more,
-            state: Plain.write(b, &self.state),
-        };
-        v1::InboxItem::create(b, &args)
+        annotated_inbox::InboxItem::from(self.clone()).build(b)
     }
 }

@@ -16,6 +16,9 @@ use super::*;
 use crate::frames::frame::{self, Frame};
 use crate::model::ids::{ChannelId, GroupId};
 
+const INBOX_KIND: u8 = 93;
+const INBOX_NEWS_KIND: u8 = 94;
+
 macro_rules! messages {
     ($(
         $(#[$doc:meta])*
@@ -28,12 +31,21 @@ macro_rules! messages {
             $($(#[$doc])* $name($name),)*
             /// Server: a [`Message::Page`] with the annotations of its entries. [`Message::decode`] never returns it.
             AnnotatedPage(Annotated<Page>),
+            /// Server: a [`Message::Inbox`] with the annotations of its entries. [`Message::decode`] never returns it.
+            AnnotatedInbox(annotated_inbox::Inbox),
+            /// Server: a [`Message::InboxNews`] with the annotations of its entries. [`Message::decode`] never returns it.
+            AnnotatedInboxNews(annotated_inbox::InboxNews),
         }
 
         impl Message {
             /// The type byte of the message's frame.
             pub fn kind(&self) -> u8 {
-                match self { $(Self::$name(_) => $kind,)* Self::AnnotatedPage(_) => Annotated::<Page>::KIND }
+                match self {
+                    $(Self::$name(_) => $kind,)*
+                    Self::AnnotatedPage(_) => Annotated::<Page>::KIND,
+                    Self::AnnotatedInbox(_) => INBOX_KIND,
+                    Self::AnnotatedInboxNews(_) => INBOX_NEWS_KIND,
+                }
             }
 
             /// The name of a frame type, for logs and test vectors; `None` if it is unknown.
@@ -62,6 +74,16 @@ macro_rules! messages {
                 }
             }
 
+            /// Like [`Self::decode_of_edge`], but keeps the annotations in the frames of the inbox.
+            pub fn decode_with_inbox_annotations(frame: &Frame) -> Result<Option<Self>, DecodeError> {
+                let payload = Payload { kind: frame.kind, bytes: &frame.payload };
+                match frame.kind {
+                    INBOX_KIND => Ok(Some(Self::AnnotatedInbox(Table::read(&payload)?))),
+                    INBOX_NEWS_KIND => Ok(Some(Self::AnnotatedInboxNews(Table::read(&payload)?))),
+                    _ => Self::decode_of_edge(frame),
+                }
+            }
+
             /// Encodes the whole frame. The caller must keep bodies, pages and texts within their limits, which keeps the payload within
             /// `FRAME_BYTES_MAX`.
             pub fn encode(&self) -> Bytes {
@@ -69,6 +91,8 @@ macro_rules! messages {
                 match self {
                     $(Self::$name(message) => message.build(&mut builder),)*
                     Self::AnnotatedPage(page) => page.frame.build_annotated(&mut builder, &page.annotations),
+                    Self::AnnotatedInbox(inbox) => inbox.build(&mut builder),
+                    Self::AnnotatedInboxNews(news) => news.build(&mut builder),
                 }
                 frame::encode(self.kind(), builder.finished_data())
             }
@@ -78,6 +102,7 @@ macro_rules! messages {
                 match self {
                     $($(Self::$name(answer) => Some(answer.$field),)?)*
                     Self::AnnotatedPage(page) => Some(page.frame.request),
+                    Self::AnnotatedInbox(inbox) => Some(inbox.request),
                     _ => None,
                 }
             }

@@ -23,7 +23,6 @@ impl World {
             head,
             oldest: Seq(0),
             entries: Vec::new(),
-            annotations: Default::default(),
             more: true,
             state: InboxState::Active,
         };

@@ -114,6 +114,8 @@ pub enum ClientEvent {
     ProfilesChanged(message::ProfilesChanged),
     /// A live change of the inbox, for a [`Receiver`](crate::inbox::Receiver).
     InboxNews(message::InboxNews),
+    /// Replaces [`Self::InboxNews`] for a machine that keeps annotations.
+    AnnotatedInboxNews(message::annotated_inbox::InboxNews),
     /// The user has added or removed a reaction, usually on another device. Best effort.
     ReactionChanged(message::ReactionChanged),
     /// Watched read receipts have changed. A watch ends with its session.

@@ -220,6 +220,7 @@ impl ClientMachine {
 
     /// Answers pages that have annotations as a [`Message::AnnotatedPage`] in [`Answer::Other`]. By default, every page is an
     /// [`Answer::Page`], which has none.
+    /// The frames of the inbox likewise keep theirs.
     pub fn keep_annotations(&mut self) {
         self.keeps_annotations = true;
     }
@@ -329,6 +330,7 @@ impl ClientMachine {
         }
         let answer = match answer {
             Message::AnnotatedPage(page) if !self.keeps_annotations => Answer::Page(page.frame),
+            Message::AnnotatedInbox(inbox) if !self.keeps_annotations => Message::Inbox(inbox.into()).into(),
             other => other.into(),
         };
         self.answer(op, Ok(answer));
