@@ -96,17 +96,22 @@ fn malformed_json(vector: &Malformed) -> Value {
     })
 }
 
+/// The frames of all samples, by name.
+fn frames() -> impl Iterator<Item = (&'static str, Bytes)> {
+    let plain = samples::all().into_iter();
+    plain
+        .map(|(name, message)| (name, message.encode()))
+        .chain([
+            super::threads::annotated_sample(),
+            super::inbox::annotated_sample(),
+        ])
+        .chain(reactions::annotated_samples())
+}
+
 /// The generated vector files, by path.
 fn files() -> BTreeMap<String, Value> {
     let mut files: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    let plain = samples::all()
-        .into_iter()
-        .map(|(name, message)| (name, message.encode()));
-    let plain = plain.chain([
-        super::threads::annotated_sample(),
-        super::inbox::annotated_sample(),
-    ]);
-    for (name, bytes) in plain.chain(reactions::annotated_samples()) {
+    for (name, bytes) in frames() {
         let message = decode(&bytes).expect("sound").expect("known");
         let file = format!(
             "messages/{:02}-{}.json",
