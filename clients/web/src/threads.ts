@@ -31,6 +31,8 @@ const REREAD_MAX = 600;
 const repliesTo = (root: Position): Fields<ReadIndexed> => ({ index: REPLIES, root_epoch: root.epoch, root_seq: root.seq });
 const pinnedMs = (one: Entry): number => one.annotations?.pinnedMs ?? 0;
 const byPin = (one: Entry, other: Entry): number => pinnedMs(other) - pinnedMs(one) || other.seq - one.seq;
+/** The anchor of the next page; 0 after the last. A backward page without progress is the last, so that a faulty edge cannot cause an endless loop. */
+const nextOf = (prev: bigint, before?: number): number => (before && prev >= before ? 0 : Number(prev));
 
 async function readPage(client: Client, fields: Fields<ReadIndexed>, { before, after, limit, signal }: IndexOptions): Promise<IndexPage> {
   const page = await client.request(
@@ -38,7 +40,7 @@ async function readPage(client: Client, fields: Fields<ReadIndexed>, { before, a
     { ...fields, anchor: after ?? before, direction: after === undefined ? 'Before' : 'After', limit },
     { signal },
   );
-  return { messages: entriesOf(page), next: Number(page.prev) || undefined };
+  return { messages: entriesOf(page), next: nextOf(page.prev, before) || undefined };
 }
 
 export const thread = (client: Client, place: Place, root: Position, options: IndexOptions): Promise<IndexPage> =>
@@ -196,7 +198,7 @@ export class MessageList {
       if (this.isClosed) return;
       channel.takeIndexed(page.epoch, [...roots, ...entriesOf(page)]);
       for (const { seq } of page.entries) seqs.add(Number(seq));
-      [anchor, readAt] = [Number(page.prev), Math.min(readAt, Number(page.head))];
+      [anchor, readAt] = [nextOf(page.prev, anchor), Math.min(readAt, Number(page.head))];
     } while (anchor > downTo && seqs.size < REREAD_MAX);
     [this.seqs, this.readAt, this.olderFrom] = [seqs, readAt, anchor];
   }

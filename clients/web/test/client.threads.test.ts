@@ -110,6 +110,19 @@ test('the list of pins has all pages, follows publications and removals, and add
   assert.ok(!seqsOf(pins.channel).includes(30));
 });
 
+test('a cursor that does not advance ends the list of pins', LIMIT, async (t) => {
+  let reads = 0;
+  edge(
+    ({ name, fields }, say) => {
+      if (name === 'ReadIndexed') say('Page', { ...LOG, request: fields.request, head: 9, prev: ++reads < 10 ? 5 : 0 });
+    },
+    [117],
+  );
+  const client = connect({});
+  t.after(() => client.close());
+  assert.deepEqual([await client.pins('town', 'a'), reads], [[], 2]);
+});
+
 test('handles share a watch of receipts, which a single read keeps and opting in renews', LIMIT, async (t) => {
   const { client, state, sent } = await town(t);
   const [one, other] = [client.watchReceipts('town', 'a'), client.watchReceipts('town', 'a')];
