@@ -107,6 +107,7 @@ fn decode(rounds: u64) -> Result<()> {
         push_text: String::new(),
         silent: false,
         thread: None,
+        attachments: Vec::new(),
     };
     let frame = Message::from(send).encode();
     for _ in 0..rounds {

@@ -26,6 +26,8 @@ mod erasure;
 pub mod events;
 pub mod fair;
 mod fence;
+#[doc(hidden)]
+pub mod files;
 mod grant;
 mod group_changes;
 mod identity;

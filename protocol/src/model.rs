@@ -4,7 +4,7 @@
 //! Domain types are separate from their encodings and cannot be serialised directly;
 //! [`encoding`](crate::encoding) defines the versioned formats. Adding a field to a domain type therefore changes
 //! no wire or storage format. The exceptions derive `serde` themselves, so the order of their fields and variants is fixed: the types
-//! of the public submodules, [`Anchor`], [`Direction`], [`InboxState`], [`KeepChange`], [`MessageIndex`],
+//! of the public submodules, [`Anchor`], [`Attachment`], [`Direction`], [`InboxState`], [`KeepChange`], [`MessageIndex`],
 //! [`ReactionAction`], [`ReactionName`], [`ReadUpTo`] and [`Replying`].
 
 pub mod block;
@@ -19,6 +19,7 @@ pub mod rate_limit;
 
 mod access;
 mod annotations;
+mod attachment;
 mod change;
 mod channel;
 mod delivery;
@@ -41,6 +42,7 @@ mod user_state;
 
 pub use access::AccessChange;
 pub use annotations::Annotations;
+pub use attachment::{Attachment, AttachmentKind, check_attachments, check_upload, inline_type};
 pub use change::{Change, ChangeError, Hole, check_expansion, check_expansion_key};
 pub use channel::{ChannelInfo, EntryKind};
 pub use delivery::{DeliveryMode, DeliveryPolicy};

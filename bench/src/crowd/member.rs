@@ -171,6 +171,7 @@ impl Member {
             push_text: String::new(),
             silent: false,
             thread: None,
+            attachments: Vec::new(),
         };
         self.write_message(send).await
     }

@@ -301,6 +301,7 @@ impl Place {
             push_text: String::new(),
             silent: false,
             thread: None,
+            attachments: Vec::new(),
         })
     }
 

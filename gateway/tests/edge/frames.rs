@@ -32,6 +32,7 @@ pub fn send(request: RequestId, number: u64, key: u64) -> Send {
         push_text: String::new(),
         silent: false,
         thread: None,
+        attachments: Vec::new(),
     }
 }
 

@@ -339,4 +339,7 @@ pub enum Reply {
     /// Reply to `Receipts`.
     #[doc(hidden)]
     Receipts(Box<super::receipts::ReceiptsReply>),
+    /// Reply to `Files`.
+    #[doc(hidden)]
+    Files(Box<super::files::FilesReply>),
 }

@@ -75,6 +75,9 @@ pub enum Request {
     /// About read receipts.
     #[doc(hidden)]
     Receipts(Box<super::receipts::ReceiptsRequest>),
+    /// About the files of attachments.
+    #[doc(hidden)]
+    Files(Box<super::files::FilesRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

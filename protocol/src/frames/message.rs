@@ -17,6 +17,8 @@ mod device;
 #[macro_use]
 mod direct;
 #[macro_use]
+mod file;
+#[macro_use]
 mod group;
 #[macro_use]
 mod hidden;
@@ -81,6 +83,7 @@ pub use channel::*;
 pub use decode::DecodeError;
 pub use device::*;
 pub use direct::*;
+pub use file::*;
 pub use group::*;
 pub use hidden::*;
 pub use inbox::*;

@@ -1,7 +1,7 @@
 //! Annotations: the part of a message that the cluster owns.
 
 use super::ids::Seq;
-use super::{ReactionCounts, ThreadSummary};
+use super::{Attachment, ReactionCounts, ThreadSummary};
 
 /// The server-owned state of a message. Extension keys, in contrast, belong to the app.
 ///
@@ -20,6 +20,8 @@ pub struct Annotations {
     pub replies: ThreadSummary,
     /// The time at which the message was pinned, in Unix milliseconds; 0 if it is not pinned.
     pub pinned_ms: u64,
+    /// The message's files. They never change.
+    pub attachments: Vec<Attachment>,
 }
 
 impl Annotations {
@@ -36,11 +38,16 @@ impl Annotations {
     /// An upper bound of their size in a frame, in bytes.
     pub fn size(&self) -> usize {
         /// The scalars, the headers of the vectors and the longer vtable.
-        const FIXED: usize = 152;
+        const FIXED: usize = 164;
         /// An offset, a length, a terminator with padding, and a count.
         const PER_REACTION: usize = 20;
         let names = self.reactions.counts.iter();
         FIXED
+            + self
+                .attachments
+                .iter()
+                .map(Attachment::frame_bytes)
+                .sum::<usize>()
             + names
                 .map(|(name, _)| name.as_str().len() + PER_REACTION)
                 .sum::<usize>()

@@ -204,6 +204,10 @@ impl ClientMessageId {
 }
 
 number!(
+    /// The random id that a client gives an upload; never 0. It is unique per channel and user.
+    FileId(u64)
+);
+number!(
     /// A shard: one Raft group.
     ShardId(u32)
 );

@@ -119,6 +119,8 @@ pub struct KeptQualities {
     pub thread: Option<Position>,
     /// The data resolved for a reply. Readers never receive it.
     pub replying: Replying,
+    /// The files of a new message. Readers receive them as an annotation instead.
+    pub attachments: Vec<super::Attachment>,
 }
 
 impl From<Qualities> for KeptQualities {
@@ -206,6 +208,7 @@ impl KeptQualities {
     /// The options without those that readers never receive.
     pub fn for_readers(mut self: Box<Self>) -> Option<Box<Self>> {
         (self.thread, self.replying) = (None, Replying::default());
+        self.attachments = Vec::new();
         self.without_push_options()
     }
 

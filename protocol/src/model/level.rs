@@ -145,6 +145,8 @@ gates! {
     indexes_threads: FOURTH;
     /// Whether apps can turn read receipts on, and users can opt out of them.
     shares_receipts: FOURTH;
+    /// Whether message shards store uploads and attachments, and the meta shard limits on uploads.
+    stores_files: FOURTH;
 }
 
 impl fmt::Display for Level {

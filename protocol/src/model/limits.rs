@@ -256,6 +256,21 @@ pub const RECEIPTS_MAX: usize = 500;
 /// Maximum number of channels whose read receipts a session watches. Each costs its edge a copy of the receipts.
 pub const RECEIPT_WATCHES_MAX: usize = 16;
 
+/// Maximum number of attachments of a message: Discord's limit, and that of an album in Telegram.
+pub const ATTACHMENTS_MAX: usize = 10;
+
+/// Longest file name in bytes: the limit of common file systems.
+pub const FILE_NAME_BYTES_MAX: usize = 255;
+
+/// Longest media type in bytes, with its parameters. Those of office documents have about 70.
+pub const MEDIA_TYPE_BYTES_MAX: usize = 127;
+
+/// Longest URL of a file, and longest header of an upload, in bytes. Temporary credentials add about 2 KiB, and twenty URLs fit in a frame.
+pub const FILE_URL_BYTES_MAX: usize = 8 * 1024;
+
+/// Maximum number of headers of an upload.
+pub const UPLOAD_HEADERS_MAX: usize = 8;
+
 /// FlatBuffers verifier: maximum nesting depth of tables. The schema's deepest nesting is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 

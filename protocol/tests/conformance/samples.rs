@@ -252,6 +252,7 @@ fn sends() -> Vec<Sample> {
         push_text: String::new(),
         silent: false,
         thread: None,
+        attachments: Vec::new(),
     };
     let empty = Send {
         client_message_id: ClientMessageId(u64::MAX),

@@ -176,6 +176,7 @@ impl Place {
                 push_text: String::new(),
                 silent: false,
                 thread: None,
+                attachments: Vec::new(),
             }),
             Request::Typing => Message::from(Signal {
                 request,

@@ -26,6 +26,7 @@ pub struct Annotations {
     #[serde(with = "ThreadSummary")]
     replies: model::ThreadSummary,
     pinned_ms: u64,
+    attachments: Vec<model::Attachment>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,6 +90,8 @@ pub struct MessageOptions {
     push: Option<PushOptions>,
     #[serde(with = "Since::<4>")]
     reply: Option<Box<(Position, model::Replying)>>,
+    #[serde(with = "Since::<4>")]
+    attachments: Vec<model::Attachment>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -252,13 +255,15 @@ impl From<Qualities> for model::KeptQualities {
             silent: false,
             thread: None,
             replying: model::Replying::default(),
+            attachments: Vec::new(),
         }
     }
 }
 
 impl From<Option<Box<model::KeptQualities>>> for MessageOptions {
     #[inline]
-    fn from(options: Option<Box<model::KeptQualities>>) -> Self {
+    fn from(mut options: Option<Box<model::KeptQualities>>) -> Self {
+        let attachments = options.as_mut().map(|kept| std::mem::take(&mut kept.attachments));
         let push = options.as_deref().filter(|options| options.has_push_options());
         let push = push.map(|options| PushOptions {
             text: options.push_text.clone(),
@@ -271,6 +276,7 @@ impl From<Option<Box<model::KeptQualities>>> for MessageOptions {
             qualities: qualities.map(|qualities| (*qualities).into()),
             push,
             reply,
+            attachments: attachments.unwrap_or_default(),
         }
     }
 }
@@ -286,6 +292,9 @@ impl From<MessageOptions> for Option<Box<model::KeptQualities>> {
         if let Some(reply) = encoded.reply {
             let options = options.get_or_insert_default();
             (options.thread, options.replying) = (Some(reply.0), reply.1);
+        }
+        if !encoded.attachments.is_empty() {
+            options.get_or_insert_default().attachments = encoded.attachments;
         }
         options
     }

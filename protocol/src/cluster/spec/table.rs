@@ -8,6 +8,7 @@
 use super::{ADMIN, ALL, CORE, EDGE, Feature, NOT_EDGE, Payer, Peers, Route, Spec};
 use crate::cluster::bans::BanRequest;
 use crate::cluster::events::EventsRequest;
+use crate::cluster::files::FilesRequest;
 use crate::cluster::inbox::InboxRequest;
 use crate::cluster::moderation::ModerationRequest;
 use crate::cluster::placement::META_SHARD;
@@ -41,6 +42,7 @@ impl Feature {
     pub const LIST_INTERVALS: Self = Self::new(Level::stores_list_intervals, "list update intervals need");
     pub const MODERATION: Self =
         Self::new(Level::stores_moderation_policies, "word lists and hooks need").on_entry();
+    pub const FILES: Self = Self::new(Level::stores_files, "attachments need");
     pub const NOTIFY: Self = Self::new(Level::stores_notification_settings, "notification settings need");
     pub const PRESENCE: Self = Self::new(Level::stores_delivery_policies, "presence needs");
     pub const PROFILES: Self = Self::new(Level::stores_profiles, "profiles and app settings need").on_entry();
@@ -80,6 +82,7 @@ impl Request {
             Self::Reactions(request) => request.spec(),
             Self::Threads(request) => request.spec(),
             Self::Receipts(request) => request.spec(),
+            Self::Files(request) => request.spec(),
         }
     }
 }
@@ -183,9 +186,10 @@ impl ShardRequest {
                 let options = append.qualities.as_deref();
                 let bytes = append.body.len() + options.map_or(0, |kept| kept.push_text.len());
                 let is_low = options.is_some_and(|kept| kept.said.low);
-                let spec = match options.is_some_and(|kept| kept.thread.is_some()) {
-                    true => send(12, &append.by).needs(Feature::THREADS),
-                    false => send(1, &append.by),
+                let spec = match options {
+                    Some(kept) if !kept.attachments.is_empty() => send(12, &append.by).needs(Feature::FILES),
+                    Some(kept) if kept.thread.is_some() => send(12, &append.by).needs(Feature::THREADS),
+                    _ => send(1, &append.by),
                 };
                 spec.bytes(bytes).low_if(is_low)
             }
@@ -450,6 +454,24 @@ impl ReceiptsRequest {
             Self::Sharing { app, user, .. } => row(ALL).at(Session(app, user)),
             Self::Members(info) => leaf.at(Group(&info.app, &info.group)),
             Self::Positions(shard, ..) | Self::Blocks(shard, _) => leaf.to(Route::Shard(*shard)),
+        }
+    }
+}
+
+impl FilesRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |peers| Spec::new(12, peers).needs(Feature::FILES);
+        let of_user = |shard, by| {
+            row(edge_if(matches!(by, &By::Member(_))))
+                .to(Route::Shard(shard))
+                .paid(Payer::sender(by))
+        };
+        match self {
+            Self::Upload { shard, by, .. } => of_user(*shard, by),
+            Self::Urls { shard, by, .. } => of_user(*shard, by).harmless(),
+            Self::Verify { shard, .. } => row(NOT_EDGE).to(Route::Shard(*shard)),
+            Self::Probe { .. } => row(ADMIN),
+            Self::Ownership { .. } => row(NOT_EDGE).to(Route::Shard(META_SHARD)),
         }
     }
 }

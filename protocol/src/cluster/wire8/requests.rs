@@ -43,6 +43,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Reactions(_)
         | Request::Threads(_)
         | Request::Receipts(_)
+        | Request::Files(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use flatbuffers::Vector;
 
-use super::codec::{Codec, Decoded, Element, Offsets, Written, names};
+use super::codec::{Codec, Decoded, Element, Offsets, Written, names, optional_vector};
 use super::fields::Fields;
 use super::table::{Builder, Payload};
-use super::{DecodeError, Deliver, Page};
+use super::{DecodeError, Deliver, Page, file};
 use crate::frames::frame::{self, Frame};
 use crate::frames::wire::v1;
 use crate::model::ids::Seq;
@@ -70,6 +70,7 @@ impl AnnotationMap {
             if edited_ms | revision | cleared | root | pinned_ms | replies.count == 0
                 && reactions.is_none()
                 && counts.is_none()
+                && entry.attachments().is_none()
             {
                 continue;
             }
@@ -90,6 +91,7 @@ impl AnnotationMap {
                 thread_root: (root != 0).then_some(Seq(root)),
                 replies,
                 pinned_ms,
+                attachments: file::attachments(fields, entry.attachments())?,
             };
             map.insert(Seq(entry.seq()), annotations);
         }
@@ -148,6 +150,7 @@ pub(super) struct PreparedAnnotations<'b, 'a> {
     annotations: &'a Annotations,
     reactions: Written<Offsets<'b, &'b str>>,
     counts: Written<Vector<'b, u64>>,
+    attachments: Written<Offsets<'b, v1::Attachment<'b>>>,
 }
 
 impl<'b, 'a> PreparedAnnotations<'b, 'a> {
@@ -158,6 +161,7 @@ impl<'b, 'a> PreparedAnnotations<'b, 'a> {
             annotations,
             reactions: (!names.is_empty()).then(|| b.create_vector(&names)),
             counts: (!counts.is_empty()).then(|| b.create_vector(&counts)),
+            attachments: optional_vector(b, &annotations.attachments),
         }
     }
 
@@ -174,6 +178,9 @@ impl<'b, 'a> PreparedAnnotations<'b, 'a> {
         if let Some((reactions, counts)) = self.reactions.zip(self.counts) {
             table.add_reaction_counts(counts);
             table.add_reactions(reactions);
+        }
+        if let Some(attachments) = self.attachments {
+            table.add_attachments(attachments);
         }
     }
 }

@@ -6,7 +6,9 @@ use flatbuffers::{Follow, ForwardsUOffset, Vector, WIPOffset};
 use super::fields::{Fields, Name, position};
 use super::table::{Builder, optional_string, pairs};
 use super::{DecodeError, SubscribeOptions};
-use crate::model::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, SessionId, Ts, UserNumber};
+use crate::model::ids::{
+    ChannelNumber, ClientMessageId, Epoch, FileId, Position, Seq, SessionId, Ts, UserNumber,
+};
 use crate::model::{How, InboxState, ReadUpTo, ReportReason};
 
 /// The result of decoding a field.
@@ -62,6 +64,7 @@ scalars! {
     u64 as u64: |number| number, |number| *number;
     ChannelNumber as u64: |number| ChannelNumber(number), |id| id.0;
     ClientMessageId as u64: |number| ClientMessageId(number), |id| id.0;
+    FileId as u64: |number| FileId(number), |id| id.0;
     SessionId as u64: |number| SessionId(number), |id| id.0;
     UserNumber as u64: |number| UserNumber(number), |id| id.0;
     Epoch as u32: |number| Epoch(number), |epoch| epoch.0;

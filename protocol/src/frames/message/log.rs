@@ -4,16 +4,16 @@ use bytes::Bytes;
 use flatbuffers::WIPOffset;
 
 use super::annotations::{AnnotationMap, PreparedAnnotations};
-use super::codec::{Codec, Decoded, Offsets, Plain};
+use super::codec::{Codec, Decoded, Offsets, Plain, optional_vector};
 use super::fields::Fields;
 use super::table::{Builder, Payload, Table, optional_string, pairs, strings};
-use super::{DecodeError, RequestId, UNSENT, quality, thread};
+use super::{DecodeError, RequestId, UNSENT, file, quality, thread};
 use crate::frames::wire::v1;
 use crate::model::ids::{
     ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, Ts, UserId, UserNumber,
 };
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
-use crate::model::{Anchor, Direction, Qualities};
+use crate::model::{Anchor, Attachment, Direction, Qualities};
 
 type Entries<'a> = WIPOffset<Offsets<'a, v1::Entry<'a>>>;
 
@@ -63,6 +63,8 @@ pub struct Send {
     pub silent: bool,
     /// For a reply in a thread: its root. An edge that does not serve [`ReadIndexed`](super::ReadIndexed) would ignore it.
     pub thread: Option<Position>,
+    /// The message's files. An edge that does not serve [`PrepareUpload`](super::PrepareUpload) would ignore them.
+    pub attachments: Vec<Attachment>,
 }
 
 /// See [`Message::Ack`](super::Message::Ack).
@@ -294,6 +296,7 @@ impl Table for Send {
             push_text: fields.text("push_text", t.push_text(), PUSH_TEXT_BYTES_MAX)?,
             silent: t.silent(),
             thread: thread::root(&fields, "thread_seq", t.thread_epoch(), t.thread_seq())?,
+            attachments: file::new_attachments(&fields, t.attachments())?,
         })
     }
 
@@ -304,6 +307,7 @@ impl Table for Send {
         let qualities = quality::build(b, self.qualities.as_deref());
         let (keys, values) = pairs(b, &self.expansion);
         let push_text = optional_string(b, &self.push_text);
+        let attachments = optional_vector(b, &self.attachments);
         let args = v1::SendArgs {
             request: self.request,
             group,
@@ -318,6 +322,7 @@ impl Table for Send {
             silent: self.silent,
             thread_epoch: self.thread.map_or(0, |root| root.epoch.0),
             thread_seq: self.thread.map_or(0, |root| root.seq.0),
+            attachments,
         };
         let table = v1::Send::create(b, &args);
         b.finish_minimal(table);

@@ -109,7 +109,10 @@ impl Capabilities {
     pub fn serves(&self, request: &Request) -> bool {
         /// The type byte of `ReadIndexed`. An edge without it would store a reply as an ordinary message.
         const THREADS_KIND: u8 = 117;
+        /// The type byte of `PrepareUpload`. An edge without it would drop the attachments. Any edge with it also serves threads.
+        const FILES_KIND: u8 = 129;
         let kind = match request {
+            Request::Send(send) if !send.attachments.is_empty() => FILES_KIND,
             Request::Send(send) if send.thread.is_some() => THREADS_KIND,
             other => other.kind(),
         };

@@ -35,6 +35,7 @@ pub(crate) fn send_of_size(request: RequestId, body_bytes: usize) -> Send {
         push_text: String::new(),
         silent: false,
         thread: None,
+        attachments: Vec::new(),
     }
 }
 

@@ -2007,6 +2007,7 @@ impl<'a> Send<'a> {
   pub const VT_SILENT: ::flatbuffers::VOffsetT = 24;
   pub const VT_THREAD_EPOCH: ::flatbuffers::VOffsetT = 26;
   pub const VT_THREAD_SEQ: ::flatbuffers::VOffsetT = 28;
+  pub const VT_ATTACHMENTS: ::flatbuffers::VOffsetT = 30;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -2022,6 +2023,7 @@ impl<'a> Send<'a> {
     builder.add_first_attempt_ms(args.first_attempt_ms);
     builder.add_client_message_id(args.client_message_id);
     builder.add_request(args.request);
+    if let Some(x) = args.attachments { builder.add_attachments(x); }
     builder.add_thread_epoch(args.thread_epoch);
     if let Some(x) = args.push_text { builder.add_push_text(x); }
     if let Some(x) = args.values { builder.add_values(x); }
@@ -2126,6 +2128,13 @@ impl<'a> Send<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(Send::VT_THREAD_SEQ, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn attachments(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment>>>>(Send::VT_ATTACHMENTS, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Send<'_> {
@@ -2147,6 +2156,7 @@ impl ::flatbuffers::Verifiable for Send<'_> {
      .visit_field::<bool>("silent", Self::VT_SILENT, false)?
      .visit_field::<u32>("thread_epoch", Self::VT_THREAD_EPOCH, false)?
      .visit_field::<u64>("thread_seq", Self::VT_THREAD_SEQ, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Attachment>>>>("attachments", Self::VT_ATTACHMENTS, false)?
      .finish();
     Ok(())
   }
@@ -2165,6 +2175,7 @@ pub struct SendArgs<'a> {
     pub silent: bool,
     pub thread_epoch: u32,
     pub thread_seq: u64,
+    pub attachments: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment<'a>>>>>,
 }
 impl<'a> Default for SendArgs<'a> {
   #[inline]
@@ -2183,6 +2194,7 @@ impl<'a> Default for SendArgs<'a> {
       silent: false,
       thread_epoch: 0,
       thread_seq: 0,
+      attachments: None,
     }
   }
 }
@@ -2245,6 +2257,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SendBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(Send::VT_THREAD_SEQ, thread_seq, 0);
   }
   #[inline]
+  pub fn add_attachments(&mut self, attachments: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Attachment<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Send::VT_ATTACHMENTS, attachments);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SendBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     SendBuilder {
@@ -2275,6 +2291,7 @@ impl ::core::fmt::Debug for Send<'_> {
       ds.field("silent", &self.silent());
       ds.field("thread_epoch", &self.thread_epoch());
       ds.field("thread_seq", &self.thread_seq());
+      ds.field("attachments", &self.attachments());
       ds.finish()
   }
 }
@@ -3078,6 +3095,7 @@ impl<'a> Entry<'a> {
   pub const VT_LAST_REPLY: ::flatbuffers::VOffsetT = 50;
   pub const VT_LAST_REPLY_MS: ::flatbuffers::VOffsetT = 52;
   pub const VT_PINNED_MS: ::flatbuffers::VOffsetT = 54;
+  pub const VT_ATTACHMENTS: ::flatbuffers::VOffsetT = 56;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -3104,6 +3122,7 @@ impl<'a> Entry<'a> {
     builder.add_sender_number(args.sender_number);
     builder.add_ts(args.ts);
     builder.add_seq(args.seq);
+    if let Some(x) = args.attachments { builder.add_attachments(x); }
     if let Some(x) = args.reaction_counts { builder.add_reaction_counts(x); }
     if let Some(x) = args.reactions { builder.add_reactions(x); }
     if let Some(x) = args.qualities { builder.add_qualities(x); }
@@ -3301,6 +3320,13 @@ impl<'a> Entry<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(Entry::VT_PINNED_MS, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn attachments(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment>>>>(Entry::VT_ATTACHMENTS, None)}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Entry<'_> {
@@ -3335,6 +3361,7 @@ impl ::flatbuffers::Verifiable for Entry<'_> {
      .visit_field::<u64>("last_reply", Self::VT_LAST_REPLY, false)?
      .visit_field::<u64>("last_reply_ms", Self::VT_LAST_REPLY_MS, false)?
      .visit_field::<u64>("pinned_ms", Self::VT_PINNED_MS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Attachment>>>>("attachments", Self::VT_ATTACHMENTS, false)?
      .finish();
     Ok(())
   }
@@ -3366,6 +3393,7 @@ pub struct EntryArgs<'a> {
     pub last_reply: u64,
     pub last_reply_ms: u64,
     pub pinned_ms: u64,
+    pub attachments: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Attachment<'a>>>>>,
 }
 impl<'a> Default for EntryArgs<'a> {
   #[inline]
@@ -3397,6 +3425,7 @@ impl<'a> Default for EntryArgs<'a> {
       last_reply: 0,
       last_reply_ms: 0,
       pinned_ms: 0,
+      attachments: None,
     }
   }
 }
@@ -3511,6 +3540,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> EntryBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(Entry::VT_PINNED_MS, pinned_ms, 0);
   }
   #[inline]
+  pub fn add_attachments(&mut self, attachments: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Attachment<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Entry::VT_ATTACHMENTS, attachments);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> EntryBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     EntryBuilder {
@@ -3554,6 +3587,7 @@ impl ::core::fmt::Debug for Entry<'_> {
       ds.field("last_reply", &self.last_reply());
       ds.field("last_reply_ms", &self.last_reply_ms());
       ds.field("pinned_ms", &self.pinned_ms());
+      ds.field("attachments", &self.attachments());
       ds.finish()
   }
 }
@@ -23074,6 +23108,1086 @@ impl ::core::fmt::Debug for ReceiptSharing<'_> {
       ds.field("request", &self.request());
       ds.field("enabled", &self.enabled());
       ds.field("sharing", &self.sharing());
+      ds.finish()
+  }
+}
+pub enum AttachmentOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Attachment<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Attachment<'a> {
+  type Inner = Attachment<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Attachment<'a> {
+  pub const VT_ID: ::flatbuffers::VOffsetT = 4;
+  pub const VT_NAME: ::flatbuffers::VOffsetT = 6;
+  pub const VT_MEDIA_TYPE: ::flatbuffers::VOffsetT = 8;
+  pub const VT_SIZE: ::flatbuffers::VOffsetT = 10;
+  pub const VT_WIDTH: ::flatbuffers::VOffsetT = 12;
+  pub const VT_HEIGHT: ::flatbuffers::VOffsetT = 14;
+  pub const VT_DURATION_MS: ::flatbuffers::VOffsetT = 16;
+  pub const VT_THUMBNAIL: ::flatbuffers::VOffsetT = 18;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Attachment { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args AttachmentArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Attachment<'bldr>> {
+    let mut builder = AttachmentBuilder::new(_fbb);
+    builder.add_thumbnail(args.thumbnail);
+    builder.add_duration_ms(args.duration_ms);
+    builder.add_size(args.size);
+    builder.add_id(args.id);
+    builder.add_height(args.height);
+    builder.add_width(args.width);
+    if let Some(x) = args.media_type { builder.add_media_type(x); }
+    if let Some(x) = args.name { builder.add_name(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn id(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Attachment::VT_ID, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn name(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Attachment::VT_NAME, None)}
+  }
+  #[inline]
+  pub fn media_type(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Attachment::VT_MEDIA_TYPE, None)}
+  }
+  #[inline]
+  pub fn size(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Attachment::VT_SIZE, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn width(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Attachment::VT_WIDTH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn height(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Attachment::VT_HEIGHT, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn duration_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Attachment::VT_DURATION_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn thumbnail(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Attachment::VT_THUMBNAIL, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Attachment<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("id", Self::VT_ID, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("name", Self::VT_NAME, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("media_type", Self::VT_MEDIA_TYPE, false)?
+     .visit_field::<u64>("size", Self::VT_SIZE, false)?
+     .visit_field::<u32>("width", Self::VT_WIDTH, false)?
+     .visit_field::<u32>("height", Self::VT_HEIGHT, false)?
+     .visit_field::<u64>("duration_ms", Self::VT_DURATION_MS, false)?
+     .visit_field::<u64>("thumbnail", Self::VT_THUMBNAIL, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct AttachmentArgs<'a> {
+    pub id: u64,
+    pub name: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub media_type: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub size: u64,
+    pub width: u32,
+    pub height: u32,
+    pub duration_ms: u64,
+    pub thumbnail: u64,
+}
+impl<'a> Default for AttachmentArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    AttachmentArgs {
+      id: 0,
+      name: None,
+      media_type: None,
+      size: 0,
+      width: 0,
+      height: 0,
+      duration_ms: 0,
+      thumbnail: 0,
+    }
+  }
+}
+
+pub struct AttachmentBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> AttachmentBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_id(&mut self, id: u64) {
+    self.fbb_.push_slot::<u64>(Attachment::VT_ID, id, 0);
+  }
+  #[inline]
+  pub fn add_name(&mut self, name: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Attachment::VT_NAME, name);
+  }
+  #[inline]
+  pub fn add_media_type(&mut self, media_type: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Attachment::VT_MEDIA_TYPE, media_type);
+  }
+  #[inline]
+  pub fn add_size(&mut self, size: u64) {
+    self.fbb_.push_slot::<u64>(Attachment::VT_SIZE, size, 0);
+  }
+  #[inline]
+  pub fn add_width(&mut self, width: u32) {
+    self.fbb_.push_slot::<u32>(Attachment::VT_WIDTH, width, 0);
+  }
+  #[inline]
+  pub fn add_height(&mut self, height: u32) {
+    self.fbb_.push_slot::<u32>(Attachment::VT_HEIGHT, height, 0);
+  }
+  #[inline]
+  pub fn add_duration_ms(&mut self, duration_ms: u64) {
+    self.fbb_.push_slot::<u64>(Attachment::VT_DURATION_MS, duration_ms, 0);
+  }
+  #[inline]
+  pub fn add_thumbnail(&mut self, thumbnail: u64) {
+    self.fbb_.push_slot::<u64>(Attachment::VT_THUMBNAIL, thumbnail, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> AttachmentBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    AttachmentBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Attachment<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Attachment<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Attachment");
+      ds.field("id", &self.id());
+      ds.field("name", &self.name());
+      ds.field("media_type", &self.media_type());
+      ds.field("size", &self.size());
+      ds.field("width", &self.width());
+      ds.field("height", &self.height());
+      ds.field("duration_ms", &self.duration_ms());
+      ds.field("thumbnail", &self.thumbnail());
+      ds.finish()
+  }
+}
+pub enum PrepareUploadOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct PrepareUpload<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for PrepareUpload<'a> {
+  type Inner = PrepareUpload<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> PrepareUpload<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_ID: ::flatbuffers::VOffsetT = 10;
+  pub const VT_SIZE: ::flatbuffers::VOffsetT = 12;
+  pub const VT_MEDIA_TYPE: ::flatbuffers::VOffsetT = 14;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    PrepareUpload { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args PrepareUploadArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<PrepareUpload<'bldr>> {
+    let mut builder = PrepareUploadBuilder::new(_fbb);
+    builder.add_size(args.size);
+    builder.add_id(args.id);
+    builder.add_request(args.request);
+    if let Some(x) = args.media_type { builder.add_media_type(x); }
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(PrepareUpload::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(PrepareUpload::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(PrepareUpload::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn id(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(PrepareUpload::VT_ID, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn size(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(PrepareUpload::VT_SIZE, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn media_type(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(PrepareUpload::VT_MEDIA_TYPE, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for PrepareUpload<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u64>("id", Self::VT_ID, false)?
+     .visit_field::<u64>("size", Self::VT_SIZE, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("media_type", Self::VT_MEDIA_TYPE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct PrepareUploadArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub id: u64,
+    pub size: u64,
+    pub media_type: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for PrepareUploadArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    PrepareUploadArgs {
+      request: 0,
+      group: None,
+      channel: None,
+      id: 0,
+      size: 0,
+      media_type: None,
+    }
+  }
+}
+
+pub struct PrepareUploadBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> PrepareUploadBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(PrepareUpload::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(PrepareUpload::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(PrepareUpload::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_id(&mut self, id: u64) {
+    self.fbb_.push_slot::<u64>(PrepareUpload::VT_ID, id, 0);
+  }
+  #[inline]
+  pub fn add_size(&mut self, size: u64) {
+    self.fbb_.push_slot::<u64>(PrepareUpload::VT_SIZE, size, 0);
+  }
+  #[inline]
+  pub fn add_media_type(&mut self, media_type: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(PrepareUpload::VT_MEDIA_TYPE, media_type);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> PrepareUploadBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    PrepareUploadBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<PrepareUpload<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for PrepareUpload<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("PrepareUpload");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("id", &self.id());
+      ds.field("size", &self.size());
+      ds.field("media_type", &self.media_type());
+      ds.finish()
+  }
+}
+pub enum HttpHeaderOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct HttpHeader<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for HttpHeader<'a> {
+  type Inner = HttpHeader<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> HttpHeader<'a> {
+  pub const VT_NAME: ::flatbuffers::VOffsetT = 4;
+  pub const VT_VALUE: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    HttpHeader { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args HttpHeaderArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<HttpHeader<'bldr>> {
+    let mut builder = HttpHeaderBuilder::new(_fbb);
+    if let Some(x) = args.value { builder.add_value(x); }
+    if let Some(x) = args.name { builder.add_name(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn name(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(HttpHeader::VT_NAME, None)}
+  }
+  #[inline]
+  pub fn value(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(HttpHeader::VT_VALUE, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for HttpHeader<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("name", Self::VT_NAME, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("value", Self::VT_VALUE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct HttpHeaderArgs<'a> {
+    pub name: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub value: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for HttpHeaderArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    HttpHeaderArgs {
+      name: None,
+      value: None,
+    }
+  }
+}
+
+pub struct HttpHeaderBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> HttpHeaderBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_name(&mut self, name: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(HttpHeader::VT_NAME, name);
+  }
+  #[inline]
+  pub fn add_value(&mut self, value: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(HttpHeader::VT_VALUE, value);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> HttpHeaderBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    HttpHeaderBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<HttpHeader<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for HttpHeader<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("HttpHeader");
+      ds.field("name", &self.name());
+      ds.field("value", &self.value());
+      ds.finish()
+  }
+}
+pub enum UploadOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Upload<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Upload<'a> {
+  type Inner = Upload<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Upload<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_STORED: ::flatbuffers::VOffsetT = 6;
+  pub const VT_URL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_HEADERS: ::flatbuffers::VOffsetT = 10;
+  pub const VT_EXPIRES_IN_MS: ::flatbuffers::VOffsetT = 12;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Upload { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args UploadArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Upload<'bldr>> {
+    let mut builder = UploadBuilder::new(_fbb);
+    builder.add_request(args.request);
+    builder.add_expires_in_ms(args.expires_in_ms);
+    if let Some(x) = args.headers { builder.add_headers(x); }
+    if let Some(x) = args.url { builder.add_url(x); }
+    builder.add_stored(args.stored);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Upload::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn stored(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Upload::VT_STORED, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn url(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Upload::VT_URL, None)}
+  }
+  #[inline]
+  pub fn headers(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<HttpHeader<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<HttpHeader>>>>(Upload::VT_HEADERS, None)}
+  }
+  #[inline]
+  pub fn expires_in_ms(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Upload::VT_EXPIRES_IN_MS, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Upload<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<bool>("stored", Self::VT_STORED, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("url", Self::VT_URL, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<HttpHeader>>>>("headers", Self::VT_HEADERS, false)?
+     .visit_field::<u32>("expires_in_ms", Self::VT_EXPIRES_IN_MS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct UploadArgs<'a> {
+    pub request: u64,
+    pub stored: bool,
+    pub url: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub headers: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<HttpHeader<'a>>>>>,
+    pub expires_in_ms: u32,
+}
+impl<'a> Default for UploadArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    UploadArgs {
+      request: 0,
+      stored: false,
+      url: None,
+      headers: None,
+      expires_in_ms: 0,
+    }
+  }
+}
+
+pub struct UploadBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> UploadBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Upload::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_stored(&mut self, stored: bool) {
+    self.fbb_.push_slot::<bool>(Upload::VT_STORED, stored, false);
+  }
+  #[inline]
+  pub fn add_url(&mut self, url: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Upload::VT_URL, url);
+  }
+  #[inline]
+  pub fn add_headers(&mut self, headers: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<HttpHeader<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Upload::VT_HEADERS, headers);
+  }
+  #[inline]
+  pub fn add_expires_in_ms(&mut self, expires_in_ms: u32) {
+    self.fbb_.push_slot::<u32>(Upload::VT_EXPIRES_IN_MS, expires_in_ms, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> UploadBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    UploadBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Upload<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Upload<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Upload");
+      ds.field("request", &self.request());
+      ds.field("stored", &self.stored());
+      ds.field("url", &self.url());
+      ds.field("headers", &self.headers());
+      ds.field("expires_in_ms", &self.expires_in_ms());
+      ds.finish()
+  }
+}
+pub enum ReadFilesOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadFiles<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadFiles<'a> {
+  type Inner = ReadFiles<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadFiles<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_EPOCH: ::flatbuffers::VOffsetT = 10;
+  pub const VT_SEQ: ::flatbuffers::VOffsetT = 12;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadFiles { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadFilesArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReadFiles<'bldr>> {
+    let mut builder = ReadFilesBuilder::new(_fbb);
+    builder.add_seq(args.seq);
+    builder.add_request(args.request);
+    builder.add_epoch(args.epoch);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadFiles::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadFiles::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadFiles::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(ReadFiles::VT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadFiles::VT_SEQ, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadFiles<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
+     .visit_field::<u64>("seq", Self::VT_SEQ, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadFilesArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub epoch: u32,
+    pub seq: u64,
+}
+impl<'a> Default for ReadFilesArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReadFilesArgs {
+      request: 0,
+      group: None,
+      channel: None,
+      epoch: 0,
+      seq: 0,
+    }
+  }
+}
+
+pub struct ReadFilesBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadFilesBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadFiles::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadFiles::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadFiles::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_epoch(&mut self, epoch: u32) {
+    self.fbb_.push_slot::<u32>(ReadFiles::VT_EPOCH, epoch, 0);
+  }
+  #[inline]
+  pub fn add_seq(&mut self, seq: u64) {
+    self.fbb_.push_slot::<u64>(ReadFiles::VT_SEQ, seq, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadFilesBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadFilesBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadFiles<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadFiles<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadFiles");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("epoch", &self.epoch());
+      ds.field("seq", &self.seq());
+      ds.finish()
+  }
+}
+pub enum FileUrlOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct FileUrl<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for FileUrl<'a> {
+  type Inner = FileUrl<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> FileUrl<'a> {
+  pub const VT_ID: ::flatbuffers::VOffsetT = 4;
+  pub const VT_URL: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    FileUrl { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args FileUrlArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<FileUrl<'bldr>> {
+    let mut builder = FileUrlBuilder::new(_fbb);
+    builder.add_id(args.id);
+    if let Some(x) = args.url { builder.add_url(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn id(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(FileUrl::VT_ID, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn url(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(FileUrl::VT_URL, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for FileUrl<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("id", Self::VT_ID, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("url", Self::VT_URL, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct FileUrlArgs<'a> {
+    pub id: u64,
+    pub url: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for FileUrlArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    FileUrlArgs {
+      id: 0,
+      url: None,
+    }
+  }
+}
+
+pub struct FileUrlBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> FileUrlBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_id(&mut self, id: u64) {
+    self.fbb_.push_slot::<u64>(FileUrl::VT_ID, id, 0);
+  }
+  #[inline]
+  pub fn add_url(&mut self, url: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(FileUrl::VT_URL, url);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> FileUrlBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    FileUrlBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<FileUrl<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for FileUrl<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("FileUrl");
+      ds.field("id", &self.id());
+      ds.field("url", &self.url());
+      ds.finish()
+  }
+}
+pub enum FilesOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Files<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Files<'a> {
+  type Inner = Files<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Files<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_FILES: ::flatbuffers::VOffsetT = 6;
+  pub const VT_EXPIRES_IN_MS: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Files { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args FilesArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Files<'bldr>> {
+    let mut builder = FilesBuilder::new(_fbb);
+    builder.add_request(args.request);
+    builder.add_expires_in_ms(args.expires_in_ms);
+    if let Some(x) = args.files { builder.add_files(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Files::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn files(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<FileUrl<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<FileUrl>>>>(Files::VT_FILES, None)}
+  }
+  #[inline]
+  pub fn expires_in_ms(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Files::VT_EXPIRES_IN_MS, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Files<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<FileUrl>>>>("files", Self::VT_FILES, false)?
+     .visit_field::<u32>("expires_in_ms", Self::VT_EXPIRES_IN_MS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct FilesArgs<'a> {
+    pub request: u64,
+    pub files: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<FileUrl<'a>>>>>,
+    pub expires_in_ms: u32,
+}
+impl<'a> Default for FilesArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    FilesArgs {
+      request: 0,
+      files: None,
+      expires_in_ms: 0,
+    }
+  }
+}
+
+pub struct FilesBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> FilesBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Files::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_files(&mut self, files: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<FileUrl<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Files::VT_FILES, files);
+  }
+  #[inline]
+  pub fn add_expires_in_ms(&mut self, expires_in_ms: u32) {
+    self.fbb_.push_slot::<u32>(Files::VT_EXPIRES_IN_MS, expires_in_ms, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> FilesBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    FilesBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Files<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Files<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Files");
+      ds.field("request", &self.request());
+      ds.field("files", &self.files());
+      ds.field("expires_in_ms", &self.expires_in_ms());
       ds.finish()
   }
 }

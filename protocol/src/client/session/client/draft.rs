@@ -127,6 +127,7 @@ impl Draft {
             push_text: String::new(),
             silent: false,
             thread: None,
+            attachments: Vec::new(),
         }
     }
 }

@@ -438,6 +438,7 @@ fn a_message_whose_valid_parts_together_exceed_a_frame_is_rejected() {
         push_text: String::new(),
         silent: false,
         thread: None,
+        attachments: Vec::new(),
     });
     assert!(message.encode().len() <= frame::HEADER_BYTES_MAX + crate::model::limits::FRAME_BYTES_MAX);
 }
