@@ -1,8 +1,9 @@
-//! Caches of the core's state: history, the directory, and the token keys, revoked tokens and rate limits of apps.
+//! Caches of the core's state: history, download URLs, the directory, and the token keys, revoked tokens and rate limits of apps.
 
 pub(crate) mod auth;
 mod bounded;
 pub(crate) mod directory;
+pub(crate) mod files;
 pub(crate) mod history;
 pub(crate) mod rate_limits;
 mod revoked_tokens;

@@ -613,3 +613,9 @@ pub(crate) const CONNECTION_RETRY_MS: u32 = 5_000;
 /// The maximum number of capped channels for which a session remembers publications that its list has not been sent. For an evicted
 /// channel, the next update costs the client a row request.
 pub(crate) const LIST_OMITTED_RUNS_MAX: usize = 32;
+
+/// The maximum number of messages whose download URLs are cached. Most have one or two URLs of about 500 bytes.
+pub(crate) const FILE_URLS_CACHED_MAX: usize = 4_096;
+
+/// Download URLs are shared for their lifetime divided by this, so every reader has at least the rest to use them.
+pub(crate) const FILE_URLS_SHARED_DIVISOR: u32 = 5;

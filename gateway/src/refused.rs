@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use throng_protocol::cluster::Reply;
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Refusal, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::message::{self, RequestId};
 use throng_protocol::rate_limit::{Kind, Limited};
@@ -149,6 +150,14 @@ impl Refused {
             "{feature} need cluster version 3; upgrade all core nodes, then run `throng ctl upgrade finish`"
         );
         Self::new(Code::NotSupported, text)
+    }
+
+    /// Makes the refusal of nodes that cannot decode a request final, because they are below the feature's cluster version too.
+    pub fn needing(self, feature: Feature) -> Self {
+        match feature.refusal(None) {
+            Refusal::Code { code, text } if self.older => Self::new(code, text),
+            _ => self,
+        }
     }
 
     /// Logs a reply whose type does not match the request, and returns an internal error.

@@ -10,6 +10,7 @@ mod channels;
 mod counts;
 mod devices;
 mod direct;
+mod files;
 mod groups;
 mod hidden;
 mod history;
@@ -45,6 +46,7 @@ use throng_protocol::placement::PlacementKey;
 
 use crate::cache::Caches;
 use crate::cache::directory::{Directory, Granted, KnownChannel};
+use crate::cache::files::FileUrls;
 use crate::cache::history::HistoryCache;
 use crate::clock::Clock;
 use crate::limits::{ATTEMPT_AHEAD_MS, ELECTION_WAIT, FALLBACK_WAIT};
@@ -62,6 +64,7 @@ pub(crate) struct Context {
     upstream: Arc<Upstream>,
     directory: Arc<Directory>,
     history: Arc<HistoryCache>,
+    files: FileUrls,
     live: Arc<Live>,
     reads: Arc<Reads>,
     metrics: Metrics,
@@ -73,6 +76,7 @@ impl Context {
             upstream: Arc::clone(upstream),
             directory: Arc::clone(&caches.directory),
             history: Arc::clone(&caches.history),
+            files: FileUrls::new(Arc::clone(upstream)),
             live: Arc::clone(live),
             reads: Arc::new(Reads::new(Arc::clone(upstream))),
             metrics: metrics.clone(),

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use throng_pages::{Cut, Kept, Unit, Worth};
 use throng_protocol::block::Block;
-use throng_protocol::cluster::{Anchor, ChannelInfo, Direction, Entry, Page, PagePlace, Stretch};
+use throng_protocol::cluster::{Anchor, ChannelInfo, Direction, Entry, Grant, Page, PagePlace, Stretch};
 use throng_protocol::code::Code;
 use throng_protocol::fair::Flow;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
@@ -140,6 +140,22 @@ impl HistoryCache {
             self.metrics.pages.served(&page);
         }
         Ok(page)
+    }
+
+    /// Checks a reader's current access at the channel's shard. Concurrent readers share one request.
+    pub async fn authorize(&self, info: &ChannelInfo, grant: &Grant, by: Deadline) -> Result<(), Refused> {
+        let newest = PageQuery::newest();
+        let query = Query {
+            channel: info.number,
+            anchor: newest.anchor,
+            direction: newest.direction,
+            limit: newest.limit,
+            beside: Vec::new(),
+        };
+        self.revalidator
+            .place(info, &query, Some(grant), by)
+            .await
+            .map(drop)
     }
 
     /// The admission policy: whether a page is cached already, or its block was requested recently. Always `false` while the block

@@ -211,6 +211,7 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
         ServerRequest::ReadMessages(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadExpansion(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadIndexed(m) => read(&m.group, Some(&m.channel)),
+        ServerRequest::ReadFiles(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadReactors(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadOwnReactions(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadMentions(m) => read(&m.group, None),

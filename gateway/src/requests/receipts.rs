@@ -15,7 +15,7 @@ use throng_protocol::message::{Message, ReadReceipts, ReceiptSharing, Receipts, 
 use super::{Answer, Requests, carry_out};
 use crate::live::receipts::{differences, visible};
 use crate::refused::Refused;
-use crate::upstream::{Deadline, final_refusal};
+use crate::upstream::Deadline;
 
 carry_out! {
     ReadReceipts by read_receipts,
@@ -39,7 +39,7 @@ impl Requests {
         watches.registry().release(session, &name, read.request);
         // Changes were held back while the request ran.
         self.member.watch.receipts_changed();
-        answer.map_err(needing_receipts)
+        answer.map_err(|refused| refused.needing(Feature::RECEIPTS))
     }
 
     async fn receipts(&self, read: &ReadReceipts) -> Result<Answer, Refused> {
@@ -91,7 +91,7 @@ impl Requests {
             change: share.sharing,
         });
         let reply = upstream.call_key(self.session_key(), &request, by).await;
-        let reply = reply.map_err(needing_receipts)?;
+        let reply = reply.map_err(|refused| refused.needing(Feature::RECEIPTS))?;
         if let Reply::Receipts(answer) = &reply
             && let ReceiptsReply::Sharing { enabled, sharing } = **answer
         {
@@ -104,13 +104,5 @@ impl Requests {
             .into());
         }
         Err(Refused::unexpected(&reply))
-    }
-}
-
-/// Nodes that cannot decode a request are below cluster version 4 too.
-fn needing_receipts(refused: Refused) -> Refused {
-    match refused.older {
-        true => final_refusal(Feature::RECEIPTS.refusal(None), false),
-        false => refused,
     }
 }

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use throng_protocol::cluster::spec::Feature;
 use throng_protocol::cluster::{Append, By, ChannelInfo, Reply, ShardRequest};
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{ChannelId, GroupId, Seq};
@@ -11,7 +12,6 @@ use throng_protocol::message::{self, Ack, Message};
 use throng_protocol::model::KeptQualities;
 use tokio::time::Instant;
 
-use super::threads::needing_threads;
 use super::{Answer, Requests, carry_out};
 use crate::cache::directory::{Granted, KnownChannel};
 use crate::limits::FALLBACK_WAIT;
@@ -34,6 +34,9 @@ impl Requests {
             let options = qualities.get_or_insert_default();
             (options.push_text, options.silent) = (send.push_text.clone(), send.silent);
         }
+        if !send.attachments.is_empty() {
+            qualities.get_or_insert_default().attachments = send.attachments.clone();
+        }
         let asked = self
             .ask(&send.group, &send.channel, |info, grant| {
                 let append = Append {
@@ -53,7 +56,8 @@ impl Requests {
             (Err(refused), Some(unquotable)) if refused.code == Code::TargetUnknown => {
                 return Err(unquotable);
             }
-            (Err(refused), _) if send.thread.is_some() => return Err(needing_threads(refused)),
+            (Err(refused), _) if !send.attachments.is_empty() => return Err(refused.needing(Feature::FILES)),
+            (Err(refused), _) if send.thread.is_some() => return Err(refused.needing(Feature::THREADS)),
             (asked, _) => asked?,
         };
         match reply {

@@ -10,7 +10,6 @@ use throng_protocol::message::{PinMessage, ReadIndexed};
 use super::{Answer, Requests, carry_out, done};
 use crate::live::page;
 use crate::refused::Refused;
-use crate::upstream::final_refusal;
 
 carry_out! {
     PinMessage by pin_message,
@@ -61,15 +60,7 @@ impl Requests {
                 operation: operation.clone(),
             })
         });
-        let (info, reply) = asked.await.map_err(needing_threads)?;
+        let (info, reply) = asked.await.map_err(|refused| refused.needing(Feature::THREADS))?;
         Ok((info.number, reply))
-    }
-}
-
-/// Makes the refusal of nodes that cannot decode a request final, because they are below cluster version 4 too.
-pub(super) fn needing_threads(refused: Refused) -> Refused {
-    match refused.older {
-        true => final_refusal(Feature::THREADS.refusal(None), false),
-        false => refused,
     }
 }

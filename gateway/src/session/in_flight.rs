@@ -12,6 +12,7 @@ use throng_protocol::cluster::Change;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::message::{Place, RequestId, SubscribeOptions};
+use throng_protocol::model::Attachment;
 use throng_protocol::session::server::ServerRequest;
 
 use super::login::Arrived;
@@ -200,16 +201,25 @@ impl Work {
 
 /// The channel of a send, change, reaction or pin, and the bytes that it counts towards [`SENDS_WAITING_BYTES_MAX`].
 fn writes(request: &ServerRequest) -> Option<(SendKey, usize)> {
+    let pairs = |pairs: &[(String, String)]| {
+        pairs
+            .iter()
+            .map(|(key, value)| key.len() + value.len())
+            .sum::<usize>()
+    };
     match request {
         ServerRequest::Send(m) => Some((
             (m.group.clone(), m.channel.clone()),
-            m.body.len() + m.push_text.len(),
+            m.body.len()
+                + m.push_text.len()
+                + pairs(&m.expansion)
+                + m.attachments.iter().map(Attachment::frame_bytes).sum::<usize>(),
         )),
         ServerRequest::Change(m) => {
             let bytes = match &m.change {
                 Change::Modify { body, .. } => body.len(),
                 Change::Recall | Change::Delete => 0,
-                Change::Expand { set, .. } => set.iter().map(|(key, value)| key.len() + value.len()).sum(),
+                Change::Expand { set, .. } => pairs(set),
             };
             Some(((m.group.clone(), m.channel.clone()), bytes))
         }

@@ -61,10 +61,13 @@ impl Room {
     pub fn fill<'a>(&mut self, item: &mut InboxItem, entries: impl IntoIterator<Item = &'a Entry>) -> bool {
         for entry in entries {
             let bytes = self.bytes + weight(entry, self.reader);
-            if bytes > PAGE_FRAME_BYTES || self.entries == INBOX_ENTRIES_MAX {
+            // The limit allows three tables per entry, and each attachment is another.
+            let attachments = entry.annotations.as_ref().map_or(0, |of| of.attachments.len());
+            let entries = self.entries + 1 + attachments.div_ceil(3);
+            if bytes > PAGE_FRAME_BYTES || entries > INBOX_ENTRIES_MAX {
                 return false;
             }
-            (self.bytes, self.entries) = (bytes, self.entries + 1);
+            (self.bytes, self.entries) = (bytes, entries);
             item.entries
                 .push(annotated_entry(entry, self.reader, &mut item.annotations));
         }

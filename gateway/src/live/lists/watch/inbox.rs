@@ -145,15 +145,22 @@ fn news_row(row: &ChangedRow<'_>, user: UserNumber) -> Option<NewsRow> {
             });
         }
     }
-    let last = last.map(|(entry, options)| LastEntry {
-        seq: entry.seq,
-        ts: entry.ts,
-        sender: entry.sender.clone(),
-        content_type: options
-            .map(|options| options.content_type.clone())
-            .unwrap_or_default(),
-        gone: false,
-        body: (entry.body.len() <= LIST_BODY_BYTES_MAX).then(|| entry.body.clone()),
+    let last = last.map(|(entry, options)| {
+        let uncaptioned = entry.annotations.as_ref().filter(|_| entry.body.is_empty());
+        let (content_type, body) = uncaptioned.and_then(|of| of.preview()).unwrap_or_else(|| {
+            (
+                options.map_or("", |options| options.content_type.as_str()),
+                entry.body.clone(),
+            )
+        });
+        LastEntry {
+            seq: entry.seq,
+            ts: entry.ts,
+            sender: entry.sender.clone(),
+            content_type: content_type.to_owned(),
+            gone: false,
+            body: (body.len() <= LIST_BODY_BYTES_MAX).then_some(body),
+        }
     });
     Some(NewsRow {
         channel: row.channel.name.clone(),

@@ -1,0 +1,115 @@
+//! The requests that all readers of a message's files share: the message's current state, and its download URLs. The caller authorizes
+//! each reader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use throng_protocol::cluster::files::{FilesReply, FilesRequest, SignedUrls};
+use throng_protocol::cluster::{By, ChannelInfo, Entry, Grant, Reply, Request};
+use throng_protocol::ids::{ChannelNumber, Position, Seq};
+use tokio::time::Instant;
+
+use super::{Cache, Coalesce};
+use crate::limits::{FILE_URLS_CACHED_MAX, FILE_URLS_SHARED_DIVISOR};
+use crate::refused::Refused;
+use crate::upstream::{Deadline, PageQuery, Upstream};
+
+type Key = (ChannelNumber, Position);
+
+/// Download URLs, with a time at or before their signing.
+#[derive(Debug)]
+pub(crate) struct Issued {
+    pub signed: SignedUrls,
+    at: Instant,
+}
+
+impl Issued {
+    fn lifetime(&self) -> Duration {
+        Duration::from_millis(self.signed.expires_in_ms.into())
+    }
+
+    pub fn expires_in_ms(&self) -> u32 {
+        let left = self.lifetime().saturating_sub(self.at.elapsed());
+        u32::try_from(left.as_millis()).unwrap_or(u32::MAX)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct FileUrls {
+    upstream: Arc<Upstream>,
+    reading: Coalesce<Key, Result<Option<Arc<Entry>>, Refused>>,
+    signing: Coalesce<Key, Result<Arc<Issued>, Refused>>,
+    issued: Arc<Cache<Key, Arc<Issued>>>,
+}
+
+fn abandoned() -> Refused {
+    Refused::unavailable("the request to the core was abandoned")
+}
+
+impl FileUrls {
+    pub fn new(upstream: Arc<Upstream>) -> Self {
+        Self {
+            upstream,
+            reading: Coalesce::default(),
+            signing: Coalesce::default(),
+            issued: Arc::new(Cache::new(FILE_URLS_CACHED_MAX)),
+        }
+    }
+
+    /// The entry at a position, from a read that starts after this call, so that no acked recall is missed.
+    pub async fn entry(
+        &self,
+        info: &Arc<ChannelInfo>,
+        position: Position,
+    ) -> Result<Option<Arc<Entry>>, Refused> {
+        let read = || {
+            let (upstream, info) = (Arc::clone(&self.upstream), Arc::clone(info));
+            async move {
+                let query = PageQuery::behind(Seq(position.seq.0.saturating_sub(1)), 1);
+                let page = upstream.page(&info, query, Deadline::start()).await?;
+                let is_it = |entry: &Entry| page.epoch == position.epoch && entry.seq == position.seq;
+                Ok(page.entries.into_iter().find(is_it).map(Arc::new))
+            }
+        };
+        let read = self.reading.call_fresh((info.number, position), read, |_| true);
+        read.await.ok_or_else(abandoned)?.0
+    }
+
+    /// The URLs of a message's files. A refusal may be that of another reader's grant.
+    pub async fn urls(
+        &self,
+        info: &ChannelInfo,
+        position: Position,
+        grant: &Grant,
+    ) -> Result<Arc<Issued>, Refused> {
+        let (shard, key) = (info.shard, (info.number, position));
+        if let Some(issued) = self.issued.get(&key)
+            && issued.at.elapsed() < issued.lifetime() / FILE_URLS_SHARED_DIVISOR
+        {
+            return Ok(issued);
+        }
+        let sign = || {
+            let (upstream, cache) = (Arc::clone(&self.upstream), Arc::clone(&self.issued));
+            let request = Request::from(FilesRequest::Urls {
+                shard,
+                channel: info.number,
+                by: By::Member(grant.clone()),
+                position,
+            });
+            async move {
+                let at = Instant::now();
+                let reply = upstream.call_shard(shard, &request, Deadline::start()).await?;
+                if let Reply::Files(files) = &reply
+                    && let FilesReply::Urls(signed) = &**files
+                {
+                    let signed = signed.clone();
+                    let issued = Arc::new(Issued { signed, at });
+                    cache.insert(key, Arc::clone(&issued));
+                    return Ok(issued);
+                }
+                Err(Refused::unexpected(&reply))
+            }
+        };
+        self.signing.ask(key, sign).await.ok_or_else(abandoned)?
+    }
+}

@@ -1,0 +1,100 @@
+//! Handlers for uploads and download URLs. The bytes never pass an edge, which holds no credentials of the store.
+
+use throng_protocol::cluster::files::{FilesReply, FilesRequest};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{By, Hole, Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::message::{FileUrl, Files, HttpHeader, Message, PrepareUpload, ReadFiles, Upload};
+use throng_protocol::model::EntryKind;
+
+use super::{Answer, Requests, carry_out};
+use crate::limits::ELECTION_WAIT;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    PrepareUpload by prepare_upload,
+    ReadFiles by read_files,
+}
+
+impl Requests {
+    async fn prepare_upload(&self, prepare: PrepareUpload) -> Result<Answer, Refused> {
+        let asked = self.ask(&prepare.group, &prepare.channel, |info, grant| {
+            Request::from(FilesRequest::Upload {
+                shard: info.shard,
+                channel: info.number,
+                by: By::Member(grant),
+                id: prepare.id,
+                size: prepare.size,
+                media_type: prepare.media_type.clone(),
+            })
+        });
+        let (_, reply) = asked.await.map_err(|refused| refused.needing(Feature::FILES))?;
+        if let Reply::Files(files) = &reply
+            && let FilesReply::Upload(signed) = &**files
+        {
+            let mut upload = Upload {
+                request: prepare.request,
+                stored: signed.is_none(),
+                ..Upload::default()
+            };
+            if let Some(signed) = signed.clone() {
+                let header = |(name, value)| HttpHeader { name, value };
+                upload.headers = signed.headers.into_iter().map(header).collect();
+                (upload.url, upload.expires_in_ms) = (signed.url, signed.expires_in_ms);
+            }
+            return Ok(Message::from(upload).into());
+        }
+        Err(Refused::unexpected(&reply))
+    }
+
+    /// Concurrent readers share each of the three requests to the core: for their access, for the message, and for its URLs.
+    async fn read_files(&self, read: ReadFiles) -> Result<Answer, Refused> {
+        let (by, context) = (Deadline::start(), &self.context);
+        let (mut granted, info) = self.readable(&read.group, &read.channel, by).await?;
+        let mut files = Files {
+            request: read.request,
+            files: Vec::new(),
+            expires_in_ms: 0,
+        };
+        loop {
+            if let Err(refused) = context.history.authorize(&info, &granted.grant, by).await {
+                let refused = refused.needing(Feature::FILES);
+                self.confirm(refused, &mut granted, &info, by).await?;
+                continue;
+            }
+            let entry = context.files.entry(&info, read.position).await?;
+            let entry = entry
+                .filter(|entry| entry.kind == EntryKind::Message && entry.is_for(self.member.who.number));
+            let entry =
+                entry.ok_or_else(|| Refused::new(Code::TargetUnknown, "the channel has no such message"))?;
+            if entry.hole != Hole::None {
+                return Err(Refused::new(
+                    Code::TargetGone,
+                    "the message was recalled or deleted",
+                ));
+            }
+            if entry
+                .annotations
+                .as_ref()
+                .is_none_or(|of| of.attachments.is_empty())
+            {
+                return Ok(Message::from(files).into());
+            }
+            match context.files.urls(&info, read.position, &granted.grant).await {
+                Ok(issued) => {
+                    let urls = issued.signed.urls.iter().cloned();
+                    files.files = urls.map(|(id, url)| FileUrl { id, url }).collect();
+                    files.expires_in_ms = issued.expires_in_ms();
+                    return Ok(Message::from(files).into());
+                }
+                // A fence has overtaken the request, which may be another reader's.
+                Err(refused) if refused.stale || refused.is_of_grant() => by.wait(ELECTION_WAIT).await,
+                Err(refused) => return Err(refused),
+            }
+            if by.passed() {
+                return Err(Refused::unavailable("access to the channel is changing"));
+            }
+        }
+    }
+}
