@@ -124,6 +124,8 @@ pub struct PendingSend {
     pub draft: Draft,
     /// For a reply in a thread: its root.
     pub thread: Option<Position>,
+    /// The attached files.
+    pub attachments: Vec<crate::Attachment>,
     pub(crate) answer: oneshot::Receiver<Result<Ack, SendError>>,
 }
 

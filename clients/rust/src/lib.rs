@@ -28,6 +28,7 @@ mod devices;
 mod direct;
 mod driver;
 mod error;
+mod files;
 mod groups;
 mod hidden;
 mod inbox;
@@ -58,6 +59,8 @@ mod store;
 mod subscription;
 mod threads;
 mod timeline_access;
+#[cfg(feature = "files")]
+mod transfer;
 mod unread;
 mod unsent;
 
@@ -67,6 +70,7 @@ pub use chat::Chat;
 pub use client::{Ack, Changed, Client, Expansion, Fenced, Page, PendingSend};
 pub use config::{ClientConfig, StaticToken, TokenError, TokenSource, token_fn};
 pub use error::{CloseReason, ConnectError, RequestError, SendError};
+pub use files::{FileUrls, UploadUrl};
 pub use groups::Groups;
 pub use hidden::Hidden;
 pub use inbox::Inbox;
@@ -89,6 +93,8 @@ pub use signals::Signals;
 pub use store::{LocalStore, MemoryStore, StoreError, Stored, StoredSend};
 pub use subscription::{Delivery, Event, From, SubscribeOptions, Subscription, Update};
 pub use threads::IndexedPage;
+#[cfg(feature = "files")]
+pub use transfer::TransferError;
 pub use unread::{Totals, Unread};
 pub use unsent::UnsentMessage;
 
@@ -98,8 +104,8 @@ pub use throng_protocol::cluster::ReadUpTo;
 pub use throng_protocol::code::{Class, Code};
 pub use throng_protocol::device::{Device, ListedDevice, PushKeys, PushToken};
 pub use throng_protocol::ids::{
-    ChannelId, ChannelNumber, ClientMessageId, DeviceId, Epoch, GroupId, MessageId, NameError, Position,
-    RoleId, Seq, Ts, UserGroupId, UserId, UserNumber,
+    ChannelId, ChannelNumber, ClientMessageId, DeviceId, Epoch, FileId, GroupId, MessageId, NameError,
+    Position, RoleId, Seq, Ts, UserGroupId, UserId, UserNumber,
 };
 pub use throng_protocol::inbox::{InboxCursor, InboxEvent, InboxStart, InvalidCursor};
 pub use throng_protocol::listing::{LastContent, LastMessage, ListRow};
@@ -108,8 +114,8 @@ pub use throng_protocol::message::{
     Qualities, Quote, Signalled, SkipReason, Start, UnreadChannel,
 };
 pub use throng_protocol::model::{
-    Annotations, Change, How, Mention, OnlineState, ReactionCounts, ReactionName, ReactionNameError,
-    ReportReason, ThreadSummary,
+    Annotations, Attachment, AttachmentKind, Change, How, Mention, OnlineState, ReactionCounts, ReactionName,
+    ReactionNameError, ReportReason, ThreadSummary,
 };
 pub use throng_protocol::notify::{
     EffectiveLevel, LocalTime, NotifyDecision, NotifyLevel, NotifyRule, NotifySetting, Preferences,

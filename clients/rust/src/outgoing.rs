@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use throng_protocol::ids::{ChannelId, ClientMessageId, GroupId, Position, RoleId, UserGroupId, UserId};
-use throng_protocol::model::Mentions;
+use throng_protocol::model::{Attachment, Mentions};
 use throng_protocol::session::client::Draft;
 use tokio::sync::oneshot;
 
@@ -38,6 +38,7 @@ pub struct OutgoingMessage {
     silent: bool,
     thread: Option<Position>,
     also_in_channel: bool,
+    attachments: Vec<Attachment>,
 }
 
 impl OutgoingMessage {
@@ -143,6 +144,12 @@ impl OutgoingMessage {
         self
     }
 
+    /// Attaches a file that this user has uploaded to the channel: at most ten, each to one message only. The body is the caption.
+    pub fn attach(mut self, attachment: Attachment) -> Self {
+        self.attachments.push(attachment);
+        self
+    }
+
     fn with(mut self, set: impl FnOnce(Draft) -> Draft) -> Self {
         self.draft = set(self.draft);
         self
@@ -164,6 +171,7 @@ impl OutgoingMessage {
             silent,
             thread,
             also_in_channel,
+            attachments,
         } = self;
         if thread.is_some() && !also_in_channel {
             draft = draft.uncounted();
@@ -171,6 +179,7 @@ impl OutgoingMessage {
         let key = (group.clone(), channel.clone());
         let mut request = draft.into_request(key, id.unwrap_or_else(new_id));
         (request.push_text, request.silent, request.thread) = (push_text, silent, thread);
+        request.attachments = attachments;
         UnsentMessage {
             request,
             first_attempt_ms: None,
@@ -187,6 +196,7 @@ impl From<Draft> for OutgoingMessage {
             silent: false,
             thread: None,
             also_in_channel: false,
+            attachments: Vec::new(),
         }
     }
 }

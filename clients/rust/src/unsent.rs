@@ -4,6 +4,7 @@ use bytes::{Bytes, BytesMut};
 use throng_protocol::frame;
 use throng_protocol::ids::{ChannelId, ClientMessageId, GroupId};
 use throng_protocol::message::{self, Message};
+use throng_protocol::model::Attachment;
 use throng_protocol::session::client::Draft;
 
 use crate::store::{StoreError, StoredSend};
@@ -42,9 +43,15 @@ impl UnsentMessage {
         self.first_attempt_ms
     }
 
+    /// The attached files.
+    pub fn attachments(&self) -> &[Attachment] {
+        &self.request.attachments
+    }
+
     /// Whether the message uses an option that a [`StoredSend`] cannot hold.
     pub(crate) fn exceeds_stored_send(&self) -> bool {
-        self.request.silent || !self.request.push_text.is_empty() || self.request.thread.is_some()
+        let send = &self.request;
+        send.silent || !send.push_text.is_empty() || send.thread.is_some() || !send.attachments.is_empty()
     }
 
     /// Serializes the message as a `Send` frame of the client protocol, which every later release can decode. Fails if
@@ -88,7 +95,7 @@ impl From<StoredSend> for UnsentMessage {
 }
 
 impl From<UnsentMessage> for StoredSend {
-    /// Drops the push text, `silent` and the root of a reply.
+    /// Drops the push text, `silent`, the root of a reply and the attachments.
     fn from(message: UnsentMessage) -> Self {
         // Exhaustive on purpose. A new option has no place in a `Draft`, so `exceeds_stored_send` must report it: a retry
         // after a restart would otherwise differ from the first attempt.
@@ -104,6 +111,7 @@ impl From<UnsentMessage> for StoredSend {
             push_text: _,
             silent: _,
             thread: _,
+            attachments: _,
         } = message.request;
         Self {
             group,
@@ -181,10 +189,12 @@ mod tests {
         );
         let (epoch, seq) = (crate::Epoch(1), crate::Seq(5));
         let root = Some(crate::Position { epoch, seq });
-        for (push_text, silent, thread) in [("ping", false, None), ("", true, None), ("", false, root)] {
-            let mut message = plain.clone();
-            message.request.thread = thread;
-            (message.request.push_text, message.request.silent) = (push_text.to_owned(), silent);
+        let mut messages = [(); 4].map(|()| plain.clone());
+        messages[0].request.push_text = "ping".to_owned();
+        messages[1].request.silent = true;
+        messages[2].request.thread = root;
+        messages[3].request.attachments = vec![Attachment::new(crate::FileId(1), "a.txt", "text/plain", 3)];
+        for message in messages {
             assert_eq!(
                 UnsentMessage::decode(&message.encode().unwrap()).as_ref(),
                 Ok(&message)

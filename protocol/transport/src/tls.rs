@@ -1,6 +1,6 @@
 //! Loads certificates and keys from PEM files and builds rustls configurations.
 //!
-//! Only TLS 1.3 is enabled (except in `HttpsRoots`), with ring passed explicitly as the provider and
+//! Only TLS 1.3 is enabled (except for third-party HTTPS services), with ring passed explicitly as the provider and
 //! no early data (0-RTT). An error about a file names that file.
 
 #[cfg(feature = "server")]
@@ -117,6 +117,21 @@ pub(crate) fn system_verifier() -> Result<Arc<dyn ServerCertVerifier>, TlsError>
     #[cfg(not(target_os = "ios"))]
     let verifier = by_host::webpki(roots_of_this_machine()?);
     Ok(verifier.map_err(config_error)?)
+}
+
+/// A `rustls::ClientConfig` for HTTP/1.1, type-erased as reqwest takes it. It trusts the system's CAs, or none unless `is_secure`: plain
+/// HTTP must also work on a machine without any.
+#[doc(hidden)]
+pub fn system_https_config(is_secure: bool) -> Result<impl std::any::Any + use<>, TlsError> {
+    let builder = ClientConfig::builder_with_provider(keyless()).with_safe_default_protocol_versions();
+    let builder = builder.map_err(config_error)?;
+    let builder = match is_secure {
+        true => builder
+            .dangerous()
+            .with_custom_certificate_verifier(system_verifier()?),
+        false => builder.with_root_certificates(RootCertStore::empty()),
+    };
+    Ok(builder.with_no_client_auth())
 }
 
 /// The configuration of a client that trusts these CAs.

@@ -58,6 +58,7 @@ const CONFINED: &[(&str, &[&str])] = &[
             "throng-dev",
             "throng",
             "throng-conformance",
+            "throng-client",
         ],
     ),
     ("mimalloc", &["throng-allocator"]),

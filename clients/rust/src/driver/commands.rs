@@ -31,7 +31,7 @@ impl Driver {
         for message in self.config.store.load_unsent()? {
             let (reply, answer) = oneshot::channel();
             let (send, thread) = (StoredSend::from(message.clone()), message.request.thread);
-            let request = message.request.clone();
+            let (request, attachments) = (message.request.clone(), message.attachments().to_vec());
             let taken = self.machine.send_request(0, request, message.first_attempt_ms);
             // An invalid message can never be sent. Remove it from the store, so that its failure is reported only once.
             if message.request.check().is_err() {
@@ -44,6 +44,7 @@ impl Driver {
                 client_message_id: send.client_message_id,
                 draft: send.draft,
                 thread,
+                attachments,
                 answer,
             });
         }

@@ -10,7 +10,7 @@ use crate::model::limits::{
     SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
 };
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
-use crate::model::{KeepChange, Qualities, check_expansion};
+use crate::model::{Attachment, KeepChange, Qualities, check_attachments, check_expansion, check_upload};
 
 /// An upper bound for the size of a `Send` without its content: two names, the numeric fields and the FlatBuffers table overhead.
 const ADDRESS_BYTES_MAX: usize = 512;
@@ -29,6 +29,10 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         }
         Request::ReadReports(read) if read.cursor.len() > REPORTS_CURSOR_BYTES_MAX => {
             return Err(CommandError::Cursor(read.cursor.len()));
+        }
+        Request::PrepareUpload(upload) => {
+            check_upload(upload.id, upload.size, &upload.media_type)
+                .map_err(|(field, problem)| invalid(field, problem))?;
         }
         Request::Ban(ban) => check_ban(ban)?,
         Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
@@ -125,11 +129,13 @@ impl Send {
         {
             return Err(invalid("thread", "the root needs both an epoch and a seq"));
         }
+        check_attachments(&self.attachments).map_err(|problem| invalid("attachments", problem))?;
+        let attachments: usize = self.attachments.iter().map(Attachment::frame_bytes).sum();
         check_message(
             &self.body,
             self.qualities.as_deref(),
             &self.expansion,
-            &self.push_text,
+            self.push_text.len() + attachments,
         )
     }
 }
@@ -139,7 +145,7 @@ pub(super) fn check_message(
     body: &[u8],
     qualities: Option<&Qualities>,
     expansion: &[(String, String)],
-    push_text: &str,
+    other_bytes: usize,
 ) -> Result<(), CommandError> {
     if body.len() > BODY_BYTES_MAX {
         return Err(CommandError::BodyTooLarge(body.len()));
@@ -149,7 +155,7 @@ pub(super) fn check_message(
         .map_err(CommandError::Qualities)?;
     check_expansion(expansion, &[]).map_err(CommandError::Change)?;
     let texts = expansion.iter().map(|(key, value)| key.len() + value.len() + 32);
-    let beside = texts.sum::<usize>() + qualities.map_or(0, Qualities::size) + push_text.len();
+    let beside = texts.sum::<usize>() + qualities.map_or(0, Qualities::size) + other_bytes;
     match body.len() + beside + ADDRESS_BYTES_MAX > FRAME_BYTES_MAX {
         true => Err(CommandError::MessageTooLarge(body.len() + beside)),
         false => Ok(()),

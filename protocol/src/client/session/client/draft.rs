@@ -39,7 +39,7 @@ from_body!(Bytes, Vec<u8>, Box<[u8]>, String, &'static str, &'static [u8]);
 impl Draft {
     /// Checks the message against the protocol's limits.
     pub fn check(&self) -> Result<(), CommandError> {
-        check_message(&self.body, self.qualities.as_deref(), &self.expansion, "")
+        check_message(&self.body, self.qualities.as_deref(), &self.expansion, 0)
     }
 
     fn with(mut self, set: impl FnOnce(&mut Qualities)) -> Self {

@@ -1,0 +1,89 @@
+//! The URLs for uploading and downloading attachments, for applications that bring their own HTTP client.
+
+use throng_protocol::ids::{ChannelId, FileId, GroupId, Position};
+use throng_protocol::message::{PrepareUpload, ReadFiles, UNSENT};
+
+use crate::client::Client;
+use crate::error::RequestError;
+
+/// Where to `PUT` a file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UploadUrl {
+    /// A presigned URL.
+    pub url: String,
+    /// The headers to send, besides the file's size as `Content-Length`.
+    pub headers: Vec<(String, String)>,
+    /// The time within which the request must start.
+    pub expires_in_ms: u32,
+}
+
+/// Where to `GET` the files of a message. Anyone who has a URL can use it until it expires.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FileUrls {
+    /// A presigned URL for each attachment and thumbnail.
+    pub urls: Vec<(FileId, String)>,
+    /// The time within which a request must start.
+    pub expires_in_ms: u32,
+}
+
+impl FileUrls {
+    /// The URL of an attachment or thumbnail.
+    pub fn get(&self, id: FileId) -> Option<&str> {
+        let found = self.urls.iter().find(|(of, _)| *of == id);
+        found.map(|(_, url)| url.as_str())
+    }
+}
+
+impl Client {
+    /// Starts an upload under a random `id`. After the `PUT`, call it again with the same arguments: `None` means that the file is
+    /// stored, and can be [attached](crate::OutgoingMessage::attach).
+    pub async fn prepare_upload(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        id: FileId,
+        size: u64,
+        media_type: &str,
+    ) -> Result<Option<UploadUrl>, RequestError> {
+        let prepare = PrepareUpload {
+            request: UNSENT,
+            group: group.clone(),
+            channel: channel.clone(),
+            id,
+            size,
+            media_type: media_type.to_owned(),
+        };
+        let upload = self.ask(prepare).await?;
+        let headers = upload
+            .headers
+            .into_iter()
+            .map(|header| (header.name, header.value));
+        Ok((!upload.stored).then(|| UploadUrl {
+            url: upload.url,
+            headers: headers.collect(),
+            expires_in_ms: upload.expires_in_ms,
+        }))
+    }
+
+    /// Reads download URLs for the attachments of a message and their thumbnails.
+    pub async fn file_urls(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        position: Position,
+    ) -> Result<FileUrls, RequestError> {
+        let read = ReadFiles {
+            request: UNSENT,
+            group: group.clone(),
+            channel: channel.clone(),
+            position,
+        };
+        let found = self.ask(read).await?;
+        Ok(FileUrls {
+            urls: found.files.into_iter().map(|file| (file.id, file.url)).collect(),
+            expires_in_ms: found.expires_in_ms,
+        })
+    }
+}
