@@ -4,6 +4,7 @@ mod channel_list;
 mod commands;
 mod event_loop;
 mod execute;
+mod files;
 mod history;
 mod input;
 mod lines;

@@ -27,6 +27,7 @@ fn chat_works_with_files_pipes_and_terminals() {
     pasted_lines_and_commands_take_effect_in_order(town("pasted"));
     the_initial_history_pages_past_invisible_entries(town("seen"));
     reactions_are_counted_listed_and_restricted(town("liked"));
+    a_file_is_attached_and_saved_without_overwriting(town("filed"));
     a_returning_member_creates_nothing_and_sends_each_request_once(town("known"));
     chat_joins_only_where_the_policy_and_access_list_allow(town("open"));
     a_chat_started_during_traffic_shows_each_message_once(town("busy"));
@@ -194,6 +195,25 @@ fn the_initial_history_pages_past_invisible_entries(town: Town<'_>) {
             "2  \"demo\\u{a0}(the\\u{200b} app)\": pay here"
         ]
     );
+}
+
+fn a_file_is_attached_and_saved_without_overwriting(town: Town<'_>) {
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path().display();
+    std::fs::write(directory.path().join("my plan.txt"), "north").expect("written");
+    chat(
+        town,
+        "ann",
+        "hall",
+        &format!("/attach \"{at}/my plan.txt\" look\n"),
+    )
+    .ok();
+    let save = format!("/save 1 {at}\n");
+    let shown = chat(town, "bob", "hall", &save).ok();
+    assert_eq!(shown.trim(), "1  ann [file \"my plan.txt\" of 5 bytes]: look");
+    let saved = std::fs::read(directory.path().join("1-1-my plan.txt"));
+    assert_eq!(saved.expect("saved"), b"north");
+    chat(town, "bob", "hall", &save).prints(3, "already exists");
 }
 
 fn reactions_are_counted_listed_and_restricted(town: Town<'_>) {

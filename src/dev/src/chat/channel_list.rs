@@ -68,7 +68,12 @@ fn line(group: &GroupId, peer: Option<&UserId>, row: &ListRow, level: NotifyLeve
     };
     let content = row.last.as_ref().and_then(|last| last.content.as_ref());
     let last = content.map_or_else(String::new, |content| {
-        let body = String::from_utf8_lossy(&content.body);
+        let body = match content.content_type.as_str() {
+            "throng/photo" => "Photo".into(),
+            "throng/video" => "Video".into(),
+            "throng/audio" => "Audio".into(),
+            _ => String::from_utf8_lossy(&content.body),
+        };
         format!(": {}: {}", piece(content.sender.as_str()), piece(&body))
     });
     let unread = match row.is_placeholder() {

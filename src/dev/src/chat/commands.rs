@@ -22,6 +22,12 @@ const COMMANDS: &[Command] = &[
         &["N TEXT", "CHANNEL N TEXT"],
         "quote message N, in this or another channel",
     ),
+    command(
+        "attach",
+        &["PATH [CAPTION]"],
+        "send a file; quote a path that contains spaces",
+    ),
+    command("save", &["N [DIRECTORY]"], "download the files of message N"),
     command("react", &["N REACTION"], "react to message N, as in /react 7 👍"),
     command("unreact", &["N REACTION"], "remove your reaction to message N"),
     command("reactors", &["N REACTION"], "show who has added that reaction"),

@@ -526,6 +526,8 @@ impl EventLoop {
                 ..Signal::new(of).body(text)
             }),
             Line::Typing => Request::Signal(Signal::new(TYPING)),
+            Line::Attach(path, caption) => Request::Attach(path, caption),
+            Line::Save(seq, directory) => Request::Save(place(seq)?, directory),
             Line::React(seq, reaction) => Request::React(place(seq)?, reaction),
             Line::Unreact(seq, reaction) => Request::Unreact(place(seq)?, reaction),
             Line::Reactors(seq, reaction) => Request::Reactors(place(seq)?, reaction),

@@ -15,7 +15,7 @@ use throng_output::collect::CollectTree as _;
 use super::history::{History, Prefetched};
 use super::names::piece;
 use super::render::plain;
-use super::{Room, channel_list, history, notifications, presence};
+use super::{Room, channel_list, files, history, notifications, presence};
 
 /// The maximum number of mentions that `/mentions` shows.
 const MENTIONS: u32 = 20;
@@ -32,6 +32,10 @@ pub(super) enum Request {
     Message(OutgoingMessage),
     /// A message that quotes one of another channel.
     QuoteIn(ChannelId, Seq, String),
+    /// A path and a caption.
+    Attach(String, String),
+    /// A message and a directory.
+    Save(Position, String),
     Block(UserId),
     Unblock(UserId),
     Kick(UserId),
@@ -115,6 +119,8 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
         Request::Change(target, change) => {
             Done::Changed(client.change(group, channel, target, change).await?.position.seq)
         }
+        Request::Attach(path, caption) => files::attach(client, place, &path, caption).await?,
+        Request::Save(target, directory) => files::save(client, place, target, &directory).await?,
         Request::React(target, name) => {
             let state = client.add_reaction(group, channel, target, &name).await?;
             Done::Text(tally(target, &name, state.count))

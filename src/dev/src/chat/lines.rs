@@ -34,6 +34,10 @@ pub(super) enum Line {
     Signal(Vec<UserId>, String, String),
     /// A message for these members only.
     To(Vec<UserId>, String),
+    /// A message with the file at this path, and its caption.
+    Attach(String, String),
+    /// Downloads the files of a message into a directory.
+    Save(Seq, String),
     /// A reaction to the message with this number.
     React(Seq, String),
     Unreact(Seq, String),
@@ -141,6 +145,10 @@ fn read_command(command: &str) -> Read {
         "low" => text(name, rest).map(Line::Low),
         "uncounted" => text(name, rest).map(Line::Uncounted),
         "silent" => plain_text(name, rest).map(Line::Silent),
+        "attach" => match self::name(rest, char::is_whitespace) {
+            (path, _) if path.is_empty() => Err(usage(name)),
+            (path, caption) => Ok(Line::Attach(path, caption.trim_start().to_owned())),
+        },
         "push" => read_push(rest),
         "signal" => read_signal(Vec::new(), rest),
         "all" => {
@@ -152,7 +160,7 @@ fn read_command(command: &str) -> Read {
         }
         "to" | "mention" | "role" | "usergroup" => read_message(name, rest),
         "hide" | "modify" | "recall" | "delete" | "set" | "unset" | "quote" | "react" | "unreact"
-        | "reactors" | "report" => read_change(name, rest),
+        | "reactors" | "report" | "save" => read_change(name, rest),
         _ => Err(unknown(name)),
     }
 }
@@ -298,6 +306,10 @@ fn read_change(command: &str, rest: &str) -> Read {
     match (command, behind.trim().is_empty()) {
         ("recall", true) => Ok(Line::Change(seq, Change::Recall)),
         ("delete", true) => Ok(Line::Change(seq, Change::Delete)),
+        ("save", _) => match name(behind.trim_end(), char::is_whitespace) {
+            (directory, "") => Ok(Line::Save(seq, directory)),
+            _ => Err(usage(command)),
+        },
         ("hide", true) => Ok(Line::Hide(seq)),
         ("report", true) => Ok(Line::Report(seq, ReportReason::Other)),
         ("report", false) => match ReportReason::from_name(behind.trim()) {

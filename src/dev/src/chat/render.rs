@@ -100,6 +100,8 @@ impl Renderer {
                 .flat_map(|Qualities { mentions, .. }| mentioned(mentions)),
         );
         marks.extend(annotations.thread_root.map(|root| format!("in thread {root}")));
+        let files = annotations.attachments.iter();
+        marks.extend(files.map(|file| format!("file {} of {} bytes", piece(&file.name), file.size)));
         if annotations.edited_ms != 0 {
             marks.push("edited".to_owned());
         } else if self.modified.contains(&entry.seq) {
