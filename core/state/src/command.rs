@@ -9,6 +9,7 @@
 mod bans;
 mod capped;
 mod events;
+mod files;
 mod inbox;
 mod management;
 mod message;
@@ -29,6 +30,8 @@ use throng_protocol::model::Level;
 pub use bans::{BanCommand, BanOutcome};
 pub use capped::{CappedChange, CappedCommand};
 pub use events::{Cause, EventsCommand, RecordEvents};
+#[doc(hidden)]
+pub use files::{FileCommand, Upload};
 pub use inbox::{InboxCommand, InboxKey};
 pub use management::*;
 pub use message::*;

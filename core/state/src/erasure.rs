@@ -11,6 +11,7 @@
 //! | read positions, hidden messages, drafts, pins, mention inboxes, the directory entry | name | [`Task::Release`] |
 //! | notification settings and their index, the inbox | number | [`Task::Release`] |
 //! | mutes, kicks and bans, blocks in both directions, access lists, fences, senders of entries and mentions, targets, idempotency keys, reporters, reactions, names in events | number | [`Task::Scrub`] |
+//! | uploaded files, if the messages are deleted too | number | [`Task::Scrub`], which queues them |
 //! | mentions of the user and their unread index | name | [`Task::Scrub`], if they precede the tombstone |
 //!
 //! The name can be registered again only after every shard has the tombstone and the session shard is cleared. Data under the name

@@ -197,6 +197,7 @@ records! {
     IndexRecord: FOURTH 1;
     ReplyRecord: FOURTH 1;
     ThreadRecord: FOURTH 1;
+    FileRecord: FOURTH 1;
 }
 
 #[cfg(test)]

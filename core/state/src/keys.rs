@@ -135,6 +135,8 @@
 //! | 0xd7 | message    | channel u64, root u64, seq u64 | `ReplyRecord`         | the replies of threads |
 //! | 0xd8 | message    | channel u64, seq u64         | `ThreadRecord`          | threads by their last published reply |
 //! | 0xd9 | message    | channel u64, seq u64         | `IndexRecord`           | pinned messages |
+//! | 0xda | message    | channel u64, user number u64, id u64 | `FileRecord`    | uploaded files |
+//! | 0xdb | message    | queue u64, time u64, channel u64, user number u64, id u64 | `IndexRecord` | unbound files, and those that await a deletion |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
@@ -251,7 +253,7 @@ pub(crate) const FENCES: u8 = 0x44;
 pub(crate) const FENCE: u8 = 0x45;
 pub(crate) const FENCED_USER: u8 = 0x46;
 const EXPANSION: u8 = 0x47;
-const CHANGED: u8 = 0x48;
+pub(crate) const CHANGED: u8 = 0x48;
 const QUOTES: u8 = 0x49;
 const QUOTED_BY: u8 = 0x4a;
 const RETAINED: u8 = 0x4b;

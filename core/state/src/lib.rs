@@ -35,6 +35,8 @@ pub mod view;
 
 pub use command::Command;
 pub use effect::{Effect, ListChange, Outgoing};
+#[doc(hidden)]
+pub use message::files;
 pub use outcome::Verdict;
 pub use reply::Reply;
 pub use view::{View, ViewError};

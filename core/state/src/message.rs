@@ -12,6 +12,7 @@ mod deliver;
 pub(crate) mod erase;
 pub(crate) mod fence;
 pub(crate) mod fence_order;
+pub mod files;
 pub(crate) mod journal;
 pub(crate) mod last;
 pub(crate) mod mention;
@@ -78,6 +79,7 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
             Ok(Reply::Reacted { state, changed })
         }
         MessageCommand::Pin(command) => pin::pin(at.view, at.index, command, effects).map(|_| Reply::Done),
+        MessageCommand::Files(command) => files::apply(at.view, command, effects),
         MessageCommand::Publish {
             messages,
             proposed_ms,

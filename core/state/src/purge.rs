@@ -8,9 +8,9 @@ use crate::effect::Effects;
 use crate::keys::Key;
 use crate::limits::{PURGED_BYTES_MAX, PURGED_LOGS_MAX, PURGED_MAX, PURGED_SCANS_MAX, PURGED_SMALL_MAX};
 use crate::management::{ban, membership};
-use crate::message::{At, fence, mention, reaction, report, unquote, unread_backfill};
+use crate::message::{At, fence, files, mention, reaction, report, unquote, unread_backfill};
 use crate::outcome::Outcome;
-use crate::record::{DoomedRecord, EntryRecord, FenceRecord, Record};
+use crate::record::{ClockRecord, DoomedRecord, EntryRecord, FenceRecord, Record, read};
 use crate::{ApplyError, Reply, View, keys};
 
 /// Queues unreachable key ranges for purging. `key` must be unique in the queue.
@@ -18,10 +18,12 @@ pub(crate) fn enqueue(key: Key, ranges: Vec<(Bytes, Bytes)>, effects: &mut Effec
     effects.put(key, &DoomedRecord { ranges, group: None });
 }
 
-/// Queues the key ranges of a deleted channel, as listed by [`keys::of_channel`].
+/// Queues the key ranges of a deleted channel, as listed by [`keys::of_channel`], and its files.
 pub(crate) fn enqueue_log(channel: ChannelNumber, app: &AppId, group: &GroupId, effects: &mut Effects) {
+    let mut ranges = keys::of_channel(channel, effects.level());
+    ranges.extend(effects.level().stores_files().then(|| keys::files_of(channel)));
     let doomed = DoomedRecord {
-        ranges: keys::of_channel(channel, effects.level()),
+        ranges,
         group: Some((app.clone(), group.clone())),
     };
     effects.put(keys::doomed_log(channel), &doomed);
@@ -162,6 +164,12 @@ fn remove_of_log(
         }
         for (key, value) in found {
             budget.bytes = budget.bytes.saturating_sub(value.len());
+            if keys::table(&key) == keys::FILE {
+                // The command has no time of its own.
+                let now_ms = read::<ClockRecord>(view, &keys::clock())?.map_or(0, |clock| clock.told_ms);
+                files::discard(&key, &value, now_ms, effects)?;
+                continue;
+            }
             if let Some((app, group)) = &doomed.group {
                 if keys::is_entry(&key) {
                     mention::delete_local_record(app, group, &EntryRecord::decode(&key, &value)?, effects);

@@ -11,6 +11,7 @@ mod devices;
 mod diffusion;
 mod erasure;
 mod events;
+mod files;
 mod inbox;
 mod management;
 mod message;
@@ -46,6 +47,8 @@ pub use devices::*;
 pub use diffusion::*;
 pub use erasure::*;
 pub use events::*;
+#[doc(hidden)]
+pub use files::*;
 pub use inbox::*;
 pub use management::*;
 pub use message::*;

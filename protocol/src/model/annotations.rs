@@ -1,6 +1,9 @@
 //! Annotations: the part of a message that the cluster owns.
 
+use bytes::Bytes;
+
 use super::ids::Seq;
+use super::limits::LIST_BODY_BYTES_MAX;
 use super::{Attachment, ReactionCounts, ThreadSummary};
 
 /// The server-owned state of a message. Extension keys, in contrast, belong to the app.
@@ -33,6 +36,14 @@ impl Annotations {
     /// The form that entries hold: `None` if the annotations are empty.
     pub fn boxed(self) -> Option<Box<Self>> {
         (!self.is_empty()).then(|| Box::new(self))
+    }
+
+    /// The content type and the body of the list preview of a message without a caption; `None` if it has no attachments.
+    #[doc(hidden)]
+    pub fn preview(&self) -> Option<(&'static str, Bytes)> {
+        let first = self.attachments.first()?;
+        let name = &first.name.as_bytes()[..first.name.floor_char_boundary(LIST_BODY_BYTES_MAX)];
+        Some((first.kind().preview_type(), Bytes::copy_from_slice(name)))
     }
 
     /// An upper bound of their size in a frame, in bytes.

@@ -201,7 +201,8 @@ impl<'a> Batch<'a> {
     }
 
     /// Waits until each shard has been without a log hold: a held log and its snapshot may contain the erased data, and do not expire.
-    /// It also waits for gathered backups, which need the job to erase the shards that they have already copied.
+    /// It also waits for gathered backups, which need the job to erase the shards that they have already copied, and for the first
+    /// deletion of the erased users' files.
     async fn finish(&mut self) -> Result<(), Refusal> {
         let shards: Vec<ShardId> = self.map()?.shards.iter().map(|shard| shard.id).collect();
         let released = |shard: ShardId| self.call(shard, None, ErasureRequest::LogReleased { shard });

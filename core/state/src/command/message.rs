@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::encoding::{self, As};
 use throng_protocol::fair::Priority;
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position, Seq, ShardId};
-use throng_protocol::model::{GrantClaims, KeptChange, KeptQualities, Level};
+use throng_protocol::model::{Attachment, GrantClaims, KeptChange, KeptQualities, Level};
 
 use super::spec::Spec;
 #[cfg(doc)]
@@ -76,6 +76,9 @@ pub enum MessageCommand {
     /// Pins or unpins a message, and publishes it. Reply: `Done`.
     #[doc(hidden)]
     Pin(PinCommand),
+    /// Records an upload, or a step in the deletion of files. Reply: `Done`.
+    #[doc(hidden)]
+    Files(super::FileCommand),
 }
 
 impl MessageCommand {
@@ -95,6 +98,7 @@ impl MessageCommand {
             Self::ScanMessages { .. } | Self::Publish { .. } => Spec::internal(Level::FOURTH),
             Self::Report(command) => command.spec(),
             Self::React(command) => command.spec(),
+            Self::Files(command) => command.spec(),
             Self::Pin(pin) => Spec::group(Level::FOURTH, &pin.claims.app, &pin.claims.group),
         }
     }
@@ -123,9 +127,21 @@ pub struct AppendMessage {
 }
 
 impl AppendMessage {
+    /// The message's files.
+    pub fn attachments(&self) -> &[Attachment] {
+        self.qualities
+            .as_deref()
+            .map_or(&[], |kept| kept.attachments.as_slice())
+    }
+
     fn spec(&self, since: Level) -> Spec<'_> {
         let is_reply = self.qualities.as_ref().is_some_and(|kept| kept.thread.is_some());
-        let since = if is_reply { Level::FOURTH } else { since };
+        let has_files = !self.attachments().is_empty();
+        let since = if is_reply || has_files {
+            Level::FOURTH
+        } else {
+            since
+        };
         let is_low = self.qualities.as_ref().is_some_and(|kept| kept.said.low);
         let priority = if is_low { Priority::Low } else { Priority::Normal };
         Spec::group(since, &self.claims.app, &self.claims.group).priority(priority)

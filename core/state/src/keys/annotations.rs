@@ -1,6 +1,7 @@
-//! Record keys of annotations: reactions, threads, pins and their publication.
+//! Record keys of annotations: reactions, threads, pins, their publication, and files.
 
 use super::*;
+use crate::files::{FileKey, Queue};
 
 pub(crate) const LIVE: u8 = 0xd3;
 pub(crate) const REACTOR: u8 = 0xd4;
@@ -9,6 +10,8 @@ pub(crate) const UNPUBLISHED: u8 = 0xd6;
 pub(crate) const REPLY: u8 = 0xd7;
 pub(crate) const THREAD: u8 = 0xd8;
 pub(crate) const PIN: u8 = 0xd9;
+pub(crate) const FILE: u8 = 0xda;
+const QUEUED_FILE: u8 = 0xdb;
 
 /// The live annotations of a message.
 pub(crate) fn live(channel: ChannelNumber, seq: Seq) -> Key {
@@ -112,6 +115,49 @@ pub(crate) fn thread(channel: ChannelNumber, last: Seq) -> Key {
 /// A pinned message.
 pub(crate) fn pin(channel: ChannelNumber, seq: Seq) -> Key {
     Parts::new(PIN).u64(channel.0).u64(seq.0).done()
+}
+
+fn with_file(start: Parts, file: FileKey) -> Key {
+    start.u64(file.channel.0).u64(file.user.0).u64(file.id.0).done()
+}
+
+/// An uploaded file.
+pub(crate) fn file(file: FileKey) -> Key {
+    with_file(Parts::new(FILE), file)
+}
+
+/// The inverse of [`file()`]; `None` for any other key.
+pub(crate) fn file_of(key: &[u8]) -> Option<FileKey> {
+    numbers(FILE, key).map(FileKey::of_numbers)
+}
+
+/// The files that follow one, as a range.
+pub(crate) fn files_after(after: FileKey) -> (Bytes, Bytes) {
+    behind(&file(after), &[FILE + 1])
+}
+
+/// The files of a channel, as a range. They are not in [`of_channel`], because their records outlive its purge.
+pub(crate) fn files_of(channel: ChannelNumber) -> (Bytes, Bytes) {
+    let start = |channel: u64| Parts::new(FILE).u64(channel).bytes();
+    (start(channel.0), start(channel.0.saturating_add(1)))
+}
+
+/// A file in the queue that it entered at a time.
+pub(crate) fn queued_file(queue: Queue, since_ms: u64, file: FileKey) -> Key {
+    with_file(Parts::new(QUEUED_FILE).u64(queue as u64).u64(since_ms), file)
+}
+
+/// The time and the file of a key of [`queued_file`]; `None` for any other key.
+pub(crate) fn queued_file_of(key: &[u8]) -> Option<(u64, FileKey)> {
+    let [_, since_ms, file @ ..] = numbers::<5>(QUEUED_FILE, key)?;
+    Some((since_ms, FileKey::of_numbers(file)))
+}
+
+/// The files of a queue that follow one and entered it up to a time, as a range.
+pub(crate) fn queued_files(queue: Queue, after: Option<(u64, FileKey)>, through_ms: u64) -> (Bytes, Bytes) {
+    let (since_ms, first) = after.unwrap_or((0, FileKey::of_numbers([0; 3])));
+    let last = queued_file(queue, through_ms, FileKey::of_numbers([u64::MAX; 3]));
+    behind(&queued_file(queue, since_ms, first), &last)
 }
 
 /// The parts of a key in a table whose keys are `N` numbers.

@@ -158,7 +158,18 @@ pub(super) fn authorize(
     mute_applies: bool,
     now_ms: u64,
 ) -> Outcome<()> {
-    let right = match (rights::to_act(view, claims)?, log) {
+    require(view, log, claims, rights::to_act(view, claims)?)?;
+    check_claims(claims, permission, mute_applies, now_ms)
+}
+
+/// Refuses a grant unless it holds the `right` that the fences leave it, and has access to the channel.
+pub(super) fn require(
+    view: &dyn View,
+    log: Option<&LogRecord>,
+    claims: &GrantClaims,
+    right: Right,
+) -> Outcome<()> {
+    let right = match (right, log) {
         (Right::Held, Some(log)) => access::check_access(view, log, claims)?,
         (right, _) => right,
     };
@@ -172,7 +183,7 @@ pub(super) fn authorize(
             );
             Err(Stop::refused(Code::Unavailable, text))
         }
-        Right::Held => check_claims(claims, permission, mute_applies, now_ms),
+        Right::Held => Ok(()),
     }
 }
 

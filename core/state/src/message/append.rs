@@ -4,11 +4,13 @@ use throng_planted::planted;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, Seq, Ts};
 use throng_protocol::limits::BODY_BYTES_MAX;
-use throng_protocol::model::{EntryKind, KeptQualities, Level, Permissions, check_expansion};
+use throng_protocol::model::{
+    EntryKind, KeptQualities, Level, Permissions, check_attachments, check_expansion,
+};
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
 use super::admit::{Admitted, EntryRequest};
-use super::{At, dedupe, mention, quote, thread};
+use super::{At, dedupe, files, mention, quote, thread};
 use crate::command::AppendMessage;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
@@ -55,6 +57,14 @@ pub(super) fn append_as(
         thread::add(at, &place, &message.claims, qualities, effects)?;
         mention::record(at, &place, &message.claims, qualities, effects)?;
     }
+    if !message.attachments().is_empty() {
+        files::bind(at.view, message, place.head().next(), effects)?;
+        // They are stored only as annotations, which a recall clears.
+        qualities = qualities.and_then(|mut kept| {
+            kept.attachments.clear();
+            kept.boxed()
+        });
+    }
     let entry = EntryRecord {
         ts,
         index: at.index,
@@ -98,6 +108,7 @@ pub(crate) fn forecast(view: &dyn View, level: Level, message: &AppendMessage) -
     if let Some(options) = &message.qualities {
         thread::check(view, &place.log, options, message.claims.number)?;
     }
+    files::bindable(view, message)?;
     Ok(Forecast::Accepted)
 }
 
@@ -144,13 +155,14 @@ fn check_group_limits(message: &AppendMessage) -> Outcome<()> {
     checked.map_err(|over| Stop::refused(Code::GroupLimit, over.to_string()))
 }
 
-/// Validates the push text, options and extensions. These checks do not depend on the sender or the state.
+/// Validates the push text, attachments, options and extensions. These checks do not depend on the sender or the state.
 fn check(message: &AppendMessage) -> Outcome<()> {
     let push_text = message.qualities.as_ref().map_or(0, |kept| kept.push_text.len());
     if push_text > PUSH_TEXT_BYTES_MAX {
         let text = format!("a push text of {push_text} bytes is over the limit of {PUSH_TEXT_BYTES_MAX}");
         return Err(Stop::refused(Code::InvalidField, text));
     }
+    check_attachments(message.attachments()).map_err(|reason| Stop::refused(Code::InvalidField, reason))?;
     let qualities = message.qualities.as_deref().map_or(Ok(()), KeptQualities::check);
     let checked = qualities.and_then(|()| Ok(check_expansion(&message.expansion, &[])?));
     checked.map_err(|error| Stop::refused(Code::InvalidField, error.to_string()))
@@ -159,12 +171,16 @@ fn check(message: &AppendMessage) -> Outcome<()> {
 /// Writes a message's initial extensions and annotations. They are not a change, so the message's version stays 0.
 fn begin_changed(message: &AppendMessage, seq: Seq, effects: &mut Effects) {
     let root = message.qualities.as_deref().and_then(|kept| kept.thread);
-    if message.expansion.is_empty() && root.is_none() {
+    let attachments = message.attachments();
+    if message.expansion.is_empty() && root.is_none() && attachments.is_empty() {
         return;
     }
     let mut changed = ChangedRecord::default();
     if let Some(root) = root {
         changed.annotations.get_or_insert_default().thread_root = Some(root.seq);
+    }
+    if !attachments.is_empty() {
+        changed.annotations.get_or_insert_default().attachments = attachments.to_vec();
     }
     for (key, value) in &message.expansion {
         let record = ExpansionRecord { value: value.clone() };

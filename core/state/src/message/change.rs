@@ -17,7 +17,9 @@ use throng_protocol::model::{
 use super::admit::{Admitted, EntryRequest, NextEntry};
 use super::sums::Sums;
 use super::unread::Removed;
-use super::{At, dedupe, mention, mention_history, publication, quote, thread, unread_mentions, versions};
+use super::{
+    At, dedupe, files, mention, mention_history, publication, quote, thread, unread_mentions, versions,
+};
 use crate::command::ChangeMessage;
 use crate::effect::Effects;
 use crate::limits::MENTIONED_BEFORE_MAX;
@@ -62,7 +64,7 @@ pub(super) fn change_as(
     let added_before = mention_history::mentions(target.seq, &changing.entry, &changing.changed);
     let mentioned_before = update_indexes(at, &place, message, &mut changing.entry, effects)?;
     let size = changing.entry.size();
-    let touched = changing.make(&message.change.said, &message.claims, effects)?;
+    let touched = changing.make(message, effects)?;
     place.resize(size, changing.entry.size());
     let (epoch, ts, before) = (place.log.epoch, place.ts, changing.changed.version);
     let entry = EntryRecord {
@@ -343,7 +345,8 @@ impl Changing<'_> {
     }
 
     /// Applies the change to the message. Returns the body of the change entry.
-    fn make(&mut self, change: &Change, claims: &GrantClaims, effects: &mut Effects) -> Outcome<Bytes> {
+    fn make(&mut self, message: &ChangeMessage, effects: &mut Effects) -> Outcome<Bytes> {
+        let (change, claims) = (&message.change.said, &message.claims);
         match change {
             Change::Modify { body, .. } => {
                 // The push text described the old body.
@@ -365,6 +368,10 @@ impl Changing<'_> {
                 };
                 super::report::close(self.view, self.channel, self.seq, effects)?;
                 publication::forget(self.view, self.channel, self.seq, self.seq.next(), effects)?;
+                if let Some(annotations) = &self.changed.annotations {
+                    let owner = (self.channel, self.entry.sender_number);
+                    files::release(self.view, owner, annotations, message.proposed_ms, effects)?;
+                }
                 self.empty(hole, effects)?;
             }
             Change::Expand { set, remove } => {

@@ -78,6 +78,10 @@ pub(super) fn hash(message: &AppendMessage, level: Level) -> Hashes {
 /// The hash over a message's body, its expansion and these options.
 fn hash_content(message: &AppendMessage, options: Option<&KeptQualities>) -> [u8; 16] {
     let mut hash = Sha256::new();
+    if let Some(kept) = options.filter(|kept| !kept.attachments.is_empty()) {
+        // Domain separation: no entry kind has the number 253. The encoding delimits itself.
+        hash.update(encoding::encode(&[u8::MAX - 2], &kept.attachments, Level::FOURTH));
+    }
     if let Some(root) = options.and_then(|kept| kept.thread) {
         // Domain separation: no entry kind has the number 254, and no other hash input begins with it.
         hash.update([u8::MAX - 1]);

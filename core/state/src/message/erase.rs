@@ -10,7 +10,7 @@ use throng_protocol::cluster::{Whom, erased_user};
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, Position, Seq, UserId, UserNumber};
 use throng_protocol::model::{Change, EntryKind, GrantClaims, Hole, KeptQualities, Permissions};
 
-use super::{At, change, reaction, report, unread};
+use super::{At, change, files, reaction, report, unread};
 use crate::command::ChangeMessage;
 use crate::effect::{Effects, ListChange};
 use crate::erasure::{Batch, Marked, is_among};
@@ -59,9 +59,12 @@ impl Scrub<'_> {
                 Ok(())
             }
         })?;
-        // The index of reactions follows those tables, so a cursor within it skips them.
-        match next {
-            None => reaction::erase(batch, self.subjects, self.index),
+        if next.is_some() {
+            return Ok(next);
+        }
+        // The index of reactions and then the files follow those tables, so a cursor within them skips those.
+        match reaction::erase(batch, self.subjects, self.index)? {
+            None => files::erase(batch, self.subjects, cursor, self.now_ms),
             next => Ok(next),
         }
     }
@@ -141,6 +144,9 @@ impl Scrub<'_> {
             if deletes && log.is_none() {
                 // The channel is deleted, and its entries await the purge.
                 after.body = Bytes::new();
+                if effects.level().stores_files() {
+                    effects.delete(keys::changed(channel, seq));
+                }
             }
             if after != *entry {
                 effects.put(keys::entry(channel, seq), &after);

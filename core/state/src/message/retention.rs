@@ -5,8 +5,8 @@
 //! harmless. If appends removed entries, a leader with a fast clock would delete live data with its first
 //! append.
 //!
-//! Removing a message also removes its change state, its expansion and the records of channels that quote it. Its
-//! idempotency key must outlive it, because retries are recognised for the whole window however short the
+//! Removing a message also removes its change state, its expansion and the records of channels that quote it, and queues
+//! its files. Its idempotency key must outlive it, because retries are recognised for the whole window however short the
 //! retention. An entry with a valid idempotency record therefore leaves a tombstone (*stub*) below the oldest
 //! entry, with sender, key and time but no content. Expiry removes both together ([`dedupe::expire`]).
 
@@ -21,13 +21,13 @@ use throng_protocol::model::{KeptQualities, Retention};
 use super::At;
 use super::shard_clock::KeyTime;
 use super::unread::{Removed, exceptions};
-use super::{dedupe, mention, publication, report, thread, unquote, unread_mentions, versions};
+use super::{dedupe, files, mention, publication, report, thread, unquote, unread_mentions, versions};
 use crate::effect::Effects;
-use crate::limits::{SWEPT_CHANNELS_MAX, SWEPT_ENTRIES_MAX, SWEPT_RECORDS_MAX};
+use crate::limits::{SWEPT_ATTACHED_MAX, SWEPT_CHANNELS_MAX, SWEPT_ENTRIES_MAX, SWEPT_RECORDS_MAX};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
-    EntryRecord, EntryStamp, JournalRecord, LogRecord, QuotesRecord, RetainedRecord, TailRecord, corrupt,
-    read, read_present,
+    ChangedRecord, EntryRecord, EntryStamp, JournalRecord, LogRecord, QuotesRecord, Record as _,
+    RetainedRecord, TailRecord, corrupt, read, read_present,
 };
 use crate::{ApplyError, Effect, Reply, View, keys, level};
 
@@ -214,7 +214,7 @@ impl<'a> Log<'a> {
             removable.push((seq, entry));
             seq = seq.next();
         }
-        let until = self.remove_side_records(self.tail.oldest, seq, effects)?;
+        let until = self.remove_side_records(&removable, effects)?;
         let removed = seqs(self.tail.oldest, until);
         let mut uncounted = Removed::of(self.view, self.channel);
         for (seq, entry) in removable.into_iter().take_while(|(seq, _)| *seq < until) {
@@ -250,27 +250,46 @@ impl<'a> Log<'a> {
         Ok(removed)
     }
 
-    /// Deletes the side table records of the messages `from..to`, within the budget. Returns the exclusive end of the cleared range.
-    fn remove_side_records(&self, from: Seq, to: Seq, effects: &mut Effects) -> Result<Seq, ApplyError> {
-        if from >= to {
-            return Ok(to);
-        }
-        let mut until = to;
-        let mut found = Vec::new();
+    /// Deletes the side table records of the oldest entries and queues their files, within the budget. Returns the exclusive end of
+    /// the cleared range.
+    fn remove_side_records(
+        &self,
+        oldest: &[(Seq, EntryRecord)],
+        effects: &mut Effects,
+    ) -> Result<Seq, ApplyError> {
+        let from = self.tail.oldest;
+        let Some(mut until) = oldest.last().map(|(seq, _)| seq.next()) else {
+            return Ok(from);
+        };
+        let (mut found, mut attached) = (Vec::new(), Vec::new());
         for table in keys::SIDE_TABLES {
             let (low, high) = keys::side_table(table, self.channel, from, until);
             let records = self.view.scan(&low, &high, SWEPT_RECORDS_MAX)?;
             let full = records.len() == SWEPT_RECORDS_MAX;
-            for (key, _) in records {
+            for (key, value) in records {
                 let seq = keys::side_table_seq(&key);
                 let seq =
                     seq.ok_or_else(|| corrupt(&key, "the key does not refer to a message".to_owned()))?;
+                if table == keys::CHANGED
+                    && let Some(annotations) = ChangedRecord::decode(&key, &value)?.annotations
+                    && !annotations.attachments.is_empty()
+                    && let Some((_, entry)) = oldest.iter().find(|(of, _)| *of == seq)
+                {
+                    attached.push((seq, entry.sender_number, annotations));
+                }
                 found.push((seq, key));
             }
             // The scan was cut off, so its last message may have more records.
             if let Some((last, _)) = found.last().filter(|_| full) {
                 until = *last;
             }
+        }
+        if let Some((seq, ..)) = attached.get(SWEPT_ATTACHED_MAX) {
+            until = until.min(*seq);
+        }
+        for (_, sender, annotations) in attached.iter().filter(|(seq, ..)| *seq < until) {
+            let owner = (self.channel, *sender);
+            files::release(self.view, owner, annotations, self.at.millis(), effects)?;
         }
         let within = found.into_iter().filter(|(seq, _)| *seq < until);
         within.for_each(|(_, key)| effects.delete(key));

@@ -50,7 +50,7 @@ pub(crate) fn require_content(view: &dyn View, channel: ChannelNumber, seq: Seq)
     Ok(())
 }
 
-/// Checks that the holder of a grant may change the annotations of a log's messages.
+/// Checks that the holder of a grant may change the annotations of a log's messages, or upload a file for one.
 pub(super) fn authorize_annotation(
     view: &dyn View,
     log: &LogRecord,

@@ -11,7 +11,7 @@ use crate::record::{
     Backfill, ChannelCounterRecord, DeletedChannelsRecord, DoomedRecord, ForgettingRecord, Record, corrupt,
     read,
 };
-use crate::{ApplyError, View, keys};
+use crate::{ApplyError, View, files, keys};
 
 /// The next channels that a message shard deleted after a log index, and the index of the last of them. The channels of one command stay
 /// together, so there may be more than [`FORGOTTEN_CHANNELS_MAX`].
@@ -73,8 +73,9 @@ pub fn issued_channels(view: &dyn View) -> Result<Option<RangeInclusive<ChannelN
     }))
 }
 
-/// Whether a management or message shard has work left for a deleted group, a group's deleted channels, or the messages of its banned
-/// users. Session shards have handled its deletions through the log index `forgotten`. A backlog too long to search counts as such work.
+/// Whether a management or message shard has work left for a deleted group, a group's deleted channels, the messages of its banned
+/// users, or its removed files. Session shards have handled its deletions through the log index `forgotten`. A backlog too long to search
+/// counts as such work.
 pub fn is_deleting(
     view: &dyn View,
     app: &AppId,
@@ -90,6 +91,7 @@ pub fn is_deleting(
         |doomed: DoomedRecord| doomed.group.is_some_and(|of| of.0 == *app && of.1 == *group);
     let is_list_of_group = |list: DeletedChannelsRecord| list.app == *app && list.group == *group;
     Ok(is_scanning(view, GroupRef { app, group })?
+        || files::is_any_queued(view, |_, file| Ok(file.app == *app && file.group == *group))?
         || any(view, logs, is_log_of_group)?
         || any(view, keys::deleted_channels_after(forgotten), is_list_of_group)?)
 }

@@ -150,13 +150,19 @@ pub(super) fn last_entry(
     entry: EntryRecord,
 ) -> Result<LastEntry, ApplyError> {
     let changed = read::<ChangedRecord>(view, &keys::changed(channel, seq))?;
-    let content_type = entry.qualities.map(|kept| kept.said.content_type);
+    let annotations = changed
+        .as_ref()
+        .and_then(|changed| changed.annotations.as_deref());
+    let (content_type, body) = match annotations.and_then(|annotations| annotations.preview()) {
+        Some((content_type, name)) if entry.body.is_empty() => (Some(content_type.to_owned()), name),
+        _ => (entry.qualities.map(|kept| kept.said.content_type), entry.body),
+    };
     Ok(LastEntry {
         seq,
         ts: entry.ts,
         sender: entry.sender,
         content_type: content_type.unwrap_or_default(),
         gone: changed.is_some_and(|changed| changed.hole != Hole::None),
-        body: Some(entry.body).filter(|body| body.len() <= LIST_BODY_BYTES_MAX),
+        body: Some(body).filter(|body| body.len() <= LIST_BODY_BYTES_MAX),
     })
 }

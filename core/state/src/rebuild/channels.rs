@@ -13,7 +13,7 @@ use super::{Rebuild, ShardPair};
 use crate::effect::Effects;
 use crate::limits::CHANNEL_COUNTER_BITS;
 use crate::message::open::empty_tail;
-use crate::message::{reaction, report};
+use crate::message::{files, reaction, report};
 use crate::outbox::Delivery;
 use crate::record::{
     ChannelRecord, DeletedChannelsRecord, ListedRecord, LogRecord, OutboxRecord, OutgoingRecord, Record as _,
@@ -191,6 +191,7 @@ impl Channels {
         let Some(channel) = channel.filter(|channel| self.exists(*channel) && !self.has_log(*channel)) else {
             return Ok(());
         };
+        files::discard(key, value, 0, effects)?;
         let ranges = keys::of_channel(channel, effects.level());
         if key.starts_with(&keys::doomed_log(channel))
             || ranges

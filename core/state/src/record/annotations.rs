@@ -46,7 +46,7 @@ pub struct ReactorRecord {
     pub user: UserId,
 }
 
-/// Message: an index entry that consists of its key: a user's reaction, a pin, or the mark of unpublished annotations.
+/// Message: an index entry that consists of its key: a user's reaction, a pin, a queued file, or the mark of unpublished annotations.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexRecord {}

@@ -11,6 +11,7 @@ mod devices;
 mod diffusion;
 mod erasure;
 mod events;
+mod files;
 mod inbox;
 mod moderation;
 mod notifications;

@@ -23,6 +23,7 @@ mod erasure;
 mod events;
 mod fence_model;
 mod fences;
+mod files;
 mod golden;
 mod group_deletion;
 mod hidden;

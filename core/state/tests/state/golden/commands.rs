@@ -143,6 +143,7 @@ fn access_name(change: &AccessChange) -> &'static str {
 fn message_name(command: &MessageCommand) -> &'static str {
     match command {
         MessageCommand::Deliver { .. } => "deliver",
+        MessageCommand::Append(message) if !message.attachments().is_empty() => "attach",
         MessageCommand::Append(_) if Command::Message(command.clone()).since().indexes_threads() => "reply",
         MessageCommand::Append(_) => "append",
         MessageCommand::Rewritten(rewritten) => super::moderation::rewritten_name(rewritten),
@@ -161,6 +162,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::React(command) => super::reactions::name(command),
         MessageCommand::Publish { .. } => "publish",
         MessageCommand::Pin(_) => "pin",
+        MessageCommand::Files(command) => super::files::name(command),
     }
 }
 
@@ -189,6 +191,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::recovery::commands());
     let commands = commands.chain(super::reports::commands());
     let commands = commands.chain(super::reactions::commands());
+    let commands = commands.chain(super::files::commands());
     let commands = commands.chain([super::rate_limits::command()]);
     commands.map(|command| (name(&command), command)).collect()
 }

@@ -55,6 +55,7 @@ pub fn annotations() -> Option<Box<Annotations>> {
     annotations.edited_ms = NOW;
     (annotations.thread_root, annotations.pinned_ms) = (Some(Seq(303)), NOW);
     annotations.replies = ThreadSummary::new(304, Seq(305), NOW);
+    annotations.attachments = crate::files::photo(2, 300).attachments().to_vec();
     annotations.boxed()
 }
 

@@ -82,6 +82,7 @@ fn samples() -> Vec<Sample> {
     all.extend(super::recovery::records());
     all.extend(super::reports::records());
     all.extend(super::reactions::records());
+    all.push(super::files::record());
     all.extend(super::notifications::records());
     all.extend(super::inbox::records());
     all.extend(super::profiles::records());

@@ -1,0 +1,356 @@
+//! The files of attachments: their records, their binding to messages, and the queues from which the leader deletes their objects.
+//!
+//! The command that removes a message also queues its files, and a record outlives its object, so no object is ever forgotten.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, FileId, Position, Seq, ShardId, UserNumber};
+use throng_protocol::model::{Annotations, Attachment, GrantClaims, Permissions, check_upload};
+
+use super::{admit, rights, target};
+use crate::command::AppendMessage;
+pub use crate::command::{FileCommand, Upload};
+use crate::effect::Effects;
+use crate::erasure::{Batch, Marked, is_erased};
+use crate::limits::{DELETIONS_LOOKED_MAX, FILES_ADVANCED_MAX};
+use crate::outcome::{Outcome, Stop, verdict};
+use crate::record::{ChangedRecord, IndexRecord, Record as _, corrupt, read, read_present};
+pub use crate::record::{FileRecord, FileState};
+use crate::{ApplyError, Reply, Verdict, View, keys};
+
+/// Identifies a file on its shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct FileKey {
+    pub channel: ChannelNumber,
+    /// The uploader. Entries keep their sender's number after an erasure.
+    pub user: UserNumber,
+    pub id: FileId,
+}
+
+impl FileKey {
+    pub fn new(channel: ChannelNumber, user: UserNumber, id: FileId) -> Self {
+        Self { channel, user, id }
+    }
+
+    pub(crate) fn of_numbers([channel, user, id]: [u64; 3]) -> Self {
+        Self::new(ChannelNumber(channel), UserNumber(user), FileId(id))
+    }
+
+    /// The key of its object. Those of a shard sort like the records.
+    pub fn object(self, shard: ShardId) -> String {
+        let Self { channel, user, id } = self;
+        format!("{}/{:016x}-{:016x}-{:016x}", shard.0, channel.0, user.0, id.0)
+    }
+}
+
+/// An index of files by the time at which they entered it. A bound file is in none. Keys contain the discriminant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Queue {
+    /// Pending and stored uploads, which are abandoned if they stay here.
+    Unbound = 0,
+    FirstDeletion = 1,
+    SecondDeletion = 2,
+}
+
+impl FileState {
+    fn queue(self) -> Option<Queue> {
+        match self {
+            Self::Pending | Self::Stored => Some(Queue::Unbound),
+            Self::Bound(_) => None,
+            Self::Queued => Some(Queue::FirstDeletion),
+            Self::Deleted => Some(Queue::SecondDeletion),
+        }
+    }
+}
+
+impl FileRecord {
+    /// Stores the record in a state, and moves it to that state's queue. Does nothing if it has reached the state already.
+    fn advance(mut self, file: FileKey, state: FileState, now_ms: u64, effects: &mut Effects) {
+        if self.state >= state {
+            return;
+        }
+        if self.state.queue() != state.queue() {
+            if let Some(queue) = self.state.queue() {
+                effects.delete(keys::queued_file(queue, self.since_ms, file));
+            }
+            if let Some(queue) = state.queue() {
+                effects.put(keys::queued_file(queue, now_ms, file), &IndexRecord {});
+            }
+            self.since_ms = now_ms;
+        }
+        self.state = state;
+        effects.put(keys::file(file), &self);
+    }
+}
+
+/// A file with the properties of its download.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedFile {
+    pub file: FileKey,
+    pub media_type: String,
+    /// A thumbnail has the name of its attachment.
+    pub name: String,
+}
+
+pub(super) fn apply(view: &dyn View, command: &FileCommand, effects: &mut Effects) -> Outcome {
+    match command {
+        FileCommand::Record(upload) => {
+            if admit_upload(view, upload)?.is_none() {
+                let (file, since_ms) = (upload.file(), upload.proposed_ms);
+                let record = FileRecord {
+                    app: upload.claims.app.clone(),
+                    group: upload.claims.group.clone(),
+                    size: upload.size,
+                    media_type: upload.media_type.clone(),
+                    state: FileState::Pending,
+                    since_ms,
+                };
+                effects.put(keys::file(file), &record);
+                effects.put(keys::queued_file(Queue::Unbound, since_ms, file), &IndexRecord {});
+            }
+        }
+        FileCommand::Stored(upload) => {
+            let record = admit_upload(view, upload)?.ok_or_else(gone)?;
+            record.advance(upload.file(), FileState::Stored, upload.proposed_ms, effects);
+        }
+        FileCommand::Advance {
+            queue,
+            files,
+            proposed_ms,
+        } => {
+            for &file in files.iter().take(FILES_ADVANCED_MAX) {
+                let found = record(view, file)?.filter(|found| found.state.queue() == Some(*queue));
+                let Some(found) = found else { continue };
+                match queue {
+                    Queue::Unbound => found.advance(file, FileState::Queued, *proposed_ms, effects),
+                    Queue::FirstDeletion => found.advance(file, FileState::Deleted, *proposed_ms, effects),
+                    Queue::SecondDeletion => {
+                        effects.delete(keys::queued_file(*queue, found.since_ms, file));
+                        effects.delete(keys::file(file));
+                    }
+                }
+            }
+        }
+    }
+    Ok(Reply::Done)
+}
+
+fn gone() -> Stop {
+    Stop::refused(Code::TargetGone, "the upload is deleted; use a new id")
+}
+
+/// Authorizes an upload like a message. Returns its record, if it is a repeat.
+fn admit_upload(view: &dyn View, upload: &Upload) -> Outcome<Option<FileRecord>> {
+    check_upload(upload.id, upload.size, &upload.media_type)
+        .map_err(|(_, reason)| Stop::refused(Code::InvalidField, reason))?;
+    let (claims, now_ms) = (&upload.claims, upload.proposed_ms);
+    let log = target::log_of_group(view, upload.channel, claims)?;
+    target::authorize_annotation(view, &log, claims, Permissions::SEND, true, now_ms)?;
+    match record(view, upload.file())? {
+        Some(known) if known.state >= FileState::Queued => Err(gone()),
+        Some(known) if known.size != upload.size || known.media_type != upload.media_type => {
+            let text = "the id was used for an upload with another size or media type";
+            Err(Stop::refused(Code::IdempotencyConflict, text))
+        }
+        known => Ok(known),
+    }
+}
+
+/// A dry run of [`FileCommand::Record`]: `None` for a new upload, and otherwise whether it is stored.
+pub fn forecast_upload(view: &dyn View, upload: &Upload) -> Result<Verdict<Option<bool>>, ApplyError> {
+    let known = admit_upload(view, upload);
+    verdict(known.map(|known| known.map(|record| record.state != FileState::Pending)))
+}
+
+/// The records of a sender's attachments, each followed by that of its thumbnail.
+fn attached(
+    view: &dyn View,
+    (channel, sender): (ChannelNumber, UserNumber),
+    attachments: &[Attachment],
+    state: FileState,
+) -> Outcome<Vec<(NamedFile, FileRecord)>> {
+    let mut files = Vec::new();
+    for attachment in attachments {
+        for id in attachment.files() {
+            let file = FileKey::new(channel, sender, id);
+            let is_as_stated = |found: &FileRecord| {
+                found.size == attachment.size && found.media_type == attachment.media_type
+            };
+            // One text for all causes, so that it reveals no upload of another user.
+            let text = "an attachment matches no stored, unused upload of this sender and channel";
+            let found = record(view, file)?
+                .filter(|found| found.state == state && (id != attachment.id || is_as_stated(found)))
+                .ok_or_else(|| Stop::refused(Code::TargetUnknown, text))?;
+            let named = NamedFile {
+                file,
+                media_type: found.media_type.clone(),
+                name: attachment.name.clone(),
+            };
+            files.push((named, found));
+        }
+    }
+    Ok(files)
+}
+
+/// The files of a new message. Refuses it unless all can be bound.
+pub(super) fn bindable(view: &dyn View, message: &AppendMessage) -> Outcome<Vec<(NamedFile, FileRecord)>> {
+    let owner = (message.channel, message.claims.number);
+    attached(view, owner, message.attachments(), FileState::Stored)
+}
+
+/// Binds the files of the new message at `seq`.
+pub(super) fn bind(view: &dyn View, message: &AppendMessage, seq: Seq, effects: &mut Effects) -> Outcome<()> {
+    for (named, record) in bindable(view, message)? {
+        record.advance(named.file, FileState::Bound(seq), message.proposed_ms, effects);
+    }
+    Ok(())
+}
+
+fn names(files: Vec<(NamedFile, FileRecord)>) -> Vec<NamedFile> {
+    files.into_iter().map(|(named, _)| named).collect()
+}
+
+/// The files that a send would bind, or the refusal of its attachments.
+pub fn of_send(view: &dyn View, message: &AppendMessage) -> Result<Verdict<Vec<NamedFile>>, ApplyError> {
+    verdict(bindable(view, message).map(names))
+}
+
+/// The files of a message that the holder of a grant, or else the app, may read.
+pub fn of_message(
+    view: &dyn View,
+    channel: ChannelNumber,
+    position: Position,
+    claims: Option<&GrantClaims>,
+) -> Result<Verdict<Vec<NamedFile>>, ApplyError> {
+    let files = || -> Outcome<Vec<NamedFile>> {
+        let log = match claims {
+            Some(claims) => {
+                let log = target::log_of_group(view, channel, claims)?;
+                admit::require(view, Some(&log), claims, rights::to_read(view, claims)?)?;
+                log
+            }
+            None => read(view, &keys::log(channel))?
+                .ok_or_else(|| Stop::refused(Code::ChannelUnknown, "the channel is not on this shard"))?,
+        };
+        let (seq, reader) = (position.seq, claims.map_or(UserNumber(0), |claims| claims.number));
+        let sender = target::visible_message(view, &log, position, reader)?.sender_number;
+        target::require_content(view, channel, seq)?;
+        let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
+        let attachments = changed.annotations.unwrap_or_default().attachments;
+        attached(view, (channel, sender), &attachments, FileState::Bound(seq)).map(names)
+    };
+    verdict(files())
+}
+
+/// Queues the files of a message that is being removed.
+pub(super) fn release(
+    view: &dyn View,
+    (channel, sender): (ChannelNumber, UserNumber),
+    annotations: &Annotations,
+    now_ms: u64,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    for id in annotations.attachments.iter().flat_map(Attachment::files) {
+        let file = FileKey::new(channel, sender, id);
+        if let Some(found) = record(view, file)? {
+            found.advance(file, FileState::Queued, now_ms, effects);
+        }
+    }
+    Ok(())
+}
+
+/// Queues a record for its deletion at the time `ms`, if it is a file's.
+pub(crate) fn discard(key: &[u8], value: &[u8], ms: u64, effects: &mut Effects) -> Result<(), ApplyError> {
+    if let Some(file) = keys::file_of(key) {
+        FileRecord::decode(key, value)?.advance(file, FileState::Queued, ms, effects);
+    }
+    Ok(())
+}
+
+/// Queues the remaining files of the users who are erased with their messages: unbound ones, and those of deleted channels. Returns the
+/// next cursor, or `None` at the end.
+pub(super) fn erase(
+    batch: &mut Batch<'_>,
+    subjects: &[Marked<'_>],
+    cursor: &[u8],
+    now_ms: u64,
+) -> Outcome<Option<Bytes>> {
+    let subjects = subjects.iter().filter(|marked| marked.subject.messages);
+    let users: Vec<UserNumber> = subjects.map(|marked| marked.subject.number).collect();
+    if users.is_empty() {
+        return Ok(None);
+    }
+    batch.visit_tables(&[keys::FILE], cursor, |batch, key, value| {
+        if keys::file_of(key).is_some_and(|file| users.contains(&file.user)) {
+            batch.run(|_, effects| Ok(discard(key, value, now_ms, effects)?))?;
+        }
+        Ok(())
+    })
+}
+
+/// The record of a file.
+pub fn record(view: &dyn View, file: FileKey) -> Result<Option<FileRecord>, ApplyError> {
+    read(view, &keys::file(file))
+}
+
+/// The first records whose object keys follow `after`, which may be any text.
+pub fn records(
+    view: &dyn View,
+    shard: ShardId,
+    after: &str,
+    limit: usize,
+) -> Result<Vec<(FileKey, FileRecord)>, ApplyError> {
+    // A binary search for the greatest possible file that does not follow `after`, which need not be the key of a file. No id is 0.
+    let mut last = [0_u64; 3];
+    for bit in 0..192 {
+        let mut greater = last;
+        greater[bit / 64] |= 1 << (63 - bit % 64);
+        if FileKey::of_numbers(greater).object(shard).as_str() <= after {
+            last = greater;
+        }
+    }
+    let (from, to) = keys::files_after(FileKey::of_numbers(last));
+    let decode = |(key, value): (Bytes, Bytes)| {
+        let file = keys::file_of(&key).ok_or_else(|| corrupt(&key, "the key has no file".to_owned()))?;
+        Ok((file, FileRecord::decode(&key, &value)?))
+    };
+    view.scan(&from, &to, limit)?.into_iter().map(decode).collect()
+}
+
+/// The first files that entered a queue up to `through_ms`, each with that time. `after` is an item of an earlier result.
+pub fn due(
+    view: &dyn View,
+    queue: Queue,
+    after: Option<(u64, FileKey)>,
+    through_ms: u64,
+    limit: usize,
+) -> Result<Vec<(u64, FileKey)>, ApplyError> {
+    let (from, to) = keys::queued_files(queue, after, through_ms);
+    if from >= to {
+        return Ok(Vec::new());
+    }
+    let decode = |(key, _): (Bytes, Bytes)| {
+        keys::queued_file_of(&key).ok_or_else(|| corrupt(&key, "the key has no file".to_owned()))
+    };
+    view.scan(&from, &to, limit)?.into_iter().map(decode).collect()
+}
+
+/// Whether a wanted file awaits its first deletion. A backlog too long to search counts as such a file.
+pub(crate) fn is_any_queued(
+    view: &dyn View,
+    is_wanted: impl Fn(FileKey, FileRecord) -> Result<bool, ApplyError>,
+) -> Result<bool, ApplyError> {
+    let queued = due(view, Queue::FirstDeletion, None, u64::MAX, DELETIONS_LOOKED_MAX)?;
+    for &(_, file) in &queued {
+        if is_wanted(file, read_present(view, &keys::file(file))?)? {
+            return Ok(true);
+        }
+    }
+    Ok(queued.len() == DELETIONS_LOOKED_MAX)
+}
+
+/// Whether a file of an erased user awaits its first deletion.
+pub fn is_erasing(view: &dyn View) -> Result<bool, ApplyError> {
+    is_any_queued(view, |file, _| is_erased(view, file.user))
+}
