@@ -4,8 +4,8 @@
 //! Domain types are separate from their encodings and cannot be serialised directly;
 //! [`encoding`](crate::encoding) defines the versioned formats. Adding a field to a domain type therefore changes
 //! no wire or storage format. The exceptions derive `serde` themselves, so the order of their fields and variants is fixed: the types
-//! of the public submodules, [`Anchor`], [`Attachment`], [`Direction`], [`InboxState`], [`KeepChange`], [`MessageIndex`],
-//! [`ReactionAction`], [`ReactionName`], [`ReadUpTo`] and [`Replying`].
+//! of the public submodules, [`Anchor`], [`Attachment`], [`AttachmentKind`], [`Direction`], [`InboxState`], [`KeepChange`],
+//! [`MessageIndex`], [`ReactionAction`], [`ReactionName`], [`ReadUpTo`] and [`Replying`].
 
 pub mod block;
 pub mod code;

@@ -14,7 +14,7 @@ use throng_protocol::push::{Grouping, MESSAGE_AGE_MS_MAX, PushPolicy, RoundKey};
 
 use crate::decide::Notice;
 use crate::select::Selection;
-use crate::text::{Values, direct_title, is_blank, render, templates_for};
+use crate::text::{Values, attachment_text, direct_title, is_blank, render, templates_for};
 use crate::{Notification, PushedMessage};
 
 /// The bytes of a collapse id. As base64url they are 32 characters, the limit of a Web Push topic.
@@ -108,12 +108,16 @@ impl Sources<'_> {
             false => sender.to_owned(),
         };
         let untitled = if direct { &shown } else { self.key.group.as_str() };
+        let word = message
+            .attachment
+            .and_then(|kind| attachment_text(kind, language));
         let values = Values {
             sender: &shown,
             direct,
             group: name_or(Some(&self.group.title), untitled),
             channel: name_or(channel_title, channel.name.as_str()),
-            text: Some(message.text.as_str()).filter(|text| previews && !text.trim().is_empty()),
+            text: Some(word.unwrap_or(message.text.as_str()))
+                .filter(|text| previews && !text.trim().is_empty()),
             mention: notice.mention,
             from_app: message.sender_number == UserNumber(0),
             more: notice.more,

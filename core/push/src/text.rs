@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use throng_protocol::model::AttachmentKind;
 use throng_protocol::push::{TemplatePart, Templates, template_parts};
 
 use crate::limits::{BODY_BYTES_MAX, LINE_BYTES_MAX};
@@ -87,6 +88,17 @@ fn built_in(language: &str, values: &Values<'_>) -> Templates {
             "{channels} 個頻道中另有 {count} 則訊息",
         ]),
     }
+}
+
+/// The word for an attachment; `None` for a kind that is shown by its name.
+pub(crate) fn attachment_text(kind: AttachmentKind, language: &str) -> Option<&'static str> {
+    let texts = match kind {
+        AttachmentKind::Photo => ["Photo", "图片", "圖片"],
+        AttachmentKind::Video => ["Video", "视频", "影片"],
+        AttachmentKind::Audio => ["Audio", "音频", "音訊"],
+        _ => return None,
+    };
+    Some(localized(language, texts))
 }
 
 /// The title and the body of a test notification.

@@ -51,7 +51,7 @@ pub struct Attachment {
 }
 
 /// How an attachment is presented.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum AttachmentKind {
     /// A raster image.

@@ -230,6 +230,7 @@ fn messages() -> ChannelMessages {
         targets: vec![OTHER],
         excluded: Some(excluded),
         named_only: false,
+        attachment: None,
     };
     let exclusions = [Exclusion::Removed, Exclusion::Silent, Exclusion::Uncounted];
     ChannelMessages {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use throng_protocol::cluster::push::{AddedMention, AudiencePage, ChannelMessages, Exclusion};
 use throng_protocol::device::Device;
 use throng_protocol::ids::{AppId, ChannelId, Epoch, RoleId, ShardId, UserId};
+use throng_protocol::model::AttachmentKind;
 use throng_protocol::notify::{LocalTime, QuietHours, UserSettings};
 use throng_protocol::push::{MESSAGE_AGE_MS_MAX, RoundKey};
 
@@ -45,6 +46,7 @@ fn message(seq: u64) -> Candidate {
         targets: Vec::new(),
         excluded: None,
         named_only: false,
+        attachment: None,
     }
 }
 
@@ -579,6 +581,14 @@ fn equal_content_is_shared_and_hidden_previews_leave_no_text() {
     assert_eq!(content(&case, &device), (hidden(), true));
     device.language = "zh".to_owned();
     assert!(!content(&case, &device).1);
+    for (kind, previews, body) in [
+        (AttachmentKind::Photo, true, "：图片\n"),
+        (AttachmentKind::File, true, "：text 2\n"),
+        (AttachmentKind::Photo, false, " 发来一条消息\n"),
+    ] {
+        (case.logs[0][1].attachment, case.policy.previews) = (Some(kind), Some(previews));
+        assert!(content(&case, &device).0.contains(body), "{body}");
+    }
 }
 
 #[test]

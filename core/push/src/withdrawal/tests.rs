@@ -180,6 +180,7 @@ fn check(change: impl FnOnce(&mut Case)) -> Finding {
         targets: Vec::new(),
         excluded: case.is_recalled.then_some(Exclusion::Removed),
         named_only: false,
+        attachment: None,
     };
     let recipient = Recipient {
         number: push.target.number,

@@ -9,7 +9,9 @@ use throng_protocol::cluster::push::{
 };
 use throng_protocol::cluster::{encode_at, erased_user};
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
-use throng_protocol::model::{Change, EVERYONE, KeptQualities, Mentions, Permissions, Qualities};
+use throng_protocol::model::{
+    AttachmentKind, Change, EVERYONE, KeptQualities, Mentions, Permissions, Qualities,
+};
 use throng_protocol::push::RoundKind::{Named, Ordinary, Wide};
 use throng_protocol::push::{PUSH_TEXT_BYTES_MAX, PollCursor, RoundKind};
 use throng_state::erasure::Task;
@@ -181,6 +183,23 @@ fn a_reply_that_is_only_in_its_thread_is_pushed_only_to_the_users_whom_it_names(
         (reply.named_only, reply.excluded, &reply.text[..]),
         (true, None, "hi")
     );
+}
+
+#[test]
+fn an_attachment_stands_in_for_a_missing_push_text_and_caption() {
+    for (push_text, caption, expected) in [
+        ("", "", ("secret.png", Some(AttachmentKind::Photo))),
+        ("", "look", ("look", None)),
+        (" ", "", (" ", None)),
+    ] {
+        let (mut shard, mut photo) = (message_shard_at(1, 4), crate::files::photo(1, 1));
+        (1..=2).for_each(|id| crate::files::store(&mut shard, 1, id));
+        crate::threads::options(&mut photo).push_text = push_text.to_owned();
+        photo.body = caption.into();
+        appends(&mut shard, &photo);
+        let found = listed(&shard, 1);
+        assert_eq!((found.text.as_str(), found.attachment), expected);
+    }
 }
 
 #[test]

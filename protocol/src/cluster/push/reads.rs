@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::encoding::Since;
 use crate::cluster::notify::stored::{GroupDefaults, UserSettings};
+use crate::model::AttachmentKind;
 use crate::model::device::Device;
 use crate::model::ids::{
     AppId, ChannelId, ChannelNumber, DeviceId, Epoch, GroupId, RoleId, Seq, ShardId, Ts, UserGroupId, UserId,
@@ -104,6 +105,9 @@ pub struct Candidate {
     /// Whether it notifies only the users whom it names: it is a reply that is only in its thread.
     #[serde(with = "Since::<4>")]
     pub named_only: bool,
+    /// Set if it has neither a push text nor a caption: the kind of its first attachment, whose name is then the `text`.
+    #[serde(with = "Since::<4>")]
+    pub attachment: Option<AttachmentKind>,
 }
 
 /// The members to read.

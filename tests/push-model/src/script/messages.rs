@@ -69,6 +69,7 @@ impl Script {
             targets: targets.into_iter().collect(),
             excluded: self.one_in(50).then_some(exclusion),
             named_only: false,
+            attachment: None,
         };
         world.channels[channel].messages.insert(seq, message);
         if self.one_in(2) {

@@ -280,6 +280,7 @@ impl Script {
             targets: Vec::new(),
             excluded: self.is_recalled.then_some(Exclusion::Removed),
             named_only: false,
+            attachment: None,
         };
         let second = self.has_second_message.then(|| Candidate {
             seq,

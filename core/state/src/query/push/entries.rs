@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use throng_planted::planted;
 use throng_protocol::cluster::push::{AddedMention, Audience, Candidate, Exclusion};
 use throng_protocol::ids::{ChannelNumber, Seq};
-use throng_protocol::model::{EntryKind, Hole};
+use throng_protocol::model::{Attachment, EntryKind, Hole};
 use throng_protocol::push::{PUSH_TEXT_BYTES_MAX, RoundKind};
 
 use crate::limits::PUSH_BODY_BYTES_PER_READ;
@@ -28,6 +28,7 @@ pub(super) struct Message {
     entry: EntryRecord,
     mentions: BTreeMap<Audience, Seq>,
     excluded: Option<Exclusion>,
+    first_attachment: Option<Attachment>,
 }
 
 impl<'a> Log<'a> {
@@ -88,12 +89,17 @@ impl<'a> Log<'a> {
             entry,
             mentions,
             excluded,
+            first_attachment: (changed.annotations)
+                .and_then(|annotations| annotations.attachments.into_iter().next()),
         }))
     }
 
     /// A message as the push engine receives it.
     pub(super) fn candidate(&mut self, message: Message) -> Result<Candidate, ApplyError> {
-        let text = message.text().to_owned();
+        let (text, attachment) = match message.attachment_as_text() {
+            Some(attachment) => (attachment.name.clone(), Some(attachment.kind())),
+            None => (message.text().to_owned(), None),
+        };
         let Message { seq, entry, .. } = message;
         let mut stamps = BTreeMap::from([(seq, entry.ts)]);
         let mut mentions = Vec::with_capacity(message.mentions.len());
@@ -124,6 +130,7 @@ impl<'a> Log<'a> {
             targets: kept.target_numbers,
             excluded: message.excluded,
             named_only,
+            attachment,
         })
     }
 }
@@ -145,6 +152,14 @@ impl Message {
             }
         };
         is_due && self.excluded.is_none()
+    }
+
+    /// The attachment that stands in for a missing text. A blank push text means no preview, so it hides that too.
+    fn attachment_as_text(&self) -> Option<&Attachment> {
+        let options = self.entry.qualities.as_deref();
+        let has_push_text = options.is_some_and(|kept| !kept.push_text.is_empty());
+        let first = self.first_attachment.as_ref();
+        first.filter(|_| self.excluded.is_none() && !has_push_text && self.text().trim().is_empty())
     }
 
     /// The push text, or else the start of a body that is UTF-8 text.
