@@ -298,3 +298,12 @@ groups:
         annotations:
           summary: "the webhook {{ $labels.webhook }} of {{ $labels.app }} is {{ $value | humanizeDuration }} behind"
           description: "Run throng ctl events status for that app: it shows the last error. Undelivered events expire after events.retention_seconds, 72 hours by default."
+      - alert: ThrongFileDeletionsOverdue
+        expr: |-
+          sum by (job) (throng_core_file_deletions_overdue) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the objects of at least {{ $value }} deleted attachments are still in the file store"
+          description: "Run throng ctl files verify: it tests the store, and shows whether the files must be claimed after a restore."

@@ -97,6 +97,18 @@ pub(crate) struct Counters {
     pub clock_ahead_ms: Gauge,
     pub rate_limits: RateLimitCounters,
     pub moderation: ModerationCounters,
+    pub files: FileCounters,
+}
+
+/// The counters of attachments.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct FileCounters {
+    pub url_requests: Counter,
+    pub uploads: Counter,
+    pub upload_bytes: Counter,
+    pub deletions: Counter,
+    pub store_errors: Counter,
+    pub overdue: Gauge,
 }
 
 /// The counters of rate limits.

@@ -21,6 +21,7 @@ mod digest;
 pub(crate) mod erasure;
 pub(crate) mod events;
 mod fences;
+pub(crate) mod files;
 pub(crate) mod forward;
 mod grant;
 mod group;
@@ -149,6 +150,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Receipts(request) => receipts::execute(ctx, *request).await,
         Request::Reactions(request) => reactions::execute(ctx, peer, *request).await,
         Request::Threads(request) => threads::execute(ctx, *request).await,
+        Request::Files(request) => files::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

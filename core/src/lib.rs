@@ -68,7 +68,7 @@ pub use node::repair::{DiscardBlocker, PeerReport, discard_blocker};
 pub use node::starting::Starting;
 pub use node::{BackEnds, CoreNode, CoreParts, STORE_FOLDER};
 pub use settings::{
-    CoreSettings, EventSettings, GroupLimitSettings, InitialShards, LeaderSettings, Preferred,
+    CoreSettings, EventSettings, FileSettings, GroupLimitSettings, InitialShards, LeaderSettings, Preferred,
     StorageSettings, Timings,
 };
 pub use shard::replica::Progress;

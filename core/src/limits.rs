@@ -546,3 +546,21 @@ pub const RECOVERY_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The users or references per command of a shard recovery. Each may add a few outbox records.
 pub const RECOVERY_BATCH_MAX: usize = 64;
+
+/// The deadline of a call to the file store.
+pub const FILE_CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a request waits for the store to confirm an upload. It leaves time for a read barrier and a commit within an edge's attempt.
+pub const FILE_CHECK_WAIT: Duration = Duration::from_millis(400);
+
+/// The maximum number of uploads that a node is confirming with the store. Further ones get `unavailable`.
+pub const FILE_CHECKS_MAX: usize = 256;
+
+/// Concurrent deletions of objects per shard: 300 per second at a store's usual latency.
+pub const FILE_DELETIONS_IN_FLIGHT: usize = 16;
+
+/// How long a deletion may be due before it counts as overdue: many retries.
+pub const FILE_OVERDUE_MS: u64 = 10 * 60 * 1_000;
+
+/// The keys per request of `ctl files verify`. They fit into one page of an S3 listing.
+pub const FILES_VERIFIED_MAX: usize = 500;

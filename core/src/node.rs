@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use throng_protocol::cluster::files::FileStore;
 use throng_protocol::cluster::moderation::HookClient;
 use throng_protocol::cluster::{Answer, NodeStatus, Refusal, Request};
 use throng_protocol::code::{CLOSE_NORMAL, Code};
@@ -213,6 +214,13 @@ impl CoreNode {
     #[doc(hidden)]
     pub fn host_hooks(&self, client: Arc<dyn HookClient>) {
         self.cluster.moderation.hooks.client.get_or_init(|| client);
+    }
+
+    /// Gives the node the store for attachments. Until then, requests that need it get `unavailable` if the settings name a store, and
+    /// otherwise `not_supported`. Only the first store counts.
+    #[doc(hidden)]
+    pub fn host_files(&self, store: Arc<dyn FileStore>) {
+        self.ctx.files.store.get_or_init(|| store);
     }
 
     /// The Raft progress of each replica, ascending by shard.

@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,9 @@ const GRANT_LIFETIMES_S: RangeInclusive<u32> = 60..=86_400;
 
 /// Retention periods of events, in seconds. The maximum catches a value in milliseconds.
 const EVENT_RETENTIONS_S: RangeInclusive<u64> = 1..=90 * 86_400;
+
+/// Largest file, in bytes: S3's limit for a single `PUT`.
+const FILE_BYTES_MAX: u64 = 5 << 30;
 
 settings! {
     /// The settings of a core node, apart from its identity, addresses and certificates.
@@ -80,6 +84,35 @@ settings! {
         group_limits: GroupLimitSettings = GroupLimitSettings::default();
         /// Events for back ends.
         events: EventSettings = EventSettings::default();
+        /// The object store for attachments. Without `url` or `directory`, uploads are refused. Use the same values on all nodes.
+        files: FileSettings = FileSettings::default();
+    }
+}
+
+settings! {
+    /// The object store for attachments.
+    #[non_exhaustive]
+    pub struct FileSettings {
+        /// The bucket, and a prefix that no other cluster uses.
+        ///
+        /// The endpoint, region and credentials come from the same environment variables as for backups.
+        url: Option<String> = None => Restart, commented("\"s3://chat-files/production\"");
+        /// The store's address for clients, for which URLs are signed. Unset: the endpoint that core nodes use.
+        public_endpoint: Option<String> = None => Restart, commented("\"https://files.example.com\"");
+        /// A local directory in place of `url`, for `throng up`.
+        directory: Option<PathBuf> = None => Restart, commented("\"files\"");
+        /// Maximum size of a file, in bytes, at most 5 GiB.
+        bytes_max: u64 = 100 * 1024 * 1024 => Live;
+        /// Whether uploads are refused and no object is deleted, as for a test copy that shares the original's bucket.
+        read_only: bool = false => Live;
+        /// How long an upload or download URL is valid, in seconds, at most a day. An issued URL outlives a kick by up to this time.
+        url_lifetime_s: u32 = 300 => Live;
+        /// Age at which an upload that no message uses is deleted, in seconds.
+        abandoned_after_s: u32 = 72 * 3_600 => Live;
+        /// Time after which the deletion of an object is repeated, in seconds. It must exceed `url_lifetime_s`.
+        ///
+        /// The repeat removes an upload that arrived after the first deletion, so also allow for the duration of the slowest upload.
+        second_deletion_after_s: u32 = 3_600 => Live;
     }
 }
 
@@ -273,6 +306,7 @@ impl CoreSettings {
         self.check_role()?;
         self.storage.check_sizes()?;
         self.events.check()?;
+        self.files.check().map_err(|error| format!("files.{error}"))?;
         for (plane, count) in [
             ("management", shards.management),
             ("message", shards.message),
@@ -320,6 +354,43 @@ impl EventSettings {
 
     pub(crate) fn retention_ms(&self) -> u64 {
         self.retention_seconds.saturating_mul(1_000)
+    }
+}
+
+impl FileSettings {
+    /// An error quotes no URL, which might contain a password.
+    fn check(&self) -> Result<(), String> {
+        let has_prefix = |url: &str| {
+            let parts = url.strip_prefix("s3://").and_then(|path| path.split_once('/'));
+            parts.is_some_and(|(bucket, prefix)| !bucket.is_empty() && !prefix.trim_matches('/').is_empty())
+        };
+        let is_http = |url: &str| url.starts_with("https://") || url.starts_with("http://");
+        if !self.url.as_deref().is_none_or(has_prefix) {
+            return Err("url must be s3://BUCKET/PREFIX, with a prefix per cluster".to_owned());
+        }
+        if self.url.is_some() && self.directory.is_some() {
+            return Err("directory cannot be combined with files.url: remove one".to_owned());
+        }
+        if !self.public_endpoint.as_deref().is_none_or(is_http) {
+            return Err("public_endpoint must begin with https:// or http://".to_owned());
+        }
+        let (lifetime_s, second_s) = (self.url_lifetime_s, self.second_deletion_after_s);
+        let abandoned_s = self.abandoned_after_s;
+        for (key, value, max) in [
+            ("bytes_max", self.bytes_max, FILE_BYTES_MAX),
+            ("url_lifetime_s", lifetime_s.into(), 86_400),
+            ("abandoned_after_s", abandoned_s.into(), u32::MAX.into()),
+        ] {
+            if !(1..=max).contains(&value) {
+                return Err(format!("{key} is {value}, but must be 1 to {max}"));
+            }
+        }
+        match second_s > lifetime_s {
+            true => Ok(()),
+            false => Err(format!(
+                "second_deletion_after_s is {second_s}, but must exceed files.url_lifetime_s ({lifetime_s})"
+            )),
+        }
     }
 }
 

@@ -36,6 +36,7 @@ pub(crate) struct Context {
     /// Serialises the commands of a recovered cluster whose counters are close to the clock.
     pub counter_pacing: tokio::sync::Mutex<()>,
     pub uploads: super::recovery::Uploads,
+    pub files: super::files::Files,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,
     /// The backups being gathered, which keep erasure jobs from finishing.
@@ -75,6 +76,10 @@ impl ShardEnv for Context {
                 Arc::clone(self),
                 Arc::clone(replica),
             )));
+        }
+        if replica.plane() == Plane::Message {
+            let deleting = super::files::deletion::run(Arc::clone(self), Arc::clone(replica));
+            tasks.push(Box::pin(deleting));
         }
         tasks
     }

@@ -20,7 +20,7 @@ use throng_state::{ApplyError, Reply as StateReply, View, query};
 use super::admission::Submission;
 use super::authorization::{claims, read_refusal, writer};
 use super::blocks::submit;
-use super::{Context, threads};
+use super::{Context, files, threads};
 use crate::limits::OUTBOX_BATCH;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
@@ -115,6 +115,7 @@ fn prepare(ctx: &Context, peer: PeerId, shard: ShardId, append: Append) -> Resul
     let (app, channel, sender) = (claims.app.clone(), append.channel, claims.number);
     let (mut qualities, mut referenced) = (append.qualities, [None; 2]);
     if let Some(kept) = qualities.as_deref_mut() {
+        files::prepare_attachments(ctx, &replica, &mut kept.attachments)?;
         threads::prepare_reply(ctx, &replica, channel, &claims, kept)?;
         kept.found.inboxes = inboxes(ctx, &app, &kept.said.mentions);
         let quote = kept.said.quote.as_ref();

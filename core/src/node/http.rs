@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::traffic::PeerTraffic;
 use crate::dispatch::Context;
 use crate::dispatch::events::led_webhooks;
+use crate::dispatch::files::deletion::overdue;
 use crate::dispatch::push::workers::unserved_shards;
 use crate::node::metrics::{self, Metrics};
 use crate::node::readiness::Readiness;
@@ -94,6 +95,8 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
     cluster.rate_limits.observe();
     metrics.observe_unserved_push(unserved_shards(ctx));
     metrics.webhooks.observe(&led_webhooks(ctx), cluster.now_ms());
+    let late = i64::try_from(overdue(ctx)).unwrap_or(i64::MAX);
+    cluster.counters().files.overdue.set(late);
     metrics.observe_level(cluster.level());
     metrics.observe_readiness(&Readiness::of(cluster));
     match metrics::render(registry, &push_metrics(ctx).await) {

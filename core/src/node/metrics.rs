@@ -194,6 +194,7 @@ impl Metrics {
         self.register_reports(&mut registry);
         self.register_reactions(&mut registry);
         self.register_moderation(&mut registry);
+        self.register_files(&mut registry);
         self.register_diffusion(&mut registry);
         self.register_pages(&mut registry);
         self.register_feeds(&mut registry);
@@ -348,6 +349,40 @@ impl Metrics {
             "throng_core_hook_reviews",
             "Reviews by pre-send hooks, by their verdict or the cause of their failure",
             moderation.hook_reviews.clone(),
+        );
+    }
+
+    fn register_files(&self, r: &mut Registry) {
+        let files = &self.counters.files;
+        r.register(
+            "throng_core_file_url_requests",
+            "Requests for the download URLs of a message, answered as leader",
+            files.url_requests.clone(),
+        );
+        r.register(
+            "throng_core_file_uploads",
+            "Uploads completed as leader",
+            files.uploads.clone(),
+        );
+        r.register(
+            "throng_core_file_upload_bytes",
+            "Bytes of those uploads",
+            files.upload_bytes.clone(),
+        );
+        r.register(
+            "throng_core_file_deletions",
+            "Objects deleted as leader, without the repeats",
+            files.deletions.clone(),
+        );
+        r.register(
+            "throng_core_file_store_errors",
+            "Calls to the object store that failed or timed out",
+            files.store_errors.clone(),
+        );
+        r.register(
+            "throng_core_file_deletions_overdue",
+            "Deletions that have been due for over 10 minutes, on the shards this node leads",
+            files.overdue.clone(),
         );
     }
 

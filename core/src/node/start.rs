@@ -133,6 +133,7 @@ fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context 
         push_engine: EngineSlot::default(),
         counter_pacing: tokio::sync::Mutex::default(),
         uploads: Default::default(),
+        files: Default::default(),
         cluster,
         feeds,
         presence: Presence::default(),

@@ -17,6 +17,7 @@ const GAUGES: &[&str] = &[
     "throng_core_failed_shards",
     "throng_core_feed_followers",
     "throng_core_feed_lanes",
+    "throng_core_file_deletions_overdue",
     "throng_core_halted",
     "throng_core_inbox_journal_shards",
     "throng_core_inbox_lag_seconds",

@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_settings_of_events_are_refused_without_showing_a_secret() {
+    fn wrong_settings_of_events_and_files_are_refused_without_showing_a_secret() {
         for (key, value, message) in [
             (
                 "webhooks.allow_origins",
@@ -445,6 +445,9 @@ mod tests {
                 "allow_origins[1]",
             ),
             ("events.retention_seconds", "259200000", "must be 1 to 7776000"),
+            ("files.url", "s3://hidden/", "s3://BUCKET/PREFIX"),
+            ("files.bytes_max", "0", "must be 1 to"),
+            ("files.second_deletion_after_s", "300", "must exceed"),
             (
                 "webhooks.proxy",
                 "socks5://user:hidden@proxy",

@@ -1,0 +1,156 @@
+//! Attachments on their message shard: uploads, download URLs and deletion. Only the object store sees their bytes.
+
+pub(crate) mod deletion;
+mod upload;
+mod verify;
+
+use std::sync::{Arc, OnceLock};
+
+use throng_protocol::cluster::files::{FileStore, FilesReply, FilesRequest, SignedUrls, StoreCall};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Answer, By, Refusal, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{Position, ShardId};
+use throng_protocol::model::Attachment;
+use throng_protocol::placement::Plane;
+use throng_state::files::{self, NamedFile, Upload};
+use tokio::time::timeout;
+
+use super::authorization::{claims, writer};
+use super::message::{self, ShardChannel};
+use super::{Context, file_ownership, upgrade};
+use crate::counters::FileCounters;
+use crate::limits::FILE_CALL_TIMEOUT;
+use crate::refusal::{denied, refused};
+use crate::settings::FileSettings;
+use crate::shard::replica::Replica;
+
+/// A node's access to the object store.
+#[derive(Debug, Default)]
+pub(crate) struct Files {
+    /// Set by the process that runs the node.
+    pub store: OnceLock<Arc<dyn FileStore>>,
+    checks: upload::Checks,
+}
+
+pub(super) async fn execute(ctx: &Context, request: FilesRequest) -> Answer {
+    let reply = match request {
+        FilesRequest::Upload {
+            shard,
+            channel,
+            by,
+            id,
+            size,
+            media_type,
+        } => {
+            let (replica, proposed_ms) = (led_replica(ctx, shard)?, ctx.cluster.now_ms());
+            let upload = Upload {
+                channel,
+                claims: writer(ctx, by, proposed_ms)?,
+                id,
+                size,
+                media_type,
+                proposed_ms,
+            };
+            FilesReply::Upload(upload::prepare(ctx, &replica, &upload).await?)
+        }
+        FilesRequest::Urls {
+            shard,
+            channel,
+            by,
+            position,
+        } => FilesReply::Urls(urls(ctx, ShardChannel { shard, channel }, &by, position).await?),
+        FilesRequest::Verify { shard, after } => {
+            let replica = led_replica(ctx, shard)?;
+            FilesReply::Verify(verify::range(ctx, &replica, &after).await?)
+        }
+        FilesRequest::Probe { origins } => {
+            // A probe makes many calls, each with the store's own deadline.
+            let problems = store(ctx)?.probe(&origins).await;
+            FilesReply::Probe(problems.unwrap_or_else(|error| vec![error]))
+        }
+        FilesRequest::Ownership { claim } => return file_ownership::execute(ctx, claim).await,
+    };
+    Ok(Reply::Files(Box::new(reply)))
+}
+
+/// Refuses attachments that the shard would drop, and cleans their names.
+pub(super) fn prepare_attachments(
+    ctx: &Context,
+    replica: &Replica,
+    attachments: &mut [Attachment],
+) -> Result<(), Refusal> {
+    if !attachments.is_empty() {
+        upgrade::require(ctx, replica, Feature::FILES)?;
+    }
+    attachments.iter_mut().for_each(Attachment::clean_name);
+    Ok(())
+}
+
+async fn urls(ctx: &Context, of: ShardChannel, by: &By, position: Position) -> Result<SignedUrls, Refusal> {
+    led_replica(ctx, of.shard)?;
+    ctx.cluster.counters().files.url_requests.inc();
+    let reader = match by {
+        By::Member(grant) => Some(claims(ctx, grant, ctx.cluster.now_ms())?),
+        By::App { .. } => None,
+    };
+    // The query checks the claims.
+    let found = message::read(ctx, of, None, |view, _| {
+        files::of_message(view, of.channel, position, reader.as_ref())
+    });
+    let found = found.await?.map_err(denied)?;
+    sign_downloads(ctx, of.shard, &found).await
+}
+
+pub(super) async fn sign_downloads(
+    ctx: &Context,
+    shard: ShardId,
+    found: &[NamedFile],
+) -> Result<SignedUrls, Refusal> {
+    let (lifetime_s, mut urls) = (settings(ctx).url_lifetime_s, Vec::new());
+    for named in found {
+        let key = named.file.object(shard);
+        let signing = store(ctx)?.sign_download(&key, &named.media_type, &named.name, lifetime_s);
+        let url = call(&ctx.cluster.counters().files, signing).await;
+        urls.push((named.file.id, url.map_err(unavailable)?));
+    }
+    Ok(SignedUrls {
+        urls,
+        expires_in_ms: lifetime_s.saturating_mul(1_000),
+    })
+}
+
+fn led_replica(ctx: &Context, shard: ShardId) -> Result<Arc<Replica>, Refusal> {
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
+    replica.must_lead()?;
+    upgrade::require(ctx, &replica, Feature::FILES)?;
+    Ok(replica)
+}
+
+fn settings(ctx: &Context) -> FileSettings {
+    ctx.cluster.settings().borrow().files.clone()
+}
+
+fn store(ctx: &Context) -> Result<&Arc<dyn FileStore>, Refusal> {
+    ctx.files.store.get().ok_or_else(|| {
+        let settings = settings(ctx);
+        match settings.url.is_some() || settings.directory.is_some() {
+            true => refused(Code::Unavailable, "the node has not opened its file store yet"),
+            false => refused(Code::NotSupported, "attachments need the setting `files.url`"),
+        }
+    })
+}
+
+/// Limits the duration of a call to the store, and counts its failure.
+async fn call<T>(counters: &FileCounters, pending: StoreCall<'_, T>) -> Result<T, String> {
+    let result = timeout(FILE_CALL_TIMEOUT, pending).await;
+    let result = result.unwrap_or_else(|_| Err(format!("no response within {FILE_CALL_TIMEOUT:?}")));
+    counters.store_errors.inc_by(u64::from(result.is_err()));
+    result
+}
+
+/// The refusal for clients and back ends, who must not see the store's addresses in `error`.
+fn unavailable(error: String) -> Refusal {
+    tracing::debug!(error = error.as_str(), "a call to the file store failed");
+    refused(Code::Unavailable, "the file store is unavailable")
+}

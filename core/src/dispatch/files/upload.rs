@@ -1,0 +1,104 @@
+//! Uploads: the first request records a file, and a repeat checks whether its object has arrived.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
+use throng_protocol::cluster::Refusal;
+use throng_protocol::cluster::files::SignedUpload;
+use throng_protocol::code::Code;
+use throng_protocol::ids::ClientMessageId;
+use throng_protocol::model::inline_type;
+use throng_protocol::rate_limit::{Kind, upload_cost};
+use throng_state::command::{Command, MessageCommand};
+use throng_state::files::{self, FileCommand, Upload};
+use tokio::time::{Instant, timeout};
+
+use super::{call, settings, store, unavailable};
+use crate::cluster::rate_limits::{Demand, Outcome};
+use crate::dispatch::Context;
+use crate::limits::{FILE_CALL_TIMEOUT, FILE_CHECK_WAIT, FILE_CHECKS_MAX};
+use crate::refusal::{denied, done, refused};
+use crate::shard::replica::Replica;
+
+/// A call for the size of an object.
+type Check = Shared<BoxFuture<'static, Result<Option<u64>, String>>>;
+
+/// The checks whose results no request has read yet, by key. A check outlives the attempt that started it, and a later attempt collects its
+/// result, because a distant store takes longer than an edge waits.
+pub(super) type Checks = Mutex<BTreeMap<String, (Instant, Check)>>;
+
+/// The URL for an upload; `None` once it is stored.
+pub(super) async fn prepare(
+    ctx: &Context,
+    replica: &Replica,
+    upload: &Upload,
+) -> Result<Option<SignedUpload>, Refusal> {
+    let (store, settings, size) = (store(ctx)?, settings(ctx), upload.size);
+    if settings.read_only {
+        return Err(refused(Code::NotSupported, "the file store is read-only"));
+    }
+    if size > settings.bytes_max {
+        let text = format!("the file has {size} bytes; the limit is {}", settings.bytes_max);
+        return Err(refused(Code::MessageTooLarge, text));
+    }
+    let demand = Demand {
+        cost: upload_cost(size),
+        ..Demand::granted(&upload.claims, None, Kind::UploadBytes)
+    };
+    // A retry waits for the earlier attempt, and so finds its record and is not charged.
+    let _attempt = ctx.attempts.begin(&demand, ClientMessageId(upload.id.0)).await?;
+    replica.linearize().await?;
+    let key = upload.file().object(replica.shard());
+    let counters = &ctx.cluster.counters().files;
+    let is_stored = replica.read(|view| files::forecast_upload(view, upload))?;
+    match is_stored.map_err(denied)? {
+        Some(true) => return Ok(None),
+        Some(false) => {
+            if object_size(ctx, &key).await? == Some(size) {
+                commit(replica, FileCommand::Stored(upload.clone())).await?;
+                counters.uploads.inc();
+                counters.upload_bytes.inc_by(size);
+                return Ok(None);
+            }
+        }
+        None => {
+            let ticket = ctx.cluster.rate_limits.admit(&demand)?;
+            let result = commit(replica, FileCommand::Record(upload.clone())).await;
+            ticket.settle(result.as_ref().err().map_or(Outcome::Done, Outcome::of_refusal));
+            result?;
+        }
+    }
+    let media_type = inline_type(&upload.media_type).unwrap_or("application/octet-stream");
+    let signing = store.sign_upload(&key, size, media_type, settings.url_lifetime_s);
+    call(counters, signing).await.map(Some).map_err(unavailable)
+}
+
+pub(super) async fn commit(replica: &Replica, command: FileCommand) -> Result<(), Refusal> {
+    let command = Command::Message(MessageCommand::Files(command));
+    done(replica.propose(command).await?)
+}
+
+/// The size of an object, if the store responds in time.
+async fn object_size(ctx: &Context, key: &str) -> Result<Option<u64>, Refusal> {
+    let slow = || refused(Code::Unavailable, "the file store has not responded yet");
+    let check = {
+        let mut checks = ctx.files.checks.lock();
+        checks.retain(|_, (started, _)| started.elapsed() < FILE_CALL_TIMEOUT);
+        if !checks.contains_key(key) && checks.len() < FILE_CHECKS_MAX {
+            let (store, counters) = (Arc::clone(store(ctx)?), ctx.cluster.counters().files.clone());
+            let object = key.to_owned();
+            let check = async move { call(&counters, store.size(&object)).await };
+            let check = check.boxed().shared();
+            // The task holds no part of the node, so a shutdown need not wait for it.
+            tokio::spawn(check.clone());
+            checks.insert(key.to_owned(), (Instant::now(), check));
+        }
+        checks.get(key).ok_or_else(slow)?.1.clone()
+    };
+    let size = timeout(FILE_CHECK_WAIT, check).await.map_err(|_| slow())?;
+    ctx.files.checks.lock().remove(key);
+    size.map_err(unavailable)
+}
