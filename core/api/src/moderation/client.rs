@@ -13,7 +13,8 @@ use throng_http::{Error, Limits, Secret};
 use throng_protocol::cluster::moderation::{
     FailureKind, Hook, HookClient, HookFailure, REASON_BYTES_MAX, Review, ReviewKind, Verdict,
 };
-use throng_protocol::ids::{RoleId, UserId};
+use throng_protocol::ids::{FileId, RoleId, UserId};
+use throng_protocol::model::Attachment;
 
 use crate::changes::place;
 use crate::limits::BODY_BYTES_MAX;
@@ -84,6 +85,8 @@ fn payload(id: &str, review: &Review) -> Value {
         .collect();
     let roles: Vec<&str> = review.roles.iter().map(RoleId::as_str).collect();
     let targets: Vec<&str> = review.targets.iter().map(UserId::as_str).collect();
+    let attachments = content.attachments.iter().map(|file| attachment(file, review));
+    let attachments: Vec<Value> = attachments.collect();
     let mut data = json!({
         "id": id,
         "app": review.app.as_str(),
@@ -97,6 +100,7 @@ fn payload(id: &str, review: &Review) -> Value {
         "targets": targets,
         "push_text": content.push_text,
         "extensions": extensions,
+        "attachments": attachments,
     });
     match str::from_utf8(&content.body) {
         Ok(text) => data["text"] = text.into(),
@@ -107,6 +111,16 @@ fn payload(id: &str, review: &Review) -> Value {
         .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     let timestamp = format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX));
     json!({"type": "message.review", "timestamp": timestamp, "data": data})
+}
+
+fn attachment(file: &Attachment, review: &Review) -> Value {
+    let url = |id: FileId| json!(review.file_urls.iter().find(|url| url.0 == id).map(|url| &url.1));
+    let mut value = json!(crate::files::Attachment::from(file));
+    value["url"] = url(file.id);
+    if let Some(thumbnail) = file.thumbnail {
+        value["thumbnail_url"] = url(thumbnail);
+    }
+    value
 }
 
 /// Parses a response. Only the string `allow` is consent, and an error quotes nothing, because the response may repeat the message.

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::{blocked_word, filter_text};
 use crate::cluster::moderation::{Filtered, Rules};
-use crate::dispatch::Context;
 use crate::dispatch::message::channel_unknown;
+use crate::dispatch::{Context, files};
 use crate::refusal::{accepted, refused};
 use crate::shard::replica::Replica;
 
@@ -45,6 +45,7 @@ impl<'a> Write<'a> {
                         body: message.body.clone(),
                         push_text: options.map(|kept| kept.push_text.clone()).unwrap_or_default(),
                         extensions: message.expansion.clone(),
+                        attachments: options.map(|kept| kept.attachments.clone()).unwrap_or_default(),
                     },
                 });
             }
@@ -96,6 +97,7 @@ impl<'a> Write<'a> {
         let Content {
             push_text,
             extensions,
+            attachments,
             ..
         } = &mut self.content;
         // A key is an identifier.
@@ -106,6 +108,7 @@ impl<'a> Write<'a> {
             return Some(WordAction::Reject);
         }
         let values = extensions.iter_mut().map(|(_, value)| value);
+        let values = values.chain(attachments.iter_mut().map(|file| &mut file.name));
         for text in values.chain(Some(push_text).filter(|text| !text.is_empty())) {
             match filter_text(rules, text) {
                 None => {}
@@ -146,6 +149,7 @@ impl<'a> Write<'a> {
                 .map(|options| options.targets.clone())
                 .unwrap_or_default(),
             content: self.content.clone(),
+            file_urls: Vec::new(),
         })
     }
 }
@@ -219,10 +223,19 @@ async fn review(
     }
     let verdict = match &rules.hook {
         Some(hook) => {
-            let (review, limits) = (
+            let (mut review, limits) = (
                 write.review(ctx, replica, hash)?,
                 claims.limits.unwrap_or_default(),
             );
+            if let MessageCommand::Append(message) = command
+                && !write.content.attachments.is_empty()
+            {
+                // It finds only files that this send could bind, so the hook gets no URL of another message's file.
+                let found = replica.read(|view| throng_state::files::of_send(view, message))?;
+                // An earlier attempt may have bound them since the forecast. The retry gets its ack, or the refusal.
+                let found = found.map_err(|_| refused(Code::Unavailable, "the files have just changed"))?;
+                review.file_urls = files::sign_downloads(ctx, replica.shard(), &found).await?.urls;
+            }
             ctx.cluster
                 .moderation
                 .hooks
@@ -248,7 +261,7 @@ fn rewrite(command: MessageCommand, content: Content, original: [u8; 16]) -> Mes
     let write = match command {
         MessageCommand::Append(mut message) => {
             let mut options = message.qualities.take().map(|kept| *kept).unwrap_or_default();
-            options.push_text = content.push_text;
+            (options.push_text, options.attachments) = (content.push_text, content.attachments);
             message.qualities = options.boxed();
             (message.body, message.expansion) = (content.body, content.extensions);
             RewrittenWrite::Append(message)

@@ -6,7 +6,8 @@ use std::pin::Pin;
 use bytes::Bytes;
 
 use super::Hook;
-use crate::model::ids::{AppId, ChannelId, GroupId, Position, RoleId, UserId};
+use crate::model::Attachment;
+use crate::model::ids::{AppId, ChannelId, FileId, GroupId, Position, RoleId, UserId};
 
 /// The longest reason of a rejection, in bytes: a sentence for the sender.
 pub const REASON_BYTES_MAX: usize = 200;
@@ -28,6 +29,7 @@ pub struct Content {
     pub push_text: String,
     /// The extensions that it sets.
     pub extensions: Vec<(String, String)>,
+    pub attachments: Vec<Attachment>,
 }
 
 /// A message or change to review.
@@ -49,6 +51,8 @@ pub struct Review {
     pub targets: Vec<UserId>,
     /// The content after the word lists have masked it.
     pub content: Content,
+    /// The download URLs of its attachments and their thumbnails.
+    pub file_urls: Vec<(FileId, String)>,
 }
 
 /// The kind of a reviewed write. A change names its message.

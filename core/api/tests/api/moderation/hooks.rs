@@ -6,8 +6,10 @@ use axum::routing::post;
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 use throng_http::{Proxy, Secret};
-use throng_protocol::cluster::{Answer, Refusal, Reply, Request};
+use throng_protocol::cluster::{Answer, Append, Refusal, Reply, Request};
 use throng_protocol::code::Code;
+use throng_protocol::ids::FileId;
+use throng_protocol::model::Attachment;
 use throng_server_api::Cluster as _;
 use throng_server_api::moderation::hook_client;
 use throng_server_api::webhooks::HttpTransport;
@@ -159,6 +161,7 @@ async fn a_slow_hook_is_called_once_and_its_retries_pass_slow_mode() {
     let expected = json!({
         "id": id, "app": "first", "kind": "send", "group": "town", "channel": "hall", "place": null, "sender": "bob",
         "roles": [], "content_type": "", "targets": [], "text": "**** it", "push_text": "hi", "extensions": {},
+        "attachments": [],
     });
     assert_eq!(data, expected);
     assert!(matches!(
@@ -200,6 +203,47 @@ async fn a_slow_hook_is_called_once_and_its_retries_pass_slow_mode() {
         "",
     );
     assert_eq!(world.get(HOOK).await["calls"], 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn attachments_without_a_caption_are_reviewed_once_they_are_stored() {
+    fn attach(append: &mut Append, name: &str) {
+        let mut file = Attachment::new(FileId(1), name, "image/png", 3);
+        file.thumbnail = Some(FileId(2));
+        options(append).attachments = vec![file];
+    }
+    let hooked = Hooked::start().await;
+    let (edge, world) = (&hooked.edge, &hooked.edge.world);
+    let objects = world.host_files();
+    let message = edge.message("town", 1, b"", |append| attach(append, "../da\nrn.png"));
+    let message = message.await;
+    let mut paths = Vec::new();
+    for id in [1, 2] {
+        assert_refused(&edge.ask(&message).await, Code::TargetUnknown, "");
+        let route = format!("{HALL}/uploads/{id}");
+        let upload = json!({"sender": "bob", "size": 3, "media_type": "image/png"});
+        let path = url_path(&world.put(&route, upload.clone()).await["url"]);
+        let object = objects.join(&path[1..]);
+        std::fs::create_dir_all(object.parent().unwrap()).unwrap();
+        std::fs::write(object, "png").unwrap();
+        world.put(&route, upload).await;
+        paths.push(path);
+    }
+    let scam = edge.message("town", 2, b"", |append| attach(append, "scam.png"));
+    assert_refused(&edge.ask(&scam.await).await, Code::Rejected, "blocked word");
+
+    let (answer, data) = hooked.exchange(&message, 200, ALLOW).await;
+    answer.unwrap();
+    let (reviewed, stored) = (&data["attachments"][0], edge.stored(1).await);
+    let reviewed_paths = ["url", "thumbnail_url"].map(|field| url_path(&reviewed[field]));
+    assert_eq!(paths, reviewed_paths);
+    assert_eq!(reviewed["name"], "****.png");
+    assert_eq!(stored["annotations"]["attachments"][0]["name"], "****.png");
+    assert_eq!(world.get(HOOK).await["calls"], 1);
+}
+
+fn url_path(text: &Value) -> String {
+    url::Url::parse(text.as_str().unwrap()).unwrap().path().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
