@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, bail};
+use throng_harness::process::memory_bytes;
 
 /// Clock ticks per second in `/proc`: `USER_HZ`, which does not depend on the kernel's configuration.
 const TICKS_PER_S: f64 = 100.0;
@@ -102,16 +103,7 @@ pub fn anonymous(pids: &[u32]) -> Result<u64> {
 }
 
 fn memory(pids: &[u32], field: &str) -> Result<u64> {
-    let mut bytes = 0;
-    for pid in pids {
-        let status = read(&format!("/proc/{pid}/status"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix(field));
-        let kib: u64 = line
-            .and_then(|line| line.trim().trim_end_matches(" kB").parse().ok())
-            .with_context(|| format!("reading the memory of process {pid}"))?;
-        bytes += kib * 1024;
-    }
-    Ok(bytes)
+    pids.iter().map(|pid| memory_bytes(*pid, field)).sum()
 }
 
 /// Machine-wide counters since boot.

@@ -246,6 +246,15 @@ pub fn log_file(path: &Path) -> Result<File> {
     file.with_context(|| format!("opening {}", path.display()))
 }
 
+/// A memory figure of a process on Linux, such as `RssAnon:`.
+pub fn memory_bytes(pid: u32, field: &str) -> Result<u64> {
+    let context = || format!("reading the memory of process {pid}");
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).with_context(context)?;
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
+    let kib = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
+    Ok(kib.with_context(context)? * 1024)
+}
+
 pub(crate) fn send_signal(pid: u32, signal: Signal) -> Result<()> {
     let pid = Pid::from_raw(pid.try_into()?).context("no pid")?;
     kill_process(pid, signal).context("signalling")
