@@ -22,6 +22,7 @@ mod errors;
 mod events;
 mod events_ctl;
 mod fallback;
+mod files;
 mod first_day;
 mod gathered_backup;
 mod hangup;

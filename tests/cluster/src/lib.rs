@@ -11,6 +11,7 @@ pub mod devices;
 pub mod disk;
 pub mod fallback;
 pub mod figures;
+pub mod files;
 pub mod leader_kill;
 pub mod ledger;
 pub mod linearizable;

@@ -14,6 +14,7 @@ use serde::Serialize;
 use throng_cluster::crash::{self, Fault};
 use throng_cluster::devices;
 use throng_cluster::fallback;
+use throng_cluster::files;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
 use throng_cluster::operate;
@@ -100,6 +101,20 @@ enum Command {
     ShardLoss(ShardLoss),
     /// Block UDP and disturb TCP in front of an edge; check the Rust SDK's fallback to WebSocket
     Fallback(Fallback),
+    /// Upload, download and delete attachments while leaders are killed; check that no object is leaked or orphaned
+    Files(Files),
+}
+
+#[derive(Debug, Args)]
+struct Files {
+    /// The object store: that of `throng up`, or a SeaweedFS that is started with the `weed` on PATH
+    #[arg(long, default_value = "directory", value_parser = ["directory", "seaweedfs"])]
+    store: String,
+    /// A command that must also succeed; THRONG_FILES and the AWS_ variables give it access to SeaweedFS
+    #[arg(last = true)]
+    command: Vec<String>,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -299,6 +314,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::Pools(args) => runtime.block_on(args.run()),
         Command::ShardLoss(args) => runtime.block_on(args.run()),
         Command::Fallback(args) => runtime.block_on(args.run()),
+        Command::Files(args) => runtime.block_on(args.run()),
     }
 }
 
@@ -437,6 +453,20 @@ impl Fallback {
         };
         let report = fallback::run(&orders).await?;
         conclude(&report, self.common.json, report.holds())
+    }
+}
+
+impl Files {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = files::Orders {
+            binary: self.common.binary()?,
+            seaweedfs: self.store == "seaweedfs",
+            quick: false,
+            command: self.command,
+            dir: self.common.dir()?,
+        };
+        let report = files::run(&orders).await?;
+        conclude(&report, self.common.json, report.violations.is_empty())
     }
 }
 
