@@ -206,6 +206,8 @@ impl Core {
             settings.grant_lifetime_seconds = seconds;
         }
         settings.initial_level = Some(self.initial_level);
+        // Short enough to race sends that a fault delays.
+        settings.files.abandoned_after_s = 2;
         self.host.spawn(async move {
             let peer = PeerId::Core(NodeId(id.into()));
             let names = vec![node_name(peer, CLUSTER)];

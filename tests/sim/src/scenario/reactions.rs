@@ -2,8 +2,9 @@
 //! erases a user. A round ends with a leader kill between an ack and its publication.
 //!
 //! Acks carry the message's revision, which orders them. The reactors must be those of the last acked calls, and the counts in every
-//! view and page must equal the reactors. The same messages get replies and pins, which [`threads`] audits.
+//! view and page must equal the reactors. The same messages get replies and pins, which [`threads`] audits. Other messages have [`files`].
 
+mod files;
 mod threads;
 
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use rand::Rng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use throng_client::{
-    Ack, Annotations, ChannelId, Chat, Class, Client as Sdk, Code, Direction, GroupId, Position,
+    Ack, Annotations, ChannelId, Chat, Class, Client as Sdk, Code, Direction, FileId, GroupId, Position,
     RequestError, Seq, SubscribeOptions, UserId,
 };
 use throng_protocol::cluster::{ErasureRequest, Request};
@@ -24,6 +25,7 @@ use throng_protocol::limits::PAGE_ENTRIES_MAX;
 use throng_protocol::model::ReactionAction::{self, Add, Clear, Remove};
 use throng_protocol::placement::PlacementKey;
 
+use self::files::Store;
 use self::threads::Reply;
 use super::kit::{ANY_EDGE, Env, MS, Operations, SDK_DEADLINE, SECOND, Stage, Traffic, extend, wait};
 use super::{Findings, Options, Scenario};
@@ -77,6 +79,9 @@ struct World {
     messages: Vec<Position>,
     calls: Mutex<Vec<Call>>,
     replies: Mutex<Vec<Reply>>,
+    store: Store,
+    /// The acked messages with a file, until their recall begins.
+    attached: Mutex<Vec<(Position, FileId)>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -84,6 +89,8 @@ enum Operation {
     React(ReactionAction),
     Reply,
     ChangeReply,
+    Attach,
+    Detach,
 }
 
 extend!(World, env: Env);
@@ -116,7 +123,12 @@ type Fault<'a> = &'a dyn Fn(&mut Stage) -> Result<()>;
 fn run(options: Options, findings: &mut Findings) -> Result<()> {
     let mut stage = Stage::new(options, STEP_MAX)?;
     stage.use_perfect_network();
-    let world = stage.set_up(World::create)?;
+    let (env, objects) = (stage.env.clone(), Arc::default());
+    let store = Store { env, objects };
+    for core in &mut stage.cores {
+        core.guest = Some(Arc::new(store.clone()));
+    }
+    let world = stage.set_up(|env| World::create(env, store))?;
     let played = play(&mut stage, &world);
     stage.flush();
     let outcome = stage.finish();
@@ -156,6 +168,8 @@ impl Operations for World {
             Operation::React(action) => action,
             Operation::Reply => return self.reply(message, random).await,
             Operation::ChangeReply => return self.change_reply(random).await,
+            Operation::Attach => return self.attach(random).await,
+            Operation::Detach => return self.detach(random).await,
         };
         let mut devices = self.devices.lock().clone();
         devices.retain(|device| action != Clear || device.user == CREATOR);
@@ -166,7 +180,7 @@ impl Operations for World {
 }
 
 impl World {
-    async fn create(env: Env) -> Result<Arc<Self>> {
+    async fn create(env: Env, store: Store) -> Result<Arc<Self>> {
         let (group, channel) = (GroupId::new("town")?, ChannelId::new("hall")?);
         let map = env.create_app().await?;
         let mut config = env.client(CREATOR, "desk", ANY_EDGE)?;
@@ -201,6 +215,8 @@ impl World {
             messages,
             calls: Mutex::default(),
             replies: Mutex::default(),
+            store,
+            attached: Mutex::default(),
         }))
     }
 
@@ -211,6 +227,7 @@ impl World {
         let mut kinds: Vec<_> = reactions.into_iter().map(Operation::React).collect();
         kinds.extend([Operation::Reply; 3]);
         kinds.extend([Operation::ChangeReply; 2]);
+        kinds.extend([Operation::Attach, Operation::Attach, Operation::Detach]);
         let traffic = Traffic::<Self> {
             kinds,
             channels: messages.clone(),
@@ -297,7 +314,7 @@ impl World {
         self.check("calls, indexes and annotations agree", audit.is_ok(), seen);
     }
 
-    /// Fails at the first difference between the calls, the reactors and the counts, and then audits the threads.
+    /// Fails at the first difference between the calls, the reactors and the counts, and then audits the threads and the files.
     async fn audit(&self) -> Result<()> {
         let (group, channel, mut due) = (&self.group, &self.channel, Vec::new());
         for &message in &self.messages {
@@ -323,7 +340,8 @@ impl World {
                 ensure!(paged == *due, "{user} reads {paged:?} for {seq}, not {due:?}");
             }
         }
-        self.audit_threads().await
+        self.audit_threads().await?;
+        self.audit_files().await
     }
 
     async fn reactors(&self, message: Position, reaction: &str) -> Result<Vec<UserId>> {

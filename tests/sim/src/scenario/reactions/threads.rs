@@ -139,7 +139,7 @@ impl World {
         Ok(all)
     }
 
-    async fn scan(&self) -> Result<Log> {
+    pub(super) async fn scan(&self) -> Result<Log> {
         let (owner, group, channel) = (&self.owner, &self.group, &self.channel);
         let (mut log, mut last, mut head) = (Log::new(), Seq(0), Seq(1));
         while last < head {
