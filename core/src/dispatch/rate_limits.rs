@@ -107,6 +107,9 @@ fn poll(view: &dyn View, apps: &[(AppId, u64)]) -> Result<Vec<EdgeRules>, ApplyE
 
 async fn change(meta: &Replica, app: AppId, changes: Vec<RuleChange>) -> Result<(), Refusal> {
     meta.linearize().await?;
+    if changes.iter().any(RuleChange::is_about_uploads) {
+        Feature::FILES.check(meta.level()?)?;
+    }
     Feature::RATE_LIMITS.check(meta.level()?)?;
     // Every deletion of a group or channel removes its rules, and most have none.
     let command = Command::Meta(MetaCommand::ChangeRateLimits { app, changes });

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{Answer, Refusal, Reply};
+use crate::model::code::Code;
 use crate::model::ids::{AppId, ChannelId, GroupId};
 use crate::model::rate_limit::{Kind, Limit, Rule, Scope, Subject, Target};
 
@@ -92,6 +94,17 @@ pub enum RuleChange {
     RemoveChannel(ChannelNames),
 }
 
+impl RuleChange {
+    /// Whether it names [`Kind::UploadBytes`], which releases before wire 12 and cluster version 4 cannot decode.
+    pub fn is_about_uploads(&self) -> bool {
+        match self {
+            Self::Set(named) => named.rule.kind == Kind::UploadBytes,
+            Self::Remove { kind, .. } => *kind == Some(Kind::UploadBytes),
+            Self::RemoveGroup(_) | Self::RemoveChannel(_) => false,
+        }
+    }
+}
+
 /// The rules of one app that edges enforce.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeRules {
@@ -152,4 +165,26 @@ pub enum LimitsReply {
         /// The [`TOP_ROWS_MAX`] busiest scopes and as many of the most refused, in no order.
         rows: Vec<Usage>,
     },
+}
+
+impl LimitsReply {
+    /// The answer for a `throng ctl` that cannot decode [`Kind::UploadBytes`].
+    pub(super) fn without_uploads(mut self) -> Answer {
+        match &mut self {
+            Self::Rules(rules) => {
+                let was_full = rules.len() == RULES_PAGE_MAX;
+                rules.retain(|named| named.rule.kind != Kind::UploadBytes);
+                // A shortened page would pass for the last one.
+                if was_full && rules.len() < RULES_PAGE_MAX {
+                    let text = "the app has upload_bytes limits; upgrade `throng ctl`".to_owned();
+                    let code = Code::NotSupported;
+                    return Err(Refusal::Code { code, text });
+                }
+            }
+            Self::Top { rows, .. } => rows.retain(|row| row.kind != Kind::UploadBytes),
+            // Edges do not enforce the kind.
+            Self::Poll(_) | Self::Changed => {}
+        }
+        Ok(Reply::Limits(self))
+    }
 }

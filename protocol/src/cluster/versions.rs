@@ -114,6 +114,9 @@ pub fn encode_answer(answer: &Answer, version: u16) -> Bytes {
             let (code, text) = (Code::RateLimited, limited.to_string());
             encode_at(&Answer::Err(Refusal::Code { code, text }), version)
         }
+        Ok(Reply::Limits(reply)) if version < FOURTH_LEVEL_SINCE => {
+            encode_at(&reply.clone().without_uploads(), version)
+        }
         Ok(Reply::Push(reply)) if version < FOURTH_LEVEL_SINCE => match &**reply {
             // An older `throng ctl` cannot decode this reason, so it gets the closest one.
             PushReply::Explain(explanation) if explanation.skip == Some(Skip::Blocked) => {

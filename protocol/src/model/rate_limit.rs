@@ -94,6 +94,8 @@ named! {
         SlowMode = "slow_mode",
         /// The concurrent connections of a user to one edge.
         Connection = "connection",
+        /// Bytes of new uploads: see [`upload_cost`].
+        UploadBytes = "upload_bytes",
     }
 }
 
@@ -104,7 +106,7 @@ impl Kind {
             Self::Message | Self::Change | Self::Signal | Self::MassMention | Self::HistoryBytes => {
                 &[Scope::User, Scope::Channel, Scope::Group, Scope::App]
             }
-            Self::Join => &[Scope::User, Scope::Group, Scope::App],
+            Self::Join | Self::UploadBytes => &[Scope::User, Scope::Group, Scope::App],
             Self::ApiCall => &[Scope::Group, Scope::App],
             Self::SlowMode => &[Scope::Channel],
             Self::Connection => &[Scope::User],
@@ -115,6 +117,19 @@ impl Kind {
     pub fn is_per_edge(self) -> bool {
         matches!(self, Self::HistoryBytes | Self::Connection)
     }
+
+    /// Whether it counts bytes instead of requests.
+    pub fn counts_bytes(self) -> bool {
+        matches!(self, Self::HistoryBytes | Self::UploadBytes)
+    }
+}
+
+/// The least cost of an upload, so that a limit of bytes also bounds the number of records and objects.
+const UPLOAD_COST_MIN: u32 = 64 * 1024;
+
+/// The charge of an upload to [`Kind::UploadBytes`]. One above the burst is admitted by a full bucket, and leaves a debt.
+pub fn upload_cost(size: u64) -> u32 {
+    u32::try_from(size).unwrap_or(u32::MAX).max(UPLOAD_COST_MIN)
 }
 
 /// The rate limit that refused a request, as clients see it.

@@ -149,3 +149,16 @@ fn older_wire_versions_carry_the_refusal_as_a_code() {
         );
     }
 }
+
+#[test]
+fn older_wire_versions_never_carry_upload_limits() {
+    let mut upload = named();
+    upload.rule.kind = Kind::UploadBytes;
+    let older = |reply| decode_answer(&encode_answer(&Ok(Reply::Limits(reply)), 11), 11).unwrap();
+    let listed = older(LimitsReply::Rules(vec![upload.clone(), named()]));
+    assert_eq!(listed, Ok(Reply::Limits(LimitsReply::Rules(vec![named()]))));
+    assert!(older(LimitsReply::Rules(vec![upload.clone(); RULES_PAGE_MAX])).is_err());
+    let changes = vec![RuleChange::Set(upload)];
+    let change = Request::Limits(LimitsRequest::Change { app: app(), changes });
+    assert_eq!(change.since(), 12);
+}

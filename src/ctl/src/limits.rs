@@ -128,7 +128,7 @@ impl SetArgs {
     fn rule(&self) -> Result<Rule, Failure> {
         let (kind, Rate { count, per_seconds }) = (self.kind, self.rate);
         let burst = self.burst.unwrap_or(count);
-        if kind != Kind::HistoryBytes && (count.is_bytes || burst.is_bytes) {
+        if !kind.counts_bytes() && (count.is_bytes || burst.is_bytes) {
             return Err(invalid(format!("a {kind} limit counts requests, not bytes")));
         }
         if kind == Kind::Connection && (self.burst.is_some() || per_seconds.is_some()) {

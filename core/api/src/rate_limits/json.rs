@@ -33,6 +33,9 @@ pub struct RateLimitsPatch {
     /// Bytes of history that clients read from one edge.
     #[serde(default, deserialize_with = "present")]
     history_bytes: Option<Option<NewRateLimit>>,
+    /// Bytes of new uploads, each at least 64 KiB. Not for channels. Needs cluster version 4.
+    #[serde(default, deserialize_with = "present")]
+    upload_bytes: Option<Option<NewRateLimit>>,
     /// Calls of the Server API. Only for groups.
     #[serde(default, deserialize_with = "present")]
     api_call: Option<Option<NewRateLimit>>,
@@ -94,6 +97,7 @@ impl RateLimitsPatch {
             (Kind::Join, rate(self.join)),
             (Kind::MassMention, rate(self.mass_mention)),
             (Kind::HistoryBytes, rate(self.history_bytes)),
+            (Kind::UploadBytes, rate(self.upload_bytes)),
             (Kind::ApiCall, rate(self.api_call)),
             (Kind::SlowMode, slow_mode),
         ] {

@@ -4,12 +4,14 @@ use throng_protocol::cluster::GrantClaims;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, UserId, UserNumber};
 use throng_protocol::rate_limit::{Charge, Kind, Policy, Subject};
 
+use super::Tally;
+
 /// A request that asks for admission.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Demand<'a> {
     pub app: &'a AppId,
     pub kind: Kind,
-    /// The number of requests that it counts as.
+    /// The number of requests, or bytes, that it counts as.
     pub cost: u32,
     pub group: Option<&'a GroupId>,
     pub channel: Option<ChannelNumber>,
@@ -59,6 +61,14 @@ impl<'a> Demand<'a> {
     /// The kinds of rate limit that the request counts against, except slow mode.
     pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> {
         std::iter::once(self.kind).chain(self.is_mass_mention.then_some(Kind::MassMention))
+    }
+
+    /// Its amount in metrics and rankings. Refusals and excesses are numbers of requests, also under a limit of bytes.
+    pub(super) fn amount(&self, tally: Tally<'_>) -> u32 {
+        match tally {
+            Tally::Refused(..) | Tally::Excess(..) if self.kind.counts_bytes() => 1,
+            _ => self.cost,
+        }
     }
 
     /// The owners of the token buckets that the request counts against, except for slow mode.

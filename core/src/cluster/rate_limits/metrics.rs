@@ -41,7 +41,7 @@ impl AppMetrics {
     }
 
     pub fn count(&mut self, demand: &Demand<'_>, tally: Tally<'_>) {
-        let mut add = |series, kind| self.add(demand.app, series, kind, demand.cost);
+        let mut add = |series, kind| self.add(demand.app, series, kind, demand.amount(tally));
         match tally {
             Tally::Admitted => demand.kinds().for_each(|kind| add(Series::Admitted, kind)),
             Tally::Refused(subject, kind) => add(Series::Refused(subject.scope()), kind),

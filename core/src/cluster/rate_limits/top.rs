@@ -114,7 +114,7 @@ impl Top {
             Tally::Admitted => window.admitted.sample(),
             Tally::Refused(..) | Tally::Excess(..) => window.limited.sample(),
         };
-        let Some(weight) = sampled.map(|requests| requests * u64::from(demand.cost)) else {
+        let Some(weight) = sampled.map(|requests| requests * u64::from(demand.amount(tally))) else {
             return;
         };
         match tally {

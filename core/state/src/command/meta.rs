@@ -140,6 +140,9 @@ impl MetaCommand {
             | Self::NextGeneration { .. } => Spec::internal(Level::THIRD),
             Self::Recovery(_) => Spec::internal(Level::FOURTH),
             Self::ChangeModeration { app, .. } => Spec::app(Level::FOURTH, app),
+            Self::ChangeRateLimits { app, changes } if changes.iter().any(RuleChange::is_about_uploads) => {
+                Spec::app(Level::FOURTH, app)
+            }
             Self::SetAppSettings { app, .. }
             | Self::ChangeRateLimits { app, .. }
             | Self::ChangePush { app, .. } => Spec::app(Level::THIRD, app),

@@ -300,3 +300,10 @@ fn a_full_table_takes_replacements_and_no_more_rules() {
         &set(&[rule(Target::User(UserNumber(1)), Kind::Message, 6)]),
     );
 }
+
+#[test]
+fn an_upload_limit_needs_the_level_of_files() {
+    let changes = vec![RuleChange::Set(of_user(1, Kind::UploadBytes))];
+    let command = Command::Meta(MetaCommand::ChangeRateLimits { app: app(), changes });
+    assert!(command.since().stores_files());
+}

@@ -328,8 +328,14 @@ impl LimitsRequest {
         match self {
             Self::Poll { .. } => row(11, ALL),
             Self::List { .. } | Self::Get { .. } => row(11, NOT_EDGE),
-            Self::Change { changes, .. } if changes.iter().any(is_for_operators) => row(11, ADMIN),
-            Self::Change { .. } => row(11, NOT_EDGE),
+            Self::Change { changes, .. } => {
+                let by_operator = changes.iter().any(is_for_operators);
+                let peers = if by_operator { ADMIN } else { NOT_EDGE };
+                match changes.iter().any(RuleChange::is_about_uploads) {
+                    true => row(12, peers).needs(Feature::FILES),
+                    false => row(11, peers),
+                }
+            }
             Self::Top { .. } => row(11, ADMIN),
             Self::Report { .. } => row(11, EDGE),
         }

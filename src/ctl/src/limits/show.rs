@@ -108,8 +108,12 @@ pub fn describe(kind: Kind, limit: Limit) -> String {
     let text = match kind {
         Kind::Connection => format!("{} per edge", limit.rate),
         Kind::SlowMode => format!("one message every {} s", limit.per_seconds),
-        Kind::HistoryBytes if limit.per_seconds == 1 => {
+        _ if kind.counts_bytes() && limit.per_seconds == 1 => {
             format!("{}/s (burst {})", bytes(limit.rate), bytes(limit.burst))
+        }
+        Kind::UploadBytes => {
+            let (rate, burst) = (bytes(limit.rate), bytes(limit.burst));
+            format!("{rate}/{}s (burst {burst})", limit.per_seconds)
         }
         _ => limit.to_string(),
     };

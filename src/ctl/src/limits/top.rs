@@ -9,7 +9,7 @@ use throng_output::failure::{Exit, Failure};
 use throng_output::tell;
 use throng_protocol::cluster::TOP_ROWS_MAX;
 use throng_protocol::ids::AppId;
-use throng_protocol::rate_limit::{Kind, Limit, Scope};
+use throng_protocol::rate_limit::{Kind, Limit, Scope, upload_cost};
 use throng_protocol::sort;
 
 use super::show::{describe, limit_json, table};
@@ -71,9 +71,10 @@ pub async fn run(args: TopArgs) -> Result<Exit, Failure> {
     }
     let merged = merge(reports);
     let rows = usize::try_from(args.rows).unwrap_or(TOP_ROWS_MAX);
-    // A kibibyte of history ranks as one request.
+    // A kibibyte of history ranks as one request, and so does the smallest upload.
     let busiest = ranked(&merged, rows, |(.., kind), rates| match kind {
         Kind::HistoryBytes => rates.admitted / 1024.0,
+        Kind::UploadBytes => rates.admitted / f64::from(upload_cost(0)),
         _ => rates.admitted,
     });
     let refused = ranked(&merged, rows, |_, rates| rates.refused + rates.over);
