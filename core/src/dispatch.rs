@@ -22,6 +22,7 @@ pub(crate) mod erasure;
 pub(crate) mod events;
 mod fences;
 pub(crate) mod files;
+mod file_ownership;
 pub(crate) mod forward;
 mod grant;
 mod group;

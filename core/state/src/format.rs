@@ -86,6 +86,7 @@ records! {
     LeaseHeadRecord: FIRST 1;
     LeaseRecord: FIRST 1;
     BackupRecord: THIRD 1;
+    UnclaimedFilesRecord: FOURTH 1;
     PlacementRecord: THIRD 1;
     GenerationRecord: THIRD 1;
     ErasuresRecord: THIRD 1;

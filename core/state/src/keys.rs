@@ -137,6 +137,7 @@
 //! | 0xd9 | message    | channel u64, seq u64         | `IndexRecord`           | pinned messages |
 //! | 0xda | message    | channel u64, user number u64, id u64 | `FileRecord`    | uploaded files |
 //! | 0xdb | message    | queue u64, time u64, channel u64, user number u64, id u64 | `IndexRecord` | unbound files, and those that await a deletion |
+//! | 0xde | meta       |                              | `UnclaimedFilesRecord`  | the mark of a restored cluster, which deletes no files |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
@@ -221,6 +222,7 @@ const API_KEYS: u8 = 0x06;
 const APP_HISTORY: u8 = 0x0a;
 const LAST_BACKUP: u8 = 0x0c;
 const PAST_NODES: u8 = 0x0e;
+const UNCLAIMED_FILES: u8 = 0xde;
 pub(crate) const PLACEMENT: u8 = 0x1c;
 pub(crate) const GENERATION: u8 = 0x1d;
 pub(crate) const NUMBER_STOCK: u8 = 0x20;

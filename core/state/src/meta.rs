@@ -15,10 +15,10 @@ mod rate_limits;
 mod recovery;
 mod settings;
 
-use crate::View;
 use crate::command::MetaCommand;
 use crate::effect::Effects;
 use crate::outcome::Outcome;
+use crate::{Reply, View, keys};
 
 /// Applies a command to the meta shard.
 pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects: &mut Effects) -> Outcome {
@@ -43,6 +43,10 @@ pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects:
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),
         MetaCommand::RecordBackup { proposed_ms } => Ok(backup::record(*proposed_ms, effects)),
+        MetaCommand::ClaimFiles => {
+            effects.delete(keys::unclaimed_files());
+            Ok(Reply::Done)
+        }
         MetaCommand::Erasure(command) => erasure::apply(view, index, command, effects),
         MetaCommand::LeaseNumbers {
             shard,

@@ -86,7 +86,9 @@ pub use message::{
     targeted_readers, versions,
 };
 pub(crate) use meta::app_history;
-pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms, placement};
+pub use meta::{
+    api_keys, app_keys, apps, cluster_keys, cluster_map, files_claimed, last_backup_ms, placement,
+};
 pub use missed::{MissedBudget, missed};
 pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};
 pub use outbox::{

@@ -41,7 +41,7 @@ use crate::outbox::Delivery;
 use crate::record::{
     ChannelCounterRecord, ClusterKeyRecord, FencesRecord, GenerationRecord, GoneGroupRecord, GroupRecord,
     InboxRecord, LeaseHeadRecord, LevelRecord, LogRecord, MapRecord, NumberStockRecord, OutboxRecord,
-    OutgoingRecord, PlacementRecord, Record as _, TailRecord,
+    OutgoingRecord, PlacementRecord, Record as _, TailRecord, UnclaimedFilesRecord,
 };
 use crate::{ApplyError, Command, Effect, keys};
 
@@ -124,6 +124,8 @@ pub struct Remains {
     newest_ms: u64,
     users: Users,
     tokens: Tokens,
+    /// The highest level of any shard; 0 for the first. The meta shard may be older than those with files.
+    level: u16,
 }
 
 impl Remains {
@@ -163,6 +165,7 @@ impl Remains {
                 high.add_epoch(gone.epoch);
                 self.managed.extend(keys::group_of(key));
             }
+            keys::LEVEL => self.level = self.level.max(LevelRecord::decode(key, value)?.level),
             keys::FENCES => self.on_message_shards.extend(keys::group_of(key)),
             keys::LOG => {
                 let LogRecord { info, epoch, .. } = LogRecord::decode(key, value)?;
@@ -317,6 +320,7 @@ impl Remains {
                 .collect(),
             created: self.created,
             tokens: self.tokens,
+            may_have_files: Level::new(self.level).is_some_and(Level::stores_files),
         };
         rebuild.reconcile();
         Some(rebuild)
@@ -339,6 +343,7 @@ pub struct Rebuild {
     first_key: Option<u32>,
     /// The cluster keys to write.
     keys: Vec<ClusterKey>,
+    may_have_files: bool,
     repairs: Repairs,
     outboxes: BTreeMap<ShardPair, OutboxRecord>,
     inboxes: BTreeMap<ShardPair, u64>,
@@ -600,7 +605,7 @@ impl Rebuild {
         effects.into_changes()
     }
 
-    /// Writes the counters of a shard, also those that it has never used, the placement record and the cluster keys.
+    /// Writes the counters of a shard, also those that it has never used, the placement record, the cluster keys and the mark of unclaimed files.
     fn put_counters(&self, shard: ShardId, effects: &mut Effects) {
         let info = self.map.shards.iter().find(|info| info.id == shard);
         match info.map(|info| info.plane) {
@@ -610,6 +615,9 @@ impl Rebuild {
                 if self.placement != Placement::default() && effects.level().places_shards() {
                     let placement = self.placement.clone();
                     effects.put(keys::placement(), &PlacementRecord { placement });
+                }
+                if self.may_have_files {
+                    effects.put(keys::unclaimed_files(), &UnclaimedFilesRecord {});
                 }
                 for key in &self.keys {
                     effects.put(keys::cluster_key(key.id), &ClusterKeyRecord { key: key.clone() });

@@ -122,6 +122,9 @@ pub enum MetaCommand {
     /// Changes an app's word lists, pre-send hooks or moderation policies. Reply: `Done`.
     #[doc(hidden)]
     ChangeModeration { app: AppId, change: ModerationChange },
+    /// Allows a restored cluster to delete objects from its file store. Reply: `Done`.
+    #[doc(hidden)]
+    ClaimFiles,
 }
 
 impl MetaCommand {
@@ -138,7 +141,7 @@ impl MetaCommand {
             | Self::ChangeApp { .. }
             | Self::PutPlacement { .. }
             | Self::NextGeneration { .. } => Spec::internal(Level::THIRD),
-            Self::Recovery(_) => Spec::internal(Level::FOURTH),
+            Self::Recovery(_) | Self::ClaimFiles => Spec::internal(Level::FOURTH),
             Self::ChangeModeration { app, .. } => Spec::app(Level::FOURTH, app),
             Self::ChangeRateLimits { app, changes } if changes.iter().any(RuleChange::is_about_uploads) => {
                 Spec::app(Level::FOURTH, app)

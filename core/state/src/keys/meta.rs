@@ -50,6 +50,11 @@ pub fn last_backup() -> Key {
     Parts::new(LAST_BACKUP).done()
 }
 
+/// The mark of a restored cluster that has not claimed its files.
+pub(crate) fn unclaimed_files() -> Key {
+    Parts::new(UNCLAIMED_FILES).done()
+}
+
 /// The apps after one, or all of them, as a range.
 pub fn apps_after(after: Option<&AppId>) -> (Bytes, Bytes) {
     let from = after.map_or_else(|| Parts::new(APP).done(), app);

@@ -8,7 +8,7 @@ use throng_protocol::placement::{ClusterMap, Placement};
 use crate::command::ClusterKey;
 use crate::record::{
     ApiKeysRecord, AppHistoryRecord, AppRecord, BackupRecord, ClusterKeyRecord, MapRecord, PlacementRecord,
-    Record, read,
+    Record, UnclaimedFilesRecord, read,
 };
 use crate::{ApplyError, View, keys};
 
@@ -29,6 +29,11 @@ pub fn placement(view: &dyn View) -> Result<Placement, ApplyError> {
 /// When the last backup was completed, in Unix milliseconds; `None` if none was recorded.
 pub fn last_backup_ms(view: &dyn View) -> Result<Option<u64>, ApplyError> {
     Ok(read::<BackupRecord>(view, &keys::last_backup())?.map(|record| record.completed_ms))
+}
+
+/// Whether the cluster may delete objects from its file store: false from a restore until the claim.
+pub fn files_claimed(view: &dyn View) -> Result<bool, ApplyError> {
+    Ok(read::<UnclaimedFilesRecord>(view, &keys::unclaimed_files())?.is_none())
 }
 
 /// The keys that seal grants, ascending by id; the last one seals new grants.

@@ -44,6 +44,11 @@ pub struct BackupRecord {
     pub completed_ms: u64,
 }
 
+/// Meta: the cluster was restored, and may share its file store with the original. While this exists, it deletes no object.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnclaimedFilesRecord {}
+
 /// Meta: the tombstones of an app and of its keys, which distinguish a repeated removal from a mistyped id.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -172,6 +172,23 @@ fn the_first_key_stays_unless_a_new_cluster_is_made_and_the_last_is_the_incarnat
 }
 
 #[test]
+fn files_are_unclaimed_after_each_recovery_if_any_shard_can_have_some() {
+    let mut backup = Backup::new();
+    let is_claimed = |backup: &Backup| query::files_claimed(&backup.meta).expect("readable");
+    backup.recover_at(TODAY).expect("recovered");
+    assert!(is_claimed(&backup));
+    raise(&mut backup.message, 4);
+    let again = Recovery::new(TODAY + YEAR, [3; 32]);
+    for recovery in [again.clone(), again.as_new_cluster([4; 32])] {
+        backup.recover(&recovery).expect("recovered");
+        assert!(!is_claimed(&backup));
+        raise(&mut backup.meta, 4);
+        backup.meta.run(&Command::Meta(MetaCommand::ClaimFiles));
+        assert!(is_claimed(&backup));
+    }
+}
+
+#[test]
 fn a_clock_that_contradicts_the_data_is_refused_unless_it_is_trusted() {
     let mut backup = Backup::new();
     assert!(matches!(backup.recover_at(0), Err(ClockError::Behind { .. })));

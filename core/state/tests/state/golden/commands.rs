@@ -70,6 +70,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::NextGeneration { .. } => "next generation",
         MetaCommand::Recovery(step) => super::recovery::meta_name(step),
         MetaCommand::RecordBackup { .. } => "record backup",
+        MetaCommand::ClaimFiles => "claim files",
         MetaCommand::SetAppSettings { .. } => "set app settings",
         MetaCommand::ChangeRateLimits { .. } => "change rate limits",
         MetaCommand::ChangeModeration { change, .. } => super::moderation::name(change),
@@ -176,7 +177,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(session().into_iter().map(Command::Session));
     let commands = commands.chain([Command::Raise { level: 2 }]);
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
-    let commands = commands.chain([Command::Digest, backup]);
+    let commands = commands.chain([Command::Digest, backup, Command::Meta(MetaCommand::ClaimFiles)]);
     let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);
     let commands = commands.chain(super::bans::commands());
     let commands = commands.chain(super::capped::commands());

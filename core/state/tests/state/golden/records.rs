@@ -120,6 +120,7 @@ fn meta() -> Vec<Sample> {
         app_history(),
         of(LeaseHeadRecord { next: 1_001 }),
         of(throng_state::record::BackupRecord { completed_ms: 1_000 }),
+        of(throng_state::record::UnclaimedFilesRecord {}),
         of(throng_state::record::PlacementRecord {
             placement: crate::placement::placement(),
         }),
