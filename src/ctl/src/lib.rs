@@ -9,6 +9,7 @@ mod bulk;
 mod edge;
 mod events;
 mod fetch;
+mod files;
 #[cfg(test)]
 #[path = "../../admin/src/fixtures.rs"]
 mod fixtures;
@@ -63,6 +64,9 @@ pub enum CtlCommand {
     Verify(verify::VerifyArgs),
     /// Recover shards that have lost their quorum (--shard), or the whole cluster from a backup or a surviving core node
     Recover(nodes::RecoverArgs),
+    /// Check the store of attachments, or let a restored cluster delete from it
+    #[command(subcommand)]
+    Files(files::FilesCommand),
     /// Remove a member from a group, which ends their sending and receiving
     Kick(members::MemberArgs),
     /// Temporarily stop a member from sending in a group
@@ -120,6 +124,7 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Fetch(args) => fetch::run(args).await,
         CtlCommand::Verify(args) => verify::run(&args).await,
         CtlCommand::Recover(args) => nodes::recover::run(args).await,
+        CtlCommand::Files(command) => files::run(command).await,
         CtlCommand::ApiKey(command) => api_key::run(command).await,
         CtlCommand::App(command) => app::run(command).await,
         CtlCommand::Limits(command) => limits::run(command).await,

@@ -1,0 +1,117 @@
+//! `throng ctl files`: compares the records of attachments with their store, and claims the store after a restore.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use serde::Serialize;
+use serde_json::json;
+use throng_admin::Admin;
+use throng_output::failure::{Exit, Failure};
+use throng_output::tell;
+use throng_protocol::ids::ShardId;
+use throng_protocol::placement::Plane;
+
+use crate::app::report;
+
+/// The subcommands of `throng ctl files`.
+#[derive(Debug, Clone, Subcommand)]
+pub enum FilesCommand {
+    /// Find missing and orphaned objects, and test the store's setup
+    Verify {
+        /// Directory that contains cluster.json
+        #[arg(long, value_name = "DIR")]
+        cluster: PathBuf,
+        /// Also test CORS for the origin of a web app, such as `https://chat.example.com`; repeatable
+        #[arg(long, value_name = "URL")]
+        origin: Vec<String>,
+        /// Print the result as JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Let a restored cluster delete objects again. Never run this on a copy that shares the original's store
+    Claim {
+        /// Directory that contains cluster.json
+        #[arg(long, value_name = "DIR")]
+        cluster: PathBuf,
+    },
+}
+
+#[derive(Debug, Default, Serialize)]
+struct Findings {
+    files: u64,
+    bytes: u64,
+    deleting: u64,
+    missing: Vec<String>,
+    orphaned: Vec<String>,
+    problems: Vec<String>,
+    claimed: bool,
+}
+
+pub async fn run(command: FilesCommand) -> Result<Exit, Failure> {
+    match command {
+        FilesCommand::Verify {
+            cluster,
+            origin,
+            json,
+        } => {
+            let found = verify(&Admin::open(&cluster).await?, &origin).await?;
+            report(json, &json!(found), &found.text());
+            let is_sound = found.missing.is_empty() && found.orphaned.is_empty() && found.problems.is_empty();
+            Ok(if is_sound { Exit::Holds } else { Exit::Broken })
+        }
+        FilesCommand::Claim { cluster } => {
+            Admin::open(&cluster).await?.file_ownership(true).await?;
+            tell::say("the cluster owns its files, and deletes them unless `files.read_only` is set");
+            Ok(Exit::Holds)
+        }
+    }
+}
+
+async fn verify(admin: &Admin, origins: &[String]) -> Result<Findings, Failure> {
+    // Browsers send an origin without a path.
+    let origins = origins.iter().map(|url| url.trim_end_matches('/').to_owned());
+    let mut found = Findings {
+        claimed: admin.file_ownership(false).await?,
+        problems: admin.probe_files(origins.collect()).await,
+        ..Findings::default()
+    };
+    let map = admin.shard_map().await?;
+    for shard in map.shard_ids(Plane::Message) {
+        // If the store is down, each further shard would take a whole timeout.
+        if let Err(Failure { what, .. }) = found.add_shard(admin, shard).await {
+            found
+                .problems
+                .push(format!("the comparison stopped at shard {shard}: {what}"));
+            break;
+        }
+    }
+    Ok(found)
+}
+
+impl Findings {
+    async fn add_shard(&mut self, admin: &Admin, shard: ShardId) -> Result<(), Failure> {
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let range = admin.verify_files(shard, after).await?;
+            self.files += range.files;
+            self.bytes += range.bytes;
+            self.deleting += range.deleting;
+            self.missing.extend(range.missing);
+            self.orphaned.extend(range.orphaned);
+            next = range.next;
+        }
+        Ok(())
+    }
+
+    fn text(&self) -> String {
+        let (files, bytes, deleting) = (self.files, self.bytes, self.deleting);
+        let mut lines = vec![format!("files: {files} ({bytes} bytes), deleting: {deleting}")];
+        lines.extend(self.missing.iter().map(|key| format!("missing: {key}")));
+        lines.extend(self.orphaned.iter().map(|key| format!("orphaned: {key}")));
+        lines.extend(self.problems.iter().map(|text| format!("problem: {text}")));
+        if !self.claimed {
+            lines.push("restored: no file is deleted until `throng ctl files claim`".to_owned());
+        }
+        lines.join("\n")
+    }
+}
