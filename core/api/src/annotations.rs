@@ -5,6 +5,7 @@ use throng_protocol::cluster::Entry;
 use throng_protocol::ids::Epoch;
 
 use crate::changes::place;
+use crate::files::Attachment;
 
 /// The part of a message that the cluster owns. Empty parts are omitted.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
@@ -25,6 +26,9 @@ pub struct Annotations {
     /// The time at which the message was pinned, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pinned_ms: Option<u64>,
+    /// The message's files. They never change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    attachments: Vec<Attachment>,
 }
 
 /// The replies to a message, without recalled and deleted ones.
@@ -69,6 +73,7 @@ impl Annotations {
                 last_ms: replies.last_ms,
             }),
             pinned_ms: Some(annotations.pinned_ms).filter(|at_ms| *at_ms != 0),
+            attachments: annotations.attachments.iter().map(Attachment::from).collect(),
         };
         (json != Self::default()).then_some(json)
     }

@@ -34,6 +34,7 @@ mod erasure;
 mod error;
 pub mod events;
 mod fields;
+mod files;
 mod groups;
 mod headings;
 mod input;

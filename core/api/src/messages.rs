@@ -26,6 +26,7 @@ use crate::channel_lookup::{self, channel_for_write, find_channel};
 use crate::content::{body, client_message_id};
 use crate::error::ApiError;
 use crate::fields;
+use crate::files::{self, Attachment};
 use crate::input::{Input, Names, Parameters, limit, non_null, pairs};
 #[cfg(test)]
 use crate::openapi::responses::NoChannel;
@@ -43,7 +44,7 @@ pub struct NewMessage {
     #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
     #[serde(default, deserialize_with = "non_null")]
     sender: Option<UserId>,
-    /// The body as text.
+    /// The body as text. With `attachments` it is their caption, and optional.
     #[cfg_attr(test, schema(example = "hello"))]
     text: Option<String>,
     /// The body in base64, instead of `text`; at most 128 KiB.
@@ -65,6 +66,9 @@ pub struct NewMessage {
     /// With `thread`: whether the reply is also shown in the channel and counts as unread.
     #[serde(default)]
     also_in_channel: bool,
+    /// Stored uploads of this sender and channel, which no other message has. Needs cluster version 4.
+    #[serde(default)]
+    attachments: Vec<Attachment>,
 }
 
 impl NewMessage {
@@ -123,7 +127,7 @@ pub struct Message {
     removed: Vec<String>,
     /// Whether the extensions are too large to include and must be fetched separately.
     expansion_elsewhere: bool,
-    /// For a message, its reaction counts, thread, pin and edit time; for an edit or a publication, those of its message. Omitted if empty.
+    /// For a message, its attachments, reaction counts, thread, pin and edit time; for an edit or a publication, those of its message. Omitted if empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     annotations: Option<Annotations>,
     /// True for an `expand` entry that changes no key and only publishes its message's `annotations`; otherwise omitted.
@@ -265,7 +269,7 @@ impl HistoryQuery {
     request_body = NewMessage,
     responses(
         (status = OK, description = "The message is committed", body = Sent),
-        (status = NOT_FOUND, description = "No such group, channel or member, or no such root of a thread"),
+        (status = NOT_FOUND, description = "No such group, channel, member, root of a thread, or unused upload"),
         (status = FORBIDDEN, description = "The sender is muted, has no permission to send, or is blocked by a target"),
         (status = CONFLICT, description = "The idempotency key was used for a different message, or the channel is archived"),
         (status = GONE, description = "The root of the thread was recalled or deleted"),
@@ -282,15 +286,19 @@ pub async fn send_message(
     let client_message_id = client_message_id(&headers)?;
     let root = new.root()?;
     let body_field = fields::of_body(new.text.as_deref());
-    let (body, expansion) = (body(new.text, new.body)?, expansion(new.expansion));
+    let attachments = files::attachments(new.attachments)?;
+    let no_caption = (!attachments.is_empty() && new.body.is_none()).then(String::new);
+    let body = body(new.text.or(no_caption), new.body)?;
+    let expansion = expansion(new.expansion);
     let invalid = fields::of_message(&body, body_field, &expansion);
     check_push_text(&new.push_text)?;
     let mut qualities = new
         .qualities
         .resolved(&api, &caller.app, &group, new.sender.as_ref())
         .await?;
-    if new.silent || !new.push_text.is_empty() {
+    if new.silent || !new.push_text.is_empty() || !attachments.is_empty() {
         let options = qualities.get_or_insert_default();
+        options.attachments = attachments;
         (options.push_text, options.silent) = (new.push_text, new.silent);
     }
     if let Some(root) = root {
@@ -329,19 +337,23 @@ pub async fn send_message(
             ),
             _ => error.in_fields(invalid),
         });
-    match stored? {
+    ack(stored?).map(Json)
+}
+
+fn ack(reply: Reply) -> Result<Sent, ApiError> {
+    match reply {
         Reply::Appended {
             epoch,
             seq,
             ts,
             repeat,
-        } => Ok(Json(Sent {
+        } => Ok(Sent {
             place: changes::place(epoch, seq),
             epoch: epoch.0,
             seq: seq.0,
             ts: ts.0.to_string(),
             repeat,
-        })),
+        }),
         other => Err(unexpected(&other)),
     }
 }

@@ -210,6 +210,7 @@ pub const ALL: &[Routes] = &[
     delivery::ROUTES,
     presence::ROUTES,
     push::ROUTES,
+    crate::files::ROUTES,
     crate::reactions::ROUTES,
     crate::threads::ROUTES,
     crate::receipts::ROUTES,

@@ -245,7 +245,10 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-power", &["throng-tools"]),
     ("throng-transport", &["throng-tools"]),
     ("throng-core", &["throng-tools"]),
-    ("throng-server-api", &["throng-core", "throng-push"]),
+    (
+        "throng-server-api",
+        &["throng-core", "throng-files", "throng-push"],
+    ),
     // Other languages load the FFI library and connect to a real cluster.
     (
         "throng-sdk-tests",

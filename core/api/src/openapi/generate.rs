@@ -29,6 +29,7 @@ use crate::{call_limit, routes, webhooks};
         (name = "roles", description = "Roles and permissions"),
         (name = "access", description = "Access lists of private channels, and user groups"),
         (name = "messages", description = "Messages of channels"),
+        (name = "attachments", description = "Uploads and downloads of the files of messages"),
         (name = "reactions", description = "Reactions to messages"),
         (name = "threads and pins", description = "Replies in threads, and pinned messages"),
         (name = "receipts", description = "Read receipts of direct chats and capped groups"),

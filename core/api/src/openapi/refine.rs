@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 use throng_protocol::cluster::moderation::{LISTS_PER_APP_MAX, WORD_BYTES_MAX, WORDS_PER_APP_MAX};
 use throng_protocol::limits::{
-    AVATAR_URL_BYTES_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DISPLAY_NAME_BYTES_MAX,
-    EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX,
-    NAME_BYTES_MAX, PAGE_ENTRIES_MAX, PROFILE_DATA_BYTES_MAX, REACTIONS_MAX, SIGNAL_BODY_BYTES_MAX,
-    TARGETS_MAX, TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
+    ATTACHMENTS_MAX, AVATAR_URL_BYTES_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DISPLAY_NAME_BYTES_MAX,
+    EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX, MEDIA_TYPE_BYTES_MAX,
+    MENTIONS_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX, PROFILE_DATA_BYTES_MAX, REACTIONS_MAX,
+    SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
 };
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
@@ -182,6 +182,8 @@ fn limits(schema: &str, field: &str) -> Value {
         }
         (_, "roles" | "sender_roles") => list(32, name()),
         (_, "content_types") => list(32, text(CONTENT_TYPE_BYTES_MAX)),
+        (_, "attachments") => json!({"maxItems": ATTACHMENTS_MAX}),
+        (_, "media_type") => json!({"maxLength": MEDIA_TYPE_BYTES_MAX, "pattern": "^[!-~]+/[ -~]+$"}),
         (_, "profiles") => json!({"maxItems": 100}),
         ("NewSignal", "text") => text(SIGNAL_BODY_BYTES_MAX),
         ("NewSignal", "body") => base64(SIGNAL_BODY_BYTES_MAX),

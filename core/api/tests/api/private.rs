@@ -9,7 +9,7 @@ use crate::support::World;
 
 /// Every operation with an acting user and a channel, and its body with the placeholders `USER` and `CHANNEL`. Methods and paths come
 /// from the OpenAPI document.
-const OPERATIONS: [(&str, &str); 22] = [
+const OPERATIONS: [(&str, &str); 23] = [
     ("archive_channel", ""),
     ("clear_reaction", ""),
     ("close_report", ""),
@@ -19,6 +19,10 @@ const OPERATIONS: [(&str, &str); 22] = [
     ("let_in", r#"{"users": ["ann"]}"#),
     ("modify_message", r#"{"by": "USER", "text": "better"}"#),
     ("pin_message", ""),
+    (
+        "prepare_upload",
+        r#"{"sender": "USER", "size": 1, "media_type": "a/b"}"#,
+    ),
     ("put_access", r#"{"private": false, "roles": ["nobody"]}"#),
     ("put_out", ""),
     ("recall_message", r#"{"by": "USER"}"#),
@@ -52,6 +56,7 @@ fn steps(requests: &[Request]) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
     let world = World::with_town().await;
+    world.host_files();
     let town = "/v1/groups/town";
     // Bob has all relevant permissions and eve is muted; neither is on the access list. Mallory is not a member.
     let all = json!({"permissions": ["send", "expand", "manage", "modify_others", "recall_others", "delete_messages"]});
@@ -99,7 +104,7 @@ async fn an_inaccessible_channel_is_indistinguishable_from_a_nonexistent_one() {
                     .replace("{group}", "town")
                     .replace("{channel}", channel);
                 let path = path.replace("{message}", "1-1").replace("{user}", "ann");
-                let path = path.replace("{reaction}", "like");
+                let path = path.replace("{reaction}", "like").replace("{id}", "1");
                 let path = if by { format!("{path}?by={user}") } else { path };
                 let body = body.replace("USER", user).replace("CHANNEL", channel);
                 let body = serde_json::from_str(&body).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! The test fixture: a core node with two apps, and helpers that call its Server API.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use throng_core::{BackEnds, CoreConfig, CoreNode, InitialShards, Storage, Timings, TlsFiles};
+use throng_files::{Directory, Store};
 use throng_protocol::cluster::{
     self, Answer, AppKey, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request, TokenAlgorithm,
 };
@@ -75,7 +77,7 @@ pub struct World {
     admin: ClusterPool,
     address: SocketAddr,
     pub keys: [Key; 2],
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl World {
@@ -138,7 +140,7 @@ impl World {
             node,
             admin: ClusterPool::new(Arc::new(endpoint)),
             keys: keys.clone(),
-            _folder: folder,
+            folder,
         };
         for key in keys {
             let app = key.app().clone();
@@ -155,6 +157,15 @@ impl World {
             world.add_key(&key).await;
         }
         world
+    }
+
+    /// Gives the node a file store, and returns the directory of its objects. Nothing serves its URLs.
+    pub fn host_files(&self) -> PathBuf {
+        let path = self.folder.path().join("files");
+        Directory::create(&path).unwrap();
+        let store = Store::directory(&path, "http://127.0.0.1:1").unwrap();
+        self.node.host_files(Arc::new(store));
+        path.join("objects")
     }
 
     pub async fn as_admin(&self, request: Request) -> Answer {

@@ -38,7 +38,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         "{name}" => "hook",
         "{user_group}" => "staff",
         "{message}" => "1-1",
-        "{number}" => "1",
+        "{number}" | "{id}" => "1",
         other => other,
     };
     let path = operation
@@ -63,6 +63,7 @@ fn valid_body(operation: &Operation) -> Value {
         "query_profiles" | "query_presence" => json!({"users": ["bob"]}),
         "query_reactions" => json!({"user": "bob", "places": ["1-1"]}),
         "update_profiles" => json!({"profiles": []}),
+        "prepare_upload" => json!({"size": 1, "media_type": "a/b"}),
         "mute_member" => json!({"seconds": 1}),
         "put_role" => json!({"permissions": []}),
         "assign_roles" => json!({"roles": []}),
@@ -144,8 +145,8 @@ fn admits(schema: &Value, value: &Value) -> bool {
     }
 }
 
-/// Fields whose valid values depend on other fields, on the time or on a registry, so that a schema cannot state them.
-const DEPENDENT: [&str; 4] = ["also_in_channel", "until_ms", "zone", "url"];
+/// Fields whose valid values depend on other fields, on the time, a setting or a registry, so that a schema cannot state them.
+const DEPENDENT: [&str; 5] = ["also_in_channel", "size", "until_ms", "zone", "url"];
 
 /// Optional fields that can be omitted only in some combinations with another field.
 const PAIRED: [&str; 4] = ["text", "body", "provider", "token"];
