@@ -166,7 +166,7 @@ pub fn amazon(service: &str, region: &str) -> Result<Url, Error> {
 }
 
 /// The bucket and the key of `s3://BUCKET/KEY`.
-fn split(place: &str) -> Option<(&str, &str)> {
+pub fn split(place: &str) -> Option<(&str, &str)> {
     let (bucket, key) = strip_scheme(place)?.split_once('/')?;
     let is_name = |part: &str| !matches!(part, "" | "." | "..");
     (is_name(bucket) && key.split('/').all(is_name)).then_some((bucket, key))

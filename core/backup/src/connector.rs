@@ -105,6 +105,11 @@ impl Connector {
         })
     }
 
+    /// The same connections and credentials, for another URL of the store.
+    pub fn at(&self, url: Url) -> Self {
+        Self { url, ..self.clone() }
+    }
+
     /// A store over this connector that adds `headers` to its requests. Its own endpoint and bucket are never used.
     pub fn store(&self, headers: HeaderMap, backoff: Duration) -> object_store::Result<AmazonS3> {
         let retry = RetryConfig {
@@ -121,6 +126,7 @@ impl Connector {
             .with_bucket_name("bucket")
             .with_credentials(Arc::clone(&self.credentials))
             .with_skip_signature(true)
+            .with_disable_bulk_delete(true)
             .with_client_options(ClientOptions::new().with_default_headers(headers))
             .with_retry(retry)
             .with_http_connector(self.clone())

@@ -36,7 +36,7 @@ pub enum TransferError {
 }
 
 impl Error {
-    pub(crate) fn new(what: impl Into<String>, place: impl Into<String>, next: impl Into<String>) -> Self {
+    pub fn new(what: impl Into<String>, place: impl Into<String>, next: impl Into<String>) -> Self {
         Self {
             what: what.into(),
             place: place.into(),
@@ -46,7 +46,7 @@ impl Error {
         }
     }
 
-    pub(crate) fn usage(what: impl Into<String>, place: impl Into<String>, next: impl Into<String>) -> Self {
+    pub fn usage(what: impl Into<String>, place: impl Into<String>, next: impl Into<String>) -> Self {
         Self {
             kind: ErrorKind::Usage,
             ..Self::new(what, place, next)

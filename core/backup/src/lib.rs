@@ -1,8 +1,9 @@
 //! A backup as one object in an S3-compatible store, through `object_store`: a multipart upload that never overwrites, and a
-//! resumable download.
+//! resumable download. [`Bucket`] gives attachments the same configuration, credentials and errors.
 //!
 //! The futures are boxed, so that their bodies are compiled here and not in the caller's crate.
 
+mod bucket;
 mod config;
 mod connector;
 mod credentials;
@@ -24,6 +25,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, GetRange, GetResult, ObjectStore as _};
 use tokio::time::timeout;
 
+pub use self::bucket::Bucket;
 use self::config::Config;
 pub use self::config::{ADDRESSING_STYLE, VERIFY_ETAG, Variables};
 use self::connector::{Connector, REQUEST_TIMEOUT, md5_of_etag};

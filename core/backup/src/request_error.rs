@@ -122,7 +122,7 @@ impl Refusal {
             && !self.is_unimplemented()
     }
 
-    fn has_code(&self, codes: &[&str]) -> bool {
+    pub fn has_code(&self, codes: &[&str]) -> bool {
         codes.contains(&self.code.as_str())
     }
 

@@ -1,0 +1,148 @@
+//! The objects under one prefix of a bucket, for `throng-files`: credentials, sizes, deletion and listing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{HeaderMap, StatusCode};
+use object_store::ObjectStoreExt as _;
+use object_store::aws::{AmazonS3, AwsCredential, AwsCredentialProvider};
+use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
+use object_store::path::Path;
+use url::Url;
+
+use crate::config::{Config, Variables, parse_url, split};
+use crate::connector::Connector;
+use crate::error::Error;
+use crate::request_error::RequestError;
+use crate::{credentials, http_client};
+
+/// The first pause between retries. Short, because a client may be waiting.
+const BACKOFF: Duration = Duration::from_millis(20);
+
+/// The number of keys in one response of a listing, which keeps it below the connector's size limit.
+const PAGE_KEYS_MAX: usize = 500;
+
+/// A bucket with a prefix, to which all keys are relative. Keys must need no escaping in a URL. The caller sets deadlines.
+#[derive(Debug)]
+pub struct Bucket {
+    config: Config,
+    prefix: String,
+    connector: Connector,
+    credentials: AwsCredentialProvider,
+    /// The URL of the prefix at the public endpoint.
+    pub public_url: Url,
+    /// A client for that URL.
+    pub public_client: reqwest::Client,
+}
+
+impl Bucket {
+    /// The objects under `s3://BUCKET/PREFIX`. Sends no request.
+    pub fn new(place: &str, public_endpoint: Option<&str>, variables: Variables<'_>) -> Result<Self, Error> {
+        let place = place.trim_end_matches('/');
+        let next = "use the form s3://BUCKET/PREFIX, with a prefix for this cluster alone";
+        let (_, prefix) = split(place).ok_or_else(|| Error::usage("the URL names no prefix", place, next))?;
+        let config = Config::read(place, variables)?;
+        let public_endpoint = public_endpoint.map(|url| parse_url("files.public_endpoint", url));
+        let public_endpoint = public_endpoint.transpose()?;
+        let public = |name: &str| match &public_endpoint {
+            Some(url) if name == "AWS_ENDPOINT_URL_S3" => Some(url.to_string()),
+            _ => variables.get(name),
+        };
+        let public_url = Config::read(place, Variables(&public))?.url;
+        let credentials = credentials::provider(&config, variables)?;
+        Ok(Self {
+            connector: Connector::new(&config, Arc::clone(&credentials))?,
+            public_client: http_client::build(&public_url, config.ca_file.as_deref(), config.proxy.clone())?,
+            prefix: prefix.to_owned(),
+            public_url,
+            credentials,
+            config,
+        })
+    }
+
+    pub fn region(&self) -> &str {
+        &self.config.region
+    }
+
+    /// The current key. A temporary one is cached and renewed.
+    pub async fn credential(&self) -> Result<Arc<AwsCredential>, Error> {
+        let credential = self.credentials.get_credential().await;
+        let cause = credential.map_err(|error| RequestError::from(error).to_string());
+        cause.map_err(|cause| self.explain(RequestError::Credentials(cause)))
+    }
+
+    /// The size of an object; `None` if it does not exist.
+    pub async fn size(&self, key: &str) -> Result<Option<u64>, Error> {
+        let (store, path) = (self.object(key)?, Path::from(key));
+        match store.head(&path).await.map_err(RequestError::from) {
+            Ok(found) => Ok(Some(found.size)),
+            Err(error) if error.status() == Some(StatusCode::NOT_FOUND) => Ok(None),
+            Err(error) => Err(self.explain(error)),
+        }
+    }
+
+    /// Deletes an object. A missing object is no error, but a missing bucket is.
+    pub async fn delete(&self, key: &str) -> Result<(), Error> {
+        let (store, path) = (self.object(key)?, Path::from(key));
+        match store.delete(&path).await.map_err(RequestError::from) {
+            Err(RequestError::Refused(refusal)) if refusal.has_code(&["NoSuchKey"]) => Ok(()),
+            deleted => deleted.map_err(|error| self.explain(error)),
+        }
+    }
+
+    /// The keys and sizes of the first `limit` objects in `directory` whose keys follow `after`.
+    pub async fn list(
+        &self,
+        directory: &str,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<(String, u64)>, Error> {
+        let mut bucket = self.config.url.clone();
+        let parent = bucket
+            .path()
+            .rsplitn(self.prefix.split('/').count() + 1, '/')
+            .last();
+        let parent = parent.unwrap_or_default().to_owned();
+        bucket.set_path(&parent);
+        let (store, within) = (self.at(bucket)?, format!("{}/{directory}/", self.prefix));
+        let (mut found, mut page_token) = (Vec::new(), None);
+        loop {
+            let options = PaginatedListOptions {
+                offset: (!after.is_empty()).then(|| format!("{}/{after}", self.prefix)),
+                max_keys: Some((limit - found.len()).min(PAGE_KEYS_MAX)),
+                page_token,
+                ..PaginatedListOptions::default()
+            };
+            let page = store.list_paginated(Some(&within), options).await;
+            let page = page.map_err(|error| self.explain(error))?;
+            found.extend(page.result.objects.iter().filter_map(|object| {
+                let path: &str = object.location.as_ref();
+                Some((
+                    format!("{directory}/{}", path.strip_prefix(&within)?),
+                    object.size,
+                ))
+            }));
+            found.truncate(limit);
+            page_token = page.page_token;
+            if page_token.is_none() || found.len() == limit {
+                return Ok(found);
+            }
+        }
+    }
+
+    fn object(&self, key: &str) -> Result<AmazonS3, Error> {
+        let mut url = self.config.url.clone();
+        url.set_path(&format!("{}/{key}", self.config.url.path()));
+        self.at(url)
+    }
+
+    /// A store whose requests all go to `url`, over the shared connections.
+    fn at(&self, url: Url) -> Result<AmazonS3, Error> {
+        let store = self.connector.at(url).store(HeaderMap::new(), BACKOFF);
+        store.map_err(|error| self.explain(error))
+    }
+
+    fn explain(&self, error: impl Into<RequestError>) -> Error {
+        error.into().explain(&self.config)
+    }
+}
