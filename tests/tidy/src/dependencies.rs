@@ -48,6 +48,10 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-bindgen", &[]),
     ("throng-adapter", &["throng-client"]),
     ("throng-backup", &["throng-http"]),
+    (
+        "throng-files",
+        &["throng-backup", "throng-http", "throng-protocol"],
+    ),
     // The command line. `throng-ctl` and `throng-dev` do not depend on each other, so that they compile in parallel.
     ("throng-output", &[]),
     ("throng-allocator", &[]),
@@ -66,6 +70,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "throng-admin",
             "throng-core",
+            "throng-files",
             "throng-gateway",
             "throng-http",
             "throng-output",
@@ -94,6 +99,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "throng-admin",
             "throng-client",
+            "throng-files",
             "throng-http",
             "throng-output",
             "throng-protocol",
@@ -234,7 +240,16 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     // Signed tokens are checked by the code of an edge.
     ("throng-admin", &["throng-gateway"]),
     ("throng-cli", &["throng-protocol"]),
-    ("throng-s3-store", &["throng-backup", "throng-transport"]),
+    (
+        "throng-s3-store",
+        &[
+            "throng-backup",
+            "throng-files",
+            "throng-http",
+            "throng-protocol",
+            "throng-transport",
+        ],
+    ),
     // Pages served from the history cache are compared with the shard's own.
     ("throng-state", &["throng-pages", "throng-tools"]),
     ("throng-protocol", &["throng-tools"]),

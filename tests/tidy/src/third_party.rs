@@ -48,12 +48,14 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("jiff", &["throng-core", "throng-server-api"]),
     ("object_store", &["throng-backup"]),
     ("s3s", &["throng-s3-store"]),
-    // Backups, `up` and the process tests use a client that throng-http builds.
+    // Backups, attachments, `up` and the process tests use a client that throng-http builds.
     (
         "reqwest",
         &[
             "throng-http",
             "throng-backup",
+            "throng-files",
+            "throng-s3-store",
             "throng-server",
             "throng-dev",
             "throng",

@@ -1,5 +1,6 @@
 //! Uploads and downloads against `s3s` on loopback, which verifies signatures, with injected faults of real providers.
 
+mod files;
 mod roles;
 
 use std::net::SocketAddr;

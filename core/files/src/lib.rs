@@ -1,0 +1,236 @@
+//! The [`FileStore`] of attachments: a prefix of an S3-compatible bucket, or a [`Directory`] with its HTTP server. Clients cannot
+//! distinguish them: both take presigned URLs with the same headers, and refuse the same requests.
+
+mod directory;
+mod probe;
+mod server;
+mod sigv4;
+
+use std::path::Path;
+use std::time::Duration;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use throng_backup::Bucket;
+pub use throng_backup::{Error, ErrorKind, Variables};
+use throng_http::{Config, Proxy};
+use throng_protocol::cluster::files::{FileStore, SignedUpload, StoreCall};
+use throng_protocol::model::inline_type;
+use url::Url;
+
+pub use self::directory::Directory;
+pub use self::server::serve;
+
+/// The deadline of a call, with its retries.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The type of every file that is not served inline.
+const OPAQUE: &str = "application/octet-stream";
+
+const RESPONSE_TYPE: &str = "response-content-type";
+const RESPONSE_DISPOSITION: &str = "response-content-disposition";
+
+/// The characters that are escaped in `filename*` (RFC 8187), and in a signed query.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+/// A store of either kind.
+#[derive(Debug)]
+pub struct Store {
+    objects: Objects,
+    /// The beginning of every signed URL.
+    base: Url,
+    /// The probe's client for signed URLs.
+    http: reqwest::Client,
+}
+
+#[derive(Debug)]
+enum Objects {
+    Bucket(Box<Bucket>),
+    Directory(Directory),
+}
+
+/// The request that a signature allows.
+#[derive(Debug, Clone, Copy)]
+struct Terms<'a> {
+    key: &'a str,
+    /// `None` for a download.
+    upload_bytes: Option<u64>,
+    media_type: &'a str,
+    disposition: &'a str,
+}
+
+impl Terms<'_> {
+    /// The query parameters that set the headers of a download.
+    fn response_headers(self) -> Vec<(&'static str, String)> {
+        match self.upload_bytes {
+            Some(_) => Vec::new(),
+            None => vec![
+                (RESPONSE_TYPE, self.media_type.to_owned()),
+                (RESPONSE_DISPOSITION, self.disposition.to_owned()),
+            ],
+        }
+    }
+}
+
+impl Store {
+    /// The store at `s3://BUCKET/PREFIX`, which `variables` configure as they do for backups. Sends no request.
+    pub fn s3(url: &str, public_endpoint: Option<&str>, variables: Variables<'_>) -> Result<Self, Error> {
+        let bucket = Bucket::new(url, public_endpoint, variables)?;
+        Ok(Self {
+            base: bucket.public_url.clone(),
+            http: bucket.public_client.clone(),
+            objects: Objects::Bucket(Box::new(bucket)),
+        })
+    }
+
+    /// The store in an existing [`Directory`], whose [server](serve) clients reach at `endpoint`.
+    pub fn directory(path: &Path, endpoint: &str) -> Result<Self, Error> {
+        let unusable = |error: &dyn std::error::Error| {
+            let what = format!("`files.public_endpoint` cannot be used with `files.directory`: {error}");
+            Error::usage(
+                what,
+                "the configuration",
+                "set it to the URL of the directory's server",
+            )
+        };
+        let base = Url::parse(endpoint).map_err(|error| unusable(&error))?;
+        let config = Config::new(Some(&base), None, Proxy::Never).map_err(|error| unusable(&error))?;
+        let directory = Directory::open(path).map_err(|error| {
+            let next = "name the directory `files` of `throng up`, or set `files.url` instead";
+            let what = format!("the secret of `files.directory` cannot be read: {error}");
+            Error::new(what, path.display().to_string(), next)
+        })?;
+        Ok(Self {
+            objects: Objects::Directory(directory),
+            http: config.streaming_client().map_err(|error| unusable(&error))?,
+            base,
+        })
+    }
+
+    /// The origin of its URLs, for a Content Security Policy.
+    pub fn origin(&self) -> String {
+        self.base.origin().ascii_serialization()
+    }
+
+    async fn sign(&self, terms: Terms<'_>, lifetime_s: u32) -> Result<String, Failed> {
+        let lifetime = Duration::from_secs(lifetime_s.into());
+        let mut url = self.base.clone();
+        let prefix = self.base.path().trim_end_matches('/');
+        url.set_path(&format!("{prefix}/{}", terms.key));
+        let query = match &self.objects {
+            Objects::Bucket(bucket) => sigv4::query(bucket, &url, terms, lifetime).await?,
+            Objects::Directory(directory) => directory.query(terms, lifetime),
+        };
+        url.set_query(Some(&query));
+        Ok(url.into())
+    }
+}
+
+fn with_deadline<'a, T: 'a>(call: impl Future<Output = Result<T, Failed>> + Send + 'a) -> StoreCall<'a, T> {
+    Box::pin(async move {
+        match tokio::time::timeout(TIMEOUT, call).await {
+            Ok(result) => result.map_err(|Failed(cause)| cause),
+            Err(_) => Err(format!(
+                "the store does not respond within {TIMEOUT:?}; check it and the network"
+            )),
+        }
+    })
+}
+
+/// The text of any error, so that `?` converts those of both kinds of store.
+struct Failed(String);
+
+impl<E: std::error::Error> From<E> for Failed {
+    fn from(error: E) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl FileStore for Store {
+    fn sign_upload<'a>(
+        &'a self,
+        key: &'a str,
+        size: u64,
+        media_type: &'a str,
+        lifetime_s: u32,
+    ) -> StoreCall<'a, SignedUpload> {
+        with_deadline(async move {
+            let media_type = inline_type(media_type).unwrap_or(OPAQUE);
+            let terms = Terms {
+                key,
+                upload_bytes: Some(size),
+                media_type,
+                disposition: "",
+            };
+            let headers = [("content-type", media_type), ("if-none-match", "*")];
+            Ok(SignedUpload {
+                url: self.sign(terms, lifetime_s).await?,
+                headers: headers
+                    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                    .into(),
+                expires_in_ms: lifetime_s.saturating_mul(1_000),
+            })
+        })
+    }
+
+    fn sign_download<'a>(
+        &'a self,
+        key: &'a str,
+        media_type: &'a str,
+        name: &'a str,
+        lifetime_s: u32,
+    ) -> StoreCall<'a, String> {
+        with_deadline(async move {
+            let (media_type, how) =
+                inline_type(media_type).map_or((OPAQUE, "attachment"), |listed| (listed, "inline"));
+            let disposition = format!("{how}; filename*=UTF-8''{}", utf8_percent_encode(name, ESCAPED));
+            let terms = Terms {
+                key,
+                upload_bytes: None,
+                media_type,
+                disposition: &disposition,
+            };
+            self.sign(terms, lifetime_s).await
+        })
+    }
+
+    fn size<'a>(&'a self, key: &'a str) -> StoreCall<'a, Option<u64>> {
+        with_deadline(async move {
+            Ok(match &self.objects {
+                Objects::Bucket(bucket) => bucket.size(key).await?,
+                Objects::Directory(directory) => directory.size(key).await?,
+            })
+        })
+    }
+
+    fn delete<'a>(&'a self, key: &'a str) -> StoreCall<'a, ()> {
+        with_deadline(async move {
+            match &self.objects {
+                Objects::Bucket(bucket) => bucket.delete(key).await?,
+                Objects::Directory(directory) => directory.delete(key).await?,
+            }
+            Ok(())
+        })
+    }
+
+    fn list<'a>(
+        &'a self,
+        directory: &'a str,
+        after: &'a str,
+        limit: usize,
+    ) -> StoreCall<'a, Vec<(String, u64)>> {
+        with_deadline(async move {
+            Ok(match &self.objects {
+                Objects::Bucket(bucket) => bucket.list(directory, after, limit).await?,
+                Objects::Directory(local) => local.list(directory, after, limit).await?,
+            })
+        })
+    }
+
+    fn probe<'a>(&'a self, origins: &'a [String]) -> StoreCall<'a, Vec<String>> {
+        Box::pin(async move { Ok(probe::run(self, origins).await) })
+    }
+}
