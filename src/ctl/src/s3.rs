@@ -2,22 +2,8 @@
 
 use std::path::Path;
 
-use throng_backup::{Error, ErrorKind};
-use throng_output::failure::{Exit, Failure};
-
-/// Converts an error of the object store into a command failure.
-pub fn failure(error: Error) -> Failure {
-    Failure {
-        what: error.what,
-        place: error.place,
-        why: error.why,
-        next: error.next,
-        exit: match error.kind {
-            ErrorKind::Usage => Exit::Usage,
-            ErrorKind::Failed => Exit::CouldNotRun,
-        },
-    }
-}
+use throng_output::failure::Failure;
+pub use throng_server::files::failure;
 
 /// Refuses a directory whose name looks like a URL, because a backup would silently end up on this machine. `next` is the suggested fix.
 pub fn refuse_url(folder: &Path, next: &str) -> Result<(), Failure> {

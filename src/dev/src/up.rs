@@ -4,6 +4,7 @@ mod api;
 mod app;
 mod balance;
 mod demo;
+mod files;
 mod layout;
 mod page;
 mod ports;
@@ -38,6 +39,7 @@ use url::Url;
 
 use self::api::Api;
 use self::demo::Demo;
+use self::files::Files;
 use self::layout::{LockedDir, Process, Size};
 use self::push::Push;
 use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
@@ -89,6 +91,9 @@ pub struct UpArgs {
     /// Send Web Push notifications to the web page, signed with the key in DIR/web-push.pem; created if missing
     #[arg(long)]
     pub web_push: bool,
+    /// Keep attachments at this S3 URL instead of in DIR/files (see docs/operate/files.md)
+    #[arg(long, value_name = "s3://BUCKET/PREFIX")]
+    pub files: Option<String>,
     /// Add a group with 100,000 generated members, and bots that chat in it
     #[arg(long)]
     pub demo: bool,
@@ -108,7 +113,8 @@ pub fn run(args: UpArgs) -> LocalBoxFuture<'static, Result<Exit, Failure>> {
 async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
     let (topology, cores) = Topology::of(&args)?;
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
-    let unused = throng_server::config::for_nodes(std::env::vars_os().map(|(name, _)| name));
+    let names = std::env::vars_os().map(|(name, _)| name);
+    let unused = throng_server::config::for_nodes(names.filter(|name| !files::is_inherited(name)));
     if !unused.is_empty() {
         tell::note(format_args!(
             "ignoring {}: `up` generates its nodes' configurations",
@@ -167,10 +173,12 @@ async fn run_system(
     hangups: &mut Hangups,
 ) -> Result<Exit, Failure> {
     let to_nodes = watch::Sender::new(());
-    let mut system = System::start(held, tls, args, push, &to_nodes)?;
+    let (files, file_server) = files::start(held, args.files.as_deref()).await?;
+    let mut system = System::start(held, tls, args, push, &files, &to_nodes)?;
     let outcome = tokio::select! {
-        ready = system.serve(held, args, push) => ready.map(|()| Exit::Holds),
+        ready = system.serve(held, args, push, &files) => ready.map(|()| Exit::Holds),
         () = signals.next() => Ok(Exit::Holds),
+        never = file_server => match never {},
         never = forward_hangups(hangups, &to_nodes, held) => match never {},
     };
     if outcome.is_ok() {
@@ -238,9 +246,10 @@ impl System {
         tls: &Path,
         args: &UpArgs,
         push: &Push,
+        files: &Files,
         hangups: &watch::Sender<()>,
     ) -> Result<Self, Failure> {
-        let plans = plans(held, tls, args, push)?;
+        let plans = plans(held, tls, args, push, files)?;
         // A small bound suffices: each child sends three events per start.
         let (sender, events) = mpsc::channel(64);
         let (cores, edges) = (watch::Sender::new(Stop::No), watch::Sender::new(Stop::No));
@@ -271,7 +280,13 @@ impl System {
     }
 
     /// Waits for the nodes, sets up and announces the cluster, and keeps `cluster.json` current. Returns only on a failure.
-    async fn serve(&mut self, held: &LockedDir, args: &UpArgs, push: &Push) -> Result<(), Failure> {
+    async fn serve(
+        &mut self,
+        held: &LockedDir,
+        args: &UpArgs,
+        push: &Push,
+        files: &Files,
+    ) -> Result<(), Failure> {
         let file = self.file.clone();
         let ready = waiting::or_say_why(&file, self.until_ready(held));
         let announced = tokio::time::timeout(READY_TIMEOUT, ready).await;
@@ -305,6 +320,7 @@ impl System {
             api,
             demo.as_ref().map(Demo::entrance),
             push.web_push_key_file.clone(),
+            &files.origin,
         )
         .await?;
         self.announce(&held.dir, push);
@@ -526,7 +542,13 @@ fn file(held: &LockedDir, tls: &Path) -> ClusterFile {
 }
 
 /// Writes the configuration of every child, and returns how to start each.
-fn plans(held: &LockedDir, tls: &Path, args: &UpArgs, push: &Push) -> Result<Vec<Plan>, Failure> {
+fn plans(
+    held: &LockedDir,
+    tls: &Path,
+    args: &UpArgs,
+    push: &Push,
+    files: &Files,
+) -> Result<Vec<Plan>, Failure> {
     let layout = &held.layout;
     let logs = held.dir.join("logs");
     fs::create_dir_all(&logs).map_err(|error| Failure::io("creating the directory", &logs, &error))?;
@@ -566,6 +588,7 @@ fn plans(held: &LockedDir, tls: &Path, args: &UpArgs, push: &Push) -> Result<Vec
             webhooks: Default::default(),
         };
         file.webhooks.allow_loopback = true;
+        file.settings.files = files.settings.clone();
         (file.settings.planes, file.settings.pool) = layout.topology.role(index, nodes.len());
         // A cluster starts with every shard on every node.
         file.settings.shards.replicas = nodes.len();

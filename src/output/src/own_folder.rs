@@ -12,6 +12,7 @@ pub const IGNORE_FILE: &str = ".gitignore";
 pub const OF_CLUSTER: &[&str] = &[
     "tls",
     "logs",
+    "files",
     "lock",
     "layout.json",
     "layout.tmp",

@@ -3,6 +3,8 @@
 //! It reads the configuration, and assembles a node from the server packages.
 
 pub mod config;
+#[doc(hidden)]
+pub mod files;
 pub mod http_client;
 pub mod nodes;
 pub mod push;

@@ -14,6 +14,7 @@ mod validate;
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, OptionFuture};
@@ -138,7 +139,7 @@ async fn run_core(
     signals: &mut Signals,
     hangups: &mut Hangups,
 ) -> Result<Option<PathBuf>, Failure> {
-    let (file, sources, providers) = preflight::core(args, &Text::read(&args.config)?)?;
+    let (file, sources, providers, store) = preflight::core(args, &Text::read(&args.config)?)?;
     let (webhook_policy, webhook_transport) = file.webhooks.load(&sources)?;
     let ports = Ports::of_core(own(&file)?).await?;
     ports.check()?;
@@ -167,12 +168,12 @@ async fn run_core(
     let node = start_core(take_over, &file, &config, &ports, starting).await;
     let node = node.map_err(naming_path)?;
     node.host_hooks(hook_client(&webhook_transport));
+    if let Some(store) = store {
+        node.host_files(Arc::new(store));
+    }
     let push = push::Running::start(&node, providers).await?;
     let webhooks = crate::webhooks::Worker::start(node.back_ends(), webhook_transport);
-    let me = own(&file)?;
-    let text =
-        |address: &Option<throng_admin::host_port::HostPort>| address.as_ref().map(ToString::to_string);
-    node.publish_addresses(text(&me.observe), text(&me.server_api));
+    publish_addresses(&node, own(&file)?);
     claim(&file, &config.data).await?;
     let running = RunningCore {
         args,
@@ -207,6 +208,12 @@ async fn run_core(
             "restart the node: it then restores its data from the other nodes",
         )),
     }
+}
+
+fn publish_addresses(node: &CoreNode, me: &NodeEntry) {
+    let [observe, server_api] =
+        [&me.observe, &me.server_api].map(|address| address.as_ref().map(ToString::to_string));
+    node.publish_addresses(observe, server_api);
 }
 
 /// Shuts a core node down gracefully.

@@ -66,6 +66,9 @@ pub struct Layout {
     /// The web page; absent in a directory of an older build.
     #[serde(default)]
     pub page: Option<Page>,
+    /// The server of attachments (loopback HTTP); absent in a directory of an older build.
+    #[serde(default)]
+    pub files: Option<SocketAddr>,
     /// The initial number of message shards; absent in a directory of an older build.
     #[serde(default = "message_shards_before")]
     pub message_shards: u32,
@@ -147,6 +150,15 @@ impl Layout {
             |kind, processes: &'_ [Process]| (1..=processes.len()).map(move |n| format!("{kind}-{n}"));
         let names = named("core", &self.cores).chain(named("edge", &self.edges));
         names.zip(self.cores.iter().chain(&self.edges))
+    }
+
+    /// All listen addresses, also those of `up` itself.
+    pub fn addresses(&self) -> Vec<SocketAddr> {
+        let own = self.page.iter().map(|page| page.addr).chain(self.files);
+        self.processes()
+            .flat_map(|(_, process)| process.addresses())
+            .chain(own)
+            .collect()
     }
 
     /// The mutable form of [`Self::processes`].
@@ -308,12 +320,15 @@ fn grown(mut layout: Layout, dir: &Path, size: &Size) -> Result<Layout, Failure>
     Ok(layout)
 }
 
-/// Assigns the web page's port and key, and each edge's WebSocket port, unless they are set.
+/// Assigns the web page's port and key, each edge's WebSocket port and the port for attachments, unless they are set.
 fn with_page(layout: &mut Layout) -> Result<(), Failure> {
     for place in 0..layout.edges.len() {
         if layout.edges[place].web_socket.is_none() {
             layout.edges[place].web_socket = Some(process(layout)?.addr);
         }
+    }
+    if layout.files.is_none() {
+        layout.files = Some(process(layout)?.addr);
     }
     if layout.page.is_none() {
         let key: [u8; 16] = rand::random();
@@ -355,6 +370,7 @@ fn created(dir: &Path, size: Size) -> Result<Layout, Failure> {
         cores: Vec::new(),
         edges: Vec::new(),
         page: None,
+        files: None,
         message_shards: u32::try_from(topology.message_nodes(cores)).unwrap_or(u32::MAX),
         session_shards,
         topology,
@@ -389,11 +405,7 @@ pub fn store(dir: &Path, layout: &Layout) -> Result<(), Failure> {
 
 /// A process with two free ports that the layout does not use yet.
 fn process(layout: &Layout) -> Result<Process, Failure> {
-    let mut taken: Vec<SocketAddr> = layout
-        .processes()
-        .flat_map(|(_, process)| process.addresses())
-        .chain(layout.page.as_ref().map(|page| page.addr))
-        .collect();
+    let mut taken = layout.addresses();
     let addr = ports::free(&taken)?;
     taken.push(addr);
     Ok(Process {
@@ -435,14 +447,14 @@ mod tests {
     }
 
     #[test]
-    fn a_layout_of_an_older_build_gets_a_server_api() {
+    fn a_layout_of_an_older_build_gets_the_missing_ports() {
         let dir = tempfile::tempdir().expect("a folder");
         let mut old = hold(dir.path(), Size::of(1, 1), false).expect("held").layout;
-        (old.api_key, old.cores[0].server_api) = (None, None);
+        (old.api_key, old.cores[0].server_api, old.files) = (None, None, None);
         store(dir.path(), &old).expect("stored");
         let new = hold(dir.path(), Size::of(1, 1), false).expect("held").layout;
         assert_eq!(new.cores[0].addr, old.cores[0].addr);
-        assert!(new.api_key.is_some() && new.cores[0].server_api.is_some());
+        assert!(new.api_key.is_some() && new.cores[0].server_api.is_some() && new.files.is_some());
     }
 
     #[test]

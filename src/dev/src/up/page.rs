@@ -68,10 +68,17 @@ const FILES: &[(&str, &str, &[u8])] = &[
     page_file!("/licenses.txt", TEXT, "licenses.txt"),
 ];
 
-/// The Content Security Policy: only the page's own scripts and files, so user text cannot run, and connections only to this machine.
-const CSP: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob:; \
-                      manifest-src 'self'; connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:*; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+/// The Content Security Policy: only the page's own scripts and files, so user text cannot run, and connections only to this machine
+/// and to the origin of the `store` of attachments.
+fn content_security_policy(store: &str) -> Result<HeaderValue, Failure> {
+    let policy = format!(
+        "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob: {store}; \
+         media-src blob: {store}; manifest-src 'self'; connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:* {store}; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+    );
+    let invalid = |_| Failure::usage("the store's origin is invalid", store, "correct its endpoint");
+    HeaderValue::from_str(&policy).map_err(invalid)
+}
 
 /// The running page server; dropping it closes the listener.
 #[derive(Debug)]
@@ -88,6 +95,7 @@ impl Drop for Served {
 struct Site {
     page: Page,
     back_end: BackEnd,
+    policy: HeaderValue,
 }
 
 /// The values of the `Origin` header that browsers send for the page.
@@ -104,6 +112,7 @@ pub async fn serve(
     api: Arc<Api>,
     demo: Option<Entrance>,
     web_push_key_file: Option<PathBuf>,
+    store_origin: &str,
 ) -> Result<Option<Served>, Failure> {
     let Some(page) = held.layout.page.clone() else {
         return Ok(None);
@@ -122,7 +131,12 @@ pub async fn serve(
         web_push_key_file,
         channel_creation: Default::default(),
     };
-    let site = Arc::new(Site { page, back_end });
+    let policy = content_security_policy(store_origin)?;
+    let site = Arc::new(Site {
+        page,
+        back_end,
+        policy,
+    });
     let serving = tokio::spawn(accept_loop(listener, site)).abort_handle();
     Ok(Some(Served(serving)))
 }
@@ -156,7 +170,6 @@ fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> A
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CSP));
     headers.insert(
         header::X_CONTENT_TYPE_OPTIONS,
         HeaderValue::from_static("nosniff"),
@@ -176,7 +189,10 @@ async fn body<T: DeserializeOwned>(request: Request<Incoming>) -> Result<T, Refu
 impl Site {
     async fn answer(&self, request: Request<Incoming>) -> Answer {
         let routed = self.route(request).await;
-        routed.unwrap_or_else(|refusal| response(refusal.status, TEXT, refusal.sentence))
+        let mut answer = routed.unwrap_or_else(|refusal| response(refusal.status, TEXT, refusal.sentence));
+        let headers = answer.headers_mut();
+        headers.insert(header::CONTENT_SECURITY_POLICY, self.policy.clone());
+        answer
     }
 
     async fn route(&self, request: Request<Incoming>) -> Result<Answer, Refusal> {

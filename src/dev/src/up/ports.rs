@@ -110,11 +110,7 @@ pub async fn settle(held: &mut LockedDir) -> Result<Vec<String>, Failure> {
     while is_taken(held) && has_predecessor(held) && Instant::now() < until {
         sleep(POLL_INTERVAL).await;
     }
-    let mut known: Vec<SocketAddr> = held
-        .layout
-        .processes()
-        .flat_map(|(_, process)| process.addresses())
-        .collect();
+    let mut known = held.layout.addresses();
     let mut lines = Vec::new();
     for (name, process) in held.layout.processes_mut() {
         for (what, old) in taken(process) {
@@ -133,14 +129,19 @@ pub async fn settle(held: &mut LockedDir) -> Result<Vec<String>, Failure> {
             ));
         }
     }
-    if let Some(page) = &mut held.layout.page
-        && Port::Observe.is_in_use(page.addr)
-    {
-        let new = free(&known)?;
-        let old = std::mem::replace(&mut page.addr, new);
-        lines.push(format!(
-            "{old} is in use by another program (TCP): the web page uses {new} instead"
-        ));
+    let page = held.layout.page.as_mut().map(|page| &mut page.addr);
+    for (name, addr) in [
+        ("the web page", page),
+        ("the file server", held.layout.files.as_mut()),
+    ] {
+        if let Some(addr) = addr.filter(|addr| Port::Observe.is_in_use(**addr)) {
+            let new = free(&known)?;
+            known.push(new);
+            let old = std::mem::replace(addr, new);
+            lines.push(format!(
+                "{old} is in use by another program (TCP): {name} uses {new} instead"
+            ));
+        }
     }
     if !lines.is_empty() {
         layout::store(&held.dir, &held.layout)?;

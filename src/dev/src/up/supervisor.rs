@@ -18,6 +18,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::{mpsc, watch};
 
+use super::files::is_inherited;
+
 /// Delay before a dead child is restarted: long enough to keep a crash loop cheap, and to let a user watch clients fail over.
 pub const RESTART_DELAY: Duration = Duration::from_secs(2);
 
@@ -176,7 +178,7 @@ fn start(plan: &Plan) -> Result<(Child, Option<ChildStdin>), Failure> {
         .map_err(|error| Failure::io("opening the log", &plan.log, &error))?;
     let binary = crate::invocation::binary()?;
     let mut command = Command::new(&binary);
-    for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_nodes(name)) {
+    for (name, _) in std::env::vars_os().filter(|(name, _)| is_for_nodes(name) && !is_inherited(name)) {
         // Each child has its own configuration file. An inherited variable that is meant for one node would apply to all of them.
         command.env_remove(name);
     }

@@ -53,7 +53,7 @@ pub fn check(args: CheckArgs) -> Result<(), Failure> {
         let valid = valid_entries(ids, &sources, |id| preflight::edge_entry(&file, &sources, id))?;
         (GatewayFile::COMMAND, "edge", file.id, valid)
     } else {
-        let (file, sources, _) = preflight::core(&start, &text)?;
+        let (file, sources, ..) = preflight::core(&start, &text)?;
         let ids = file.nodes.iter().map(|node| node.id);
         let valid = valid_entries(ids, &sources, |id| preflight::core_entry(&file, &sources, id))?;
         (CoreFile::COMMAND, "core node", file.id, valid)

@@ -7,6 +7,7 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
 use throng_admin::host_port::HostPort;
+use throng_files::Store;
 use throng_output::failure::Failure;
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
@@ -23,8 +24,11 @@ const CLUSTER_KEYS: [&str; 3] = ["tls.ca", "tls.cert", "tls.key"];
 const PUBLIC_KEYS: [&str; 2] = ["tls.client_cert", "tls.client_key"];
 
 /// Parses the file of a core node, and checks it together with its certificate files and the owner of its data directory. Also
-/// returns its push providers, whose secret files may be pipes that can be read only once.
-pub fn core(args: &NodeArgs, text: &Text) -> Result<(CoreFile, Sources, push::Providers), Failure> {
+/// returns its push providers, whose secret files may be pipes that can be read only once, and its store of attachments.
+pub fn core(
+    args: &NodeArgs,
+    text: &Text,
+) -> Result<(CoreFile, Sources, push::Providers, Option<Store>), Failure> {
     let (file, sources): (CoreFile, _) = args.parse(text)?;
     validate::core(&file, &sources)?;
     core_entry(&file, &sources, file.id)?;
@@ -44,7 +48,8 @@ pub fn core(args: &NodeArgs, text: &Text) -> Result<(CoreFile, Sources, push::Pr
         Some(section) => push::load(section, &sources)?,
         None => push::Providers::default(),
     };
-    Ok((file, sources, providers))
+    let store = crate::files::open(&file.settings.files)?;
+    Ok((file, sources, providers, store))
 }
 
 /// Parses the file of an edge, and checks it together with its certificate files.

@@ -1,0 +1,63 @@
+//! The store of attachments of `throng up`: DIR/files, which this process serves, or the bucket of `--files`.
+
+use std::convert::Infallible;
+use std::ffi::OsStr;
+
+use futures_util::future::BoxFuture;
+use throng_files::Directory;
+use throng_output::failure::Failure;
+use throng_server::files::{self, FileSettings};
+use tokio::net::TcpListener;
+
+use super::layout::LockedDir;
+
+/// The store of a run.
+#[derive(Debug)]
+pub struct Files {
+    /// The table of every core node.
+    pub settings: FileSettings,
+    /// The origin of the store's URLs.
+    pub origin: String,
+}
+
+/// Whether the core nodes inherit this variable: any of `[files]` that does not select the store.
+pub fn is_inherited(name: &OsStr) -> bool {
+    let key = name
+        .to_str()
+        .and_then(|name| name.strip_prefix("THRONG_CORE_FILES_"));
+    key.is_some_and(|key| !matches!(key, "URL" | "DIRECTORY"))
+}
+
+/// Prepares the store. Also returns the server, which the caller must poll.
+pub async fn start(
+    held: &LockedDir,
+    url: Option<&str>,
+) -> Result<(Files, BoxFuture<'static, Infallible>), Failure> {
+    let mut settings = FileSettings::default();
+    let endpoint = std::env::var("THRONG_CORE_FILES_PUBLIC_ENDPOINT").ok();
+    settings.public_endpoint = endpoint.filter(|endpoint| !endpoint.is_empty());
+    settings.url = url.map(str::to_owned);
+    let mut server: BoxFuture<'static, Infallible> = Box::pin(std::future::pending());
+    if let (None, Some(addr)) = (url, held.layout.files) {
+        let path = held.dir.join("files");
+        let directory = Directory::create(&path).map_err(|error| Failure::io("preparing", &path, &error))?;
+        let listener = TcpListener::bind(addr).await.map_err(|error| {
+            let next = "stop the program that uses this port, and start again";
+            Failure::new(
+                format!("attachments cannot be served: {error}"),
+                addr.to_string(),
+                next,
+            )
+        })?;
+        server = throng_files::serve(listener, directory);
+        settings
+            .public_endpoint
+            .get_or_insert_with(|| format!("http://{addr}"));
+        settings.directory = Some(path);
+    }
+    // Mistakes are reported here once, instead of in the log of each node.
+    let origin = files::open(&settings)?
+        .map(|store| store.origin())
+        .unwrap_or_default();
+    Ok((Files { settings, origin }, server))
+}

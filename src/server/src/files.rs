@@ -1,0 +1,30 @@
+//! The store of attachments that the table `[files]` names.
+
+pub use throng_core::FileSettings;
+use throng_files::{Error, ErrorKind, Store, Variables};
+use throng_output::failure::{Exit, Failure};
+
+/// Configures the store, if there is one. Sends no request and creates no file.
+pub fn open(settings: &FileSettings) -> Result<Option<Store>, Failure> {
+    let endpoint = settings.public_endpoint.as_deref();
+    let store = match (&settings.url, &settings.directory) {
+        (Some(url), _) => Store::s3(url, endpoint, Variables(&|name| std::env::var(name).ok())),
+        (None, Some(path)) => Store::directory(path, endpoint.unwrap_or_default()),
+        (None, None) => return Ok(None),
+    };
+    store.map(Some).map_err(failure)
+}
+
+/// Converts an error of the object store into a command failure.
+pub fn failure(error: Error) -> Failure {
+    Failure {
+        what: error.what,
+        place: error.place,
+        why: error.why,
+        next: error.next,
+        exit: match error.kind {
+            ErrorKind::Usage => Exit::Usage,
+            ErrorKind::Failed => Exit::CouldNotRun,
+        },
+    }
+}
