@@ -10,6 +10,7 @@ mod capped;
 mod event_stream;
 mod events;
 mod exercise;
+mod files;
 mod inbox;
 mod moderation;
 mod notifications;
@@ -75,6 +76,7 @@ fn samples(version: u16) -> Samples {
     reactions::add(&mut samples);
     receipts::add(&mut samples);
     threads::add(&mut samples);
+    files::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

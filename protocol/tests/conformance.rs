@@ -7,6 +7,7 @@ mod client;
 mod client_delivery;
 mod decisions;
 mod devices;
+mod files;
 mod hidden;
 mod hot_channels;
 mod inbox;

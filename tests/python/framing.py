@@ -1,5 +1,6 @@
 """Frames, and the checks of fields that need no verifier, as SPEC.md §2 to §6 have them."""
 
+import re
 import unicodedata
 from collections.abc import Callable
 
@@ -48,6 +49,9 @@ REPORTERS_MAX = 20
 REACTIONS_MAX = 50
 REACTORS_LISTED_MAX = 100
 RECEIPTS_MAX = 500
+ATTACHMENTS_MAX = 10
+# The limits of the lists and texts of §5.20, in items or bytes.
+FILE_LIMITS = {"attachments": ATTACHMENTS_MAX, "files": 2 * ATTACHMENTS_MAX, "headers": 8, "media_type": 127, "url": 8_192, "value": 8_192}
 PAGE_ENTRIES_MAX = 300
 TEXTS = {"since": CURSOR_BYTES_MAX, "next": CURSOR_BYTES_MAX, "client": TEXT_BYTES_MAX, "edge": TEXT_BYTES_MAX, "reason": TEXT_BYTES_MAX, "message": TEXT_BYTES_MAX}
 REQUESTS = {
@@ -59,7 +63,7 @@ REQUESTS = {
     "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
     "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
     "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport", "React", "ReadReactors", "ReadOwnReactions",
-    "PinMessage", "ReadIndexed", "ReadReceipts", "ShareReceipts",
+    "PinMessage", "ReadIndexed", "ReadReceipts", "ShareReceipts", "PrepareUpload", "ReadFiles",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -180,6 +184,8 @@ def check(schema, name: str, fields: dict):
     _check_moderation(name, fields, refuse)
     _check_reactions(name, fields, refuse)
     _check_threads(name, fields, refuse)
+    if name in ("Send", "PrepareUpload", "Upload", "Files"):
+        _check_files(name, fields, refuse)
     if name == "Change":
         _check_change(fields, refuse)
     if name == "Changes" and not 0 <= int(fields["to"]) - int(fields["from"]) < CHANGES_RANGE_MAX:
@@ -283,6 +289,7 @@ def check(schema, name: str, fields: dict):
     for batch in [fields] if name in ("Deliver", "Page") else fields.get("items", []):
         for entry in batch["entries"]:
             _check_reactions("Entry", entry, refuse)
+            _check_files("Entry", entry, refuse)
         seqs = [int(entry["seq"]) for entry in batch["entries"]]
         if any(later <= earlier for earlier, later in zip(seqs, seqs[1:])):
             refuse("invalid_field", "entries do not ascend")
@@ -381,6 +388,23 @@ def _check_threads(name: str, fields: dict, refuse: Callable[[str, str], None]) 
         refuse("invalid_field", "receipts")
     if name == "ShareReceipts" and fields["change"] > 2:
         refuse("invalid_field", "change")
+
+
+def _check_files(name: str, fields: dict, refuse: Callable[[str, str], None]) -> None:
+    """The limits of the tables for attachments (§5.20)."""
+    attachments = fields.get("attachments", [])
+    limits = {**FILE_LIMITS, "name": FILE_LIMITS["url"] if name == "Upload" else 255}
+    for table in (fields, *attachments, *fields.get("headers", []), *fields.get("files", [])):
+        for field, value in table.items():
+            if field in limits and len(value.encode() if isinstance(value, str) else value) > limits[field]:
+                refuse("invalid_field", field)
+    uploads = {"PrepareUpload": [fields], "Send": attachments}.get(name, [])
+    for one in uploads:
+        if "0" in (one["id"], one["size"]) or not re.fullmatch(r"[!-.0-:<-~]+/[!-.0-:<-~]+ *(;[ -~]*)?", one["media_type"]):
+            refuse("invalid_field", "id, size or media_type")
+    ids = [id for one in uploads for id in (one["id"], one.get("thumbnail", "0")) if id != "0"]
+    if len(set(ids)) != len(ids):
+        refuse("invalid_field", "an upload twice")
 
 
 def _check_change(fields, refuse):

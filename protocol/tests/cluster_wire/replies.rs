@@ -53,6 +53,7 @@ pub fn add(samples: &mut Samples) {
         vec![super::receipts::reply(
             receipts::ReceiptsReply::Blocks(Vec::new()),
         )],
+        vec![Reply::Files(Box::new(files::FilesReply::Upload(None)))],
         vec![Reply::Reactions(super::reactions::changed())],
         vec![Reply::Indexed(Box::new(threads::IndexedPage {
             page: page(),

@@ -146,10 +146,16 @@ pub fn qualities() -> Option<Box<KeptQualities>> {
     }))
 }
 
+pub fn attachments() -> Vec<throng_protocol::model::Attachment> {
+    let mut file = throng_protocol::model::Attachment::new(FileId(5), "a.mp4", "video/mp4", 900);
+    (file.width, file.height, file.duration_ms, file.thumbnail) = (4, 3, 2, Some(FileId(6)));
+    vec![file]
+}
+
 /// One entry of each kind, and with each reason for missing content.
 fn annotations() -> Option<Box<throng_protocol::model::Annotations>> {
     let mut annotations = throng_protocol::model::Annotations::default();
-    annotations.edited_ms = 6_000;
+    (annotations.edited_ms, annotations.attachments) = (6_000, attachments());
     (annotations.thread_root, annotations.pinned_ms) = (Some(Seq(4)), 7_000);
     annotations.replies = throng_protocol::model::ThreadSummary::new(2, Seq(402), 8_000);
     let reactions = &mut annotations.reactions;

@@ -49,6 +49,7 @@ pub fn entries(entries: &[Entry], annotations: &AnnotationMap) -> Value {
             "reactions_revision": long(own.reactions.revision), "reactions_cleared": long(own.reactions.cleared),
             "thread_root": long(own.thread_root.map_or(0, |root| root.0)), "replies": long(own.replies.count),
             "last_reply": long(own.replies.last.0), "last_reply_ms": long(own.replies.last_ms), "pinned_ms": long(own.pinned_ms),
+            "attachments": super::files::attachments(&own.attachments),
         })
     };
     entries.iter().map(entry).collect()
@@ -122,6 +123,7 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| super::moderation::fields(message))
         .or_else(|| super::reactions::fields(message))
         .or_else(|| super::threads::fields(message))
+        .or_else(|| super::files::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,
@@ -172,6 +174,7 @@ fn delivery(message: &Message) -> Option<Value> {
             "qualities": qualities(m.qualities.as_deref()), "keys": keys(&m.expansion),
             "values": values(&m.expansion), "push_text": m.push_text, "silent": m.silent,
             "thread_epoch": m.thread.map_or(0, |root| root.epoch.0), "thread_seq": long(m.thread.map_or(0, |root| root.seq.0)),
+            "attachments": super::files::attachments(&m.attachments),
         }),
         Message::Ack(m) => json!({
             "request": long(m.request), "channel": long(m.channel.0), "epoch": m.epoch.0,

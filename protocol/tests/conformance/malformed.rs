@@ -69,6 +69,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("moderation", super::moderation::malformed()),
         ("reactions", super::reactions::malformed()),
         ("threads", super::threads::malformed()),
+        ("files", super::files::malformed()),
         ("unread", super::unread::malformed()),
         ("listing", super::listing::malformed()),
         (

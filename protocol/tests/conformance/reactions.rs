@@ -204,6 +204,7 @@ fn the_largest_annotated_entry_and_page_of_reactors_fit_in_a_frame() {
     let (mut annotations, mut map) = (Annotations::default(), AnnotationMap::default());
     let counts = (0..REACTIONS_MAX).map(|index| (name(&format!("{index:064}")), u64::MAX));
     annotations.reactions.counts = counts.collect();
+    annotations.attachments = super::files::largest(throng_protocol::limits::ATTACHMENTS_MAX);
     map.insert(message.seq, annotations);
     let page = page(vec![message], map);
     let decoded = Annotated::<Page>::decode(&frame_of(page.clone()));

@@ -101,6 +101,7 @@ pub fn all() -> Vec<Sample> {
         super::moderation::samples(),
         super::reactions::samples(),
         super::threads::samples(),
+        super::files::samples(),
         rest(),
     ]
     .concat()

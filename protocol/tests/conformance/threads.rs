@@ -35,7 +35,7 @@ pub fn samples() -> Vec<Sample> {
     let reply = Send {
         request, group: group(), channel: channel(), client_message_id: ClientMessageId(77), first_attempt_ms: 1,
         body: Bytes::new(), qualities: None, expansion: Vec::new(), push_text: String::new(), silent: false,
-        thread: Some(position),
+        thread: Some(position), attachments: Vec::new(),
     };
     let history = History {
         request, group: group(), channel: channel(), anchor: Seq(42), direction: Before, limit: 0, ts: Ts(0),

@@ -104,6 +104,7 @@ fn frames() -> impl Iterator<Item = (&'static str, Bytes)> {
         .chain([
             super::threads::annotated_sample(),
             super::inbox::annotated_sample(),
+            super::files::annotated_sample(),
         ])
         .chain(reactions::annotated_samples())
 }

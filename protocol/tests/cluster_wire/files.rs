@@ -1,0 +1,36 @@
+//! Samples of attachments.
+
+use throng_protocol::cluster::files::*;
+use throng_protocol::cluster::{Append, By, Reply, Request, ShardRequest};
+use throng_protocol::ids::{ClientMessageId, FileId};
+
+use super::sample::Samples;
+use super::values::*;
+
+#[rustfmt::skip]
+pub fn add(samples: &mut Samples) {
+    let (shard, channel, id, member) = (SHARD, CHANNEL, FileId(5), || By::Member(grant()));
+    let (key, url) = (|| "101/key".to_owned(), || "https://files.example/key".to_owned());
+    samples.requests(vec![
+        FilesRequest::Upload { shard, channel, by: member(), id, size: 900, media_type: "image/png".into() },
+        FilesRequest::Urls { shard, channel, by: member(), position: POSITION },
+        FilesRequest::Urls { shard, channel, by: By::App { app: app(), group: group() }, position: POSITION },
+        FilesRequest::Verify { shard, after: key() },
+        FilesRequest::Probe { origins: vec!["https://app.example".into()] },
+        FilesRequest::Ownership { claim: true },
+    ], Request::from);
+    samples.answers(vec![
+        FilesReply::Upload(Some(SignedUpload { url: url(), headers: expansion(), expires_in_ms: 300_000 })),
+        FilesReply::Urls(SignedUrls { urls: vec![(id, url())], expires_in_ms: 300_000 }),
+        FilesReply::Verify(Verified { files: 1, bytes: 900, deleting: 2, missing: vec![key()], orphaned: Vec::new(), next: Some(key()) }),
+        FilesReply::Probe(vec!["why".into()]),
+        FilesReply::Ownership(false),
+    ], |reply| Ok(Reply::Files(Box::new(reply))));
+    let mut options = qualities().unwrap();
+    options.attachments = attachments();
+    let append = Append {
+        channel, by: member(), client_message_id: ClientMessageId(9), first_attempt_ms: NOW_MS, body: body(),
+        qualities: Some(options), expansion: Vec::new(),
+    };
+    samples.requests(vec![append], |append| ShardRequest::Append(append).to(SHARD));
+}
