@@ -10,9 +10,9 @@ mod list_script;
 mod list_vectors;
 mod lists;
 mod notifications;
+mod older_edges;
 mod reactions;
 mod signals;
-mod threads;
 mod view;
 
 pub use self::faults::FAULTS;
@@ -24,9 +24,9 @@ pub fn cases(cases: &mut Cases) {
     list_vectors::cases(cases);
     lists::cases(cases);
     notifications::cases(cases);
+    older_edges::cases(cases);
     reactions::cases(cases);
     signals::cases(cases);
-    threads::cases(cases);
 }
 
 /// A case's name and body.

@@ -129,10 +129,14 @@ impl Session {
         }
     }
 
-    /// The response or `Error` of a single attempt.
+    /// The response or `Error` of a single attempt. Skips the case if it needs a file store, which is optional (§5.20).
     pub fn attempt(&self, request: Frame) -> Check<Frame> {
         self.require(request.kind())?;
-        self.response(self.start(request))
+        let (is_upload, response) = (request.is("PrepareUpload"), self.response(self.start(request))?);
+        if is_upload && response.error() == Some("not_supported") {
+            return Err(Stop::skip("the target accepts no uploads"));
+        }
+        Ok(response)
     }
 
     /// The response or `Error`, after retrying transient errors.

@@ -56,6 +56,9 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("TH-5.17-M8/", "sends replies without a root", |frame, _| {
         set(frame, "Send", "thread_seq", 0)
     }),
+    Rewrite::fault("FL-5.20-M9/", "drops the attachments", |frame, _| {
+        set(frame, "Send", "attachments", Value::Null)
+    }),
     Rewrite::fault(
         "CH-5.3-M7/continues-after-through",
         "ignores through",

@@ -172,6 +172,8 @@ pub fn channel_requests() -> Vec<(&'static str, Frame)> {
         ("pin-message", frame!(PinMessage { epoch: 1, seq: 1 })),
         ("read-indexed", frame!(ReadIndexed { index: 3 })),
         ("read-receipts", frame!(ReadReceipts)),
+        ("prepare-upload", super::messaging::files::prepare("a/b")),
+        ("read-files", frame!(ReadFiles { epoch: 1, seq: 1 })),
     ]
 }
 

@@ -184,9 +184,11 @@ fn lists_the_served_requests(t: &Server) -> Check {
         .iter()
         .filter(|known| known.kind > 66 && known.sender == "client")
     {
-        let id = alice.start(Frame::new(known.name));
         if listed.list("requests").contains(&known.kind.to_value()) {
-            t.under(THIS, alice.response(id))?;
+            t.under(THIS, alice.response(alice.start(Frame::new(known.name))))?;
+        } else if known.kind < 128 {
+            // An unknown type from 128 on would close the connection (VE-10.1-M2).
+            alice.start(Frame::new(known.name));
         }
     }
     alice.barrier()?;

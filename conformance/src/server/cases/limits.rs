@@ -3,6 +3,7 @@ use serde_json::Value as Json;
 
 use super::groups::{on_channel, on_group, pair, solo};
 use super::handshake::authenticate;
+use super::messaging::files::prepare;
 use super::messaging::reactions::{ADD, react};
 use crate::prelude::*;
 
@@ -86,7 +87,7 @@ fn earlier_data_remains(t: &Server) -> Check {
 
 fn rate_limits(cases: &mut Cases) {
     type Request = fn(&Room, &Value) -> Frame;
-    let rows: [(&str, &str, Request); 8] = [
+    let rows: [(&str, &str, Request); 9] = [
         ("channel", "message", |room, _| room.message("x")),
         ("channel", "slow_mode", |room, _| room.message("x")),
         ("group", "change", |room, ack| room.change(2, ack)),
@@ -105,6 +106,7 @@ fn rate_limits(cases: &mut Cases) {
             }))
         }),
         ("channel", "history_bytes", |room, _| room.at(frame!(History))),
+        ("user", "upload_bytes", |room, _| room.at(prepare("a/b"))),
     ];
     for (scope, kind, request) in rows {
         cases.server(

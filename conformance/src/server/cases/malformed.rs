@@ -74,6 +74,9 @@ fn invalid_field(t: &Server, known: &spec::FrameType, bytes: &[u8], vector: &Val
         _ => t.user("alice")?,
     };
     session.require(known.kind)?;
+    if Frame::decode(bytes).is_ok_and(|frame| !frame.list("attachments").is_empty()) {
+        session.require(frame!(PrepareUpload).kind())?;
+    }
     let response = t.eventually(THIS, "a final response", || {
         session.send_bytes(bytes);
         let response = session.wait_for(THIS, "Error", |frame| {

@@ -15,6 +15,7 @@ mod audience;
 mod bounds;
 mod changes;
 mod faults;
+pub mod files;
 mod hiding;
 mod mentions;
 mod options;
@@ -51,6 +52,7 @@ pub fn cases(cases: &mut Cases) {
     audience::cases(cases);
     bounds::cases(cases);
     changes::cases(cases);
+    files::cases(cases);
     hiding::cases(cases);
     mentions::cases(cases);
     options::cases(cases);

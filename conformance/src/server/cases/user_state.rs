@@ -6,7 +6,7 @@ mod devices;
 mod faults;
 mod inbox;
 mod list;
-mod list_client;
+pub(super) mod list_client;
 mod live;
 mod model;
 mod notifications;
