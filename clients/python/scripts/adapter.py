@@ -18,7 +18,7 @@ T = TypeVar("T")
 Json: TypeAlias = dict[str, Any]
 Key: TypeAlias = tuple[str, str]
 
-FEATURES = "history changes drafts members chat list mentions inbox signals review threads"
+FEATURES = "history changes drafts members chat list mentions inbox signals review threads files"
 
 
 class App:
@@ -78,7 +78,9 @@ class App:
         client = self.client
         match c["op"]:
             case "send":
-                ack = await client.send(*key, c["text"], **given(c, "content_type", "expansion", "push_text", "silent"))
+                options = given(c, "content_type", "expansion", "push_text", "silent")
+                files = [throng.Attachment(**file) for file in given(c, "attachment").values()]
+                ack = await client.send(*key, c["text"], attachments=files, **options)
                 return asdict(ack.place)
             case "subscribe":
                 after = place(c) if "seq" in c else None

@@ -22,6 +22,7 @@ export interface Command extends Position {
   expansion?: Record<string, string>;
   push_text?: string;
   silent?: boolean;
+  attachment?: { id: number; name: string; media_type: string; size: number };
   allow_skip?: boolean;
   before?: number;
   after?: number;
@@ -74,8 +75,9 @@ const OPERATIONS: Record<string, (c: Command, print: Print) => unknown> = {
     chats.clear();
   },
   join: (c) => client.join(c.group),
-  async send({ group, channel, text, content_type: contentType, expansion, push_text: pushText, silent }) {
-    return (await client.send(group, channel, text, { contentType, expansion, pushText, silent })).position;
+  async send({ group, channel, text, content_type: contentType, expansion, push_text: pushText, silent, attachment: file }) {
+    const attachments = file && [{ id: BigInt(file.id), name: file.name, mediaType: file.media_type, size: file.size }];
+    return (await client.send(group, channel, text, { contentType, expansion, pushText, silent, attachments })).position;
   },
   async subscribe(c, print) {
     const { group, channel } = c;

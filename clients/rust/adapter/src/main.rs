@@ -27,8 +27,8 @@ macro_rules! emit {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let features =
-        "history changes drafts members chat list mentions inbox signals review reactions threads".split(' ');
-    let features: Value = features.collect();
+        "history changes drafts members chat list mentions inbox signals review reactions threads files";
+    let features: Value = features.split(' ').collect();
     let transports = ["quic", "websocket"];
     let hello = json!({"adapter": 1, "name": "throng-rust", "transports": transports, "features": features});
     println!("{hello}");
@@ -139,6 +139,9 @@ async fn in_channel(app: &App, op: &str, key: Key, c: &Value) -> Result<Value> {
             message = message.content_type(content_type).push_text(string("push_text"));
             for (key, value) in c["expansion"].as_object().into_iter().flatten() {
                 message = message.expansion(key, value.as_str().context("expansion")?);
+            }
+            if let Some(file) = get::<Option<Attachment>>(c, "attachment")? {
+                message = message.attach(file);
             }
             if c["silent"] == true {
                 message = message.silent();

@@ -13,6 +13,11 @@ struct Command {
     var group: String { self["group"] ?? "" }
     var text: String { self["text"] ?? "" }
     var place: Place { Place(epoch: self["epoch"] ?? 0, seq: self["seq"] ?? 0) }
+    var attachments: [Attachment] {
+        let of = Command(fields: self["attachment"] ?? [:])
+        guard let id: UInt64 = of["id"] else { return [] }
+        return [Attachment(id: id, name: of["name"] ?? "", mediaType: of["media_type"] ?? "", size: of["size"] ?? 0)]
+    }
 
     func reply(_ field: String, _ value: Any?) { emit(["id": self["id"] as UInt64?, field: value]) }
 }
@@ -92,7 +97,8 @@ final class App {
         case "send":
             let ack = try await client.send(
                 c.text, group: group, channel: channel, contentType: c["content_type"] ?? "",
-                expansion: c["expansion"] ?? [:], pushText: c["push_text"] ?? "", silent: c["silent"] ?? false)
+                expansion: c["expansion"] ?? [:], pushText: c["push_text"] ?? "", silent: c["silent"] ?? false,
+                attachments: c.attachments)
             return position(ack.place)
         case "subscribe":
             let subscription = try await client.subscribe(
@@ -208,7 +214,7 @@ func emit(_ line: Object) {
 
 let features = [
     "history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "push", "review",
-    "threads",
+    "threads", "files",
 ]
 emit(["adapter": 1, "name": "throng-swift", "transports": ["quic", "websocket"], "features": features])
 

@@ -23,6 +23,7 @@ import kotlinx.serialization.json.JsonPrimitive
 import kotlinx.serialization.json.contentOrNull
 import kotlinx.serialization.json.jsonObject
 import kotlinx.serialization.json.jsonPrimitive
+import throng.Attachment
 import throng.Chat
 import throng.Client
 import throng.Entry
@@ -38,7 +39,7 @@ import throng.Subscription
 import throng.ThrongException
 import java.nio.file.Path
 
-private val FEATURES = listOf("history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "push", "review", "threads")
+private val FEATURES = "history changes drafts members chat list mentions inbox signals push review threads files".split(" ")
 
 private val input = System.`in`.bufferedReader()
 
@@ -91,7 +92,7 @@ private class App(
     private suspend fun Command.execute(): Any? =
         when (op) {
             "join" -> client.join(group)
-            "send" -> mapOf(*send().place.fields())
+            "send" -> mapOf(*(attach() ?: send()).place.fields())
             "subscribe" -> subscribe()
             "unsubscribe" -> subscriptions.remove(key)?.unsubscribe()
             "history" -> client.history(group, channel, number("before"), number("after"), limit).entries.map { it.place.seq }
@@ -119,6 +120,12 @@ private class App(
 
     private suspend fun Command.send() =
         client.send(group, channel, text, null, contentType, expansion = map("expansion"), pushText = string("push_text"), silent = flag("silent"))
+
+    private suspend fun Command.attach() =
+        map("attachment").takeIf { it.isNotEmpty() }?.let {
+            val file = Attachment(it.getValue("id").toLong(), it.getValue("name"), it.getValue("media_type"), it.getValue("size").toLong())
+            client.send(group, channel, listOf(file), text)
+        }
 
     private suspend fun Command.subscribe() {
         val subscription = client.subscribe(group, channel, if (number("seq") == null) From.Now else From.After(place), flag("allow_skip"))
