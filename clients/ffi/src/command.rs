@@ -207,6 +207,8 @@ pub enum ChannelCommand {
     ReadPins,
     /// Reads how far the other members have read. Reply: `FoundReceipts`.
     ReadReceipts,
+    /// Starts an upload, or completes it after the `PUT`. Reply: `FoundUpload`, or `Done` once the file is stored.
+    PrepareUpload { id: u64, size: u64, media_type: String },
 }
 
 /// A command for a message. The reply is `Stored` unless another is named.
@@ -255,6 +257,8 @@ pub enum MessageCommand {
     UnpinMessage,
     /// Reads a page of the message's replies before or after `anchor`, starting with 0. Reply: `FoundIndexed`.
     ReadThread { anchor: u64, after: bool, limit: u32 },
+    /// Reads download URLs for the attachments and their thumbnails. Reply: `FoundFiles`.
+    ReadFiles,
 }
 
 /// A point in a channel's log.
@@ -376,5 +380,14 @@ pub enum Reply {
     FoundSharing {
         enabled: bool,
         sharing: bool,
+    },
+    FoundUpload {
+        url: String,
+        headers: HashMap<String, String>,
+        expires_in_ms: u32,
+    },
+    FoundFiles {
+        urls: HashMap<u64, String>,
+        expires_in_ms: u32,
     },
 }

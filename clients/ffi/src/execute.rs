@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use throng_client::{
-    Change, ChannelId, Client, ClientMessageId, Direction, Epoch, GroupId, Position, Seq, Signal, Ts,
+    Change, ChannelId, Client, ClientMessageId, Direction, Epoch, FileId, GroupId, Position, Seq, Signal, Ts,
 };
 
 use crate::client::Session;
@@ -210,6 +210,10 @@ async fn in_channel(
         }
         C::ReadPins => Ok(threads::page(session, client.pins(group, channel).await?, None)),
         C::ReadReceipts => Ok(client.receipts(group, channel).await?.into()),
+        C::PrepareUpload { id, size, media_type } => {
+            let prepared = client.prepare_upload(group, channel, FileId(id), size, &media_type);
+            Ok(prepared.await?.map_or(Reply::Done, Reply::from))
+        }
         C::Typing => done(client.typing(group, channel).await),
         C::Hide { epoch, seqs } => done(client.hide(group, channel, Epoch(epoch), numbers(seqs)).await),
         C::Hidden => Ok(client.all_hidden(group, channel).await?.into()),
@@ -297,6 +301,7 @@ async fn on_message(
             let reason = moderation::reason(&reason)?;
             return done(client.report(group, channel, target, reason).await);
         }
+        C::ReadFiles => return Ok(client.file_urls(group, channel, target).await?.into()),
         C::CloseReport => return done(client.close_report(group, channel, target).await),
         C::ReadExpansion => {
             let keys = client.whole_expansion(group, channel, target).await?.expansion;

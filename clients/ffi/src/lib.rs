@@ -15,6 +15,7 @@ mod direct;
 mod entries;
 mod execute;
 mod failure;
+mod files;
 mod fork;
 mod inside;
 mod log;
@@ -44,6 +45,7 @@ pub use command::{Anchor, ChannelCommand, Command, GroupCommand, MessageCommand,
 pub use devices::{ListedDevice, Registration};
 pub use entries::{Entries, Next};
 pub use failure::{Failure, NoToken};
+pub use files::Attachment;
 pub use fork::{Paused, pause_for_fork};
 pub use log::{
     BlockVersions, ChangedBlock, EntryKind, EntryPage, GoneReason, LogEntry, Mentions, Outgoing, Quote,

@@ -9,6 +9,7 @@ use throng_client::{
 
 use crate::command::Reply;
 use crate::failure::Failure;
+use crate::files::Attachment;
 use crate::reactions::{ReactionCount, ShownReaction};
 use crate::threads::ThreadSummary;
 use crate::types::named;
@@ -48,6 +49,9 @@ pub struct Outgoing {
     /// Shows a reply in the channel too, where it counts as unread.
     #[uniffi(default)]
     pub also_in_channel: bool,
+    /// Stored uploads of this user and channel. The body is their caption.
+    #[uniffi(default)]
+    pub attachments: Vec<Attachment>,
 }
 
 impl Outgoing {
@@ -78,6 +82,9 @@ impl Outgoing {
         }
         if self.also_in_channel {
             message = message.also_in_channel();
+        }
+        for attachment in self.attachments {
+            message = message.attach(attachment.into());
         }
         message = message.push_text(self.push_text);
         Ok(match self.id {
@@ -290,6 +297,9 @@ pub struct LogEntry {
     /// For a pinned message: the time of the pin, in Unix milliseconds.
     #[uniffi(default)]
     pub pinned_ms: Option<u64>,
+    /// The message's files.
+    #[uniffi(default)]
+    pub attachments: Vec<Attachment>,
 }
 
 impl LogEntry {
@@ -336,6 +346,7 @@ impl LogEntry {
             thread_root: annotations.thread_root.map(|root| Place { seq: root.0, ..place }),
             replies: ThreadSummary::new(annotations.replies),
             pinned_ms: (annotations.pinned_ms != 0).then_some(annotations.pinned_ms),
+            attachments: convert(annotations.attachments),
         }
     }
 }

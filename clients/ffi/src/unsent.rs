@@ -4,7 +4,8 @@ use futures_util::future::{BoxFuture, FutureExt, Shared};
 use throng_client::{PendingSend, SendError};
 
 use crate::failure::Failure;
-use crate::types::{Ack, Place};
+use crate::files::Attachment;
+use crate::types::{Ack, Place, convert};
 
 type Answer = Shared<BoxFuture<'static, Result<throng_client::Ack, SendError>>>;
 
@@ -15,6 +16,7 @@ pub struct Unsent {
     channel: String,
     body: Vec<u8>,
     thread_root: Option<Place>,
+    attachments: Vec<Attachment>,
     answer: Answer,
 }
 
@@ -25,6 +27,7 @@ impl From<PendingSend> for Unsent {
             channel: pending.channel.as_str().to_owned(),
             body: pending.draft.body.to_vec(),
             thread_root: pending.thread.map(Place::from),
+            attachments: convert(pending.attachments.clone()),
             answer: pending.answer().boxed().shared(),
         }
     }
@@ -50,6 +53,11 @@ impl Unsent {
     /// For a reply in a thread: its root.
     pub fn thread_root(&self) -> Option<Place> {
         self.thread_root
+    }
+
+    /// The message's files.
+    pub fn attachments(&self) -> Vec<Attachment> {
+        self.attachments.clone()
     }
 
     /// Waits for the ack.
