@@ -53,7 +53,7 @@ class Client(
     serverName: String? = null,
     sendFor: Duration = 30.days,
     token: suspend () -> String,
-) : ThreadMethods(),
+) : FileMethods(),
     AutoCloseable {
     override val native =
         startSession(Config(edges, ca?.native().orEmpty(), serverName, device, store?.native(), user, sendFor.millis("sendFor") / 1_000UL), token)
@@ -277,6 +277,32 @@ class Client(
         pushText: String = "",
         silent: Boolean = false,
     ): Ack = send(group, channel, text.toByteArray(), id, contentType, quote, mentions, targets, uncounted, lowPriority, expansion, pushText, silent)
+
+    /** Sends up to ten results of [upload], with the options of any other message. The body is their caption, and may be empty. */
+    suspend fun send(
+        group: String,
+        channel: String,
+        attachments: List<Attachment>,
+        body: ByteArray = ByteArray(0),
+        id: Long? = null,
+        contentType: String = "",
+        quote: Quote? = null,
+        mentions: Mentions = Mentions(),
+        targets: List<String> = emptyList(),
+        uncounted: Boolean = false,
+        lowPriority: Boolean = false,
+        expansion: Map<String, String> = emptyMap(),
+        pushText: String = "",
+        silent: Boolean = false,
+    ): Ack {
+        val message = Outgoing(body, id?.toULong(), contentType, quote?.native(), mentions.native(), targets, uncounted, lowPriority, expansion)
+        val outgoing = message.copy(pushText = pushText, silent = silent, attachments = attachments.map { it.native() })
+        return (request(group, channel, ChannelCommand.Send(outgoing)) as Reply.Stored).ack.translated()
+    }
+
+    /** Sends attachments with a text caption. For the other options, pass its bytes. */
+    suspend fun send(group: String, channel: String, attachments: List<Attachment>, text: String): Ack =
+        send(group, channel, attachments, text.toByteArray())
 
     /** Returns the position of the user's message with this idempotency key, or null if none is stored. */
     suspend fun querySend(group: String, channel: String, id: Long): Place? =

@@ -21,6 +21,14 @@ internal fun Quote.native() = throng.ffi.Quote(channel, place.native("quote.plac
 
 internal fun Mentions.native() = throng.ffi.Mentions(all, roles, userGroups, users)
 
+internal fun Attachment.native(): throng.ffi.Attachment {
+    val (across, down, ms) = Triple(width.unsigned("width"), height.unsigned("height"), durationMs.unsigned("durationMs"))
+    return throng.ffi.Attachment(id.toULong(), name, mediaType, size.unsigned("size"), across, down, ms, thumbnail?.toULong())
+}
+
+internal fun throng.ffi.Attachment.translated() =
+    Attachment(id.toLong(), name, mediaType, size.toLong(), width.toInt(), height.toInt(), durationMs.toLong(), thumbnail?.toLong())
+
 internal fun throng.ffi.Place.translated() = Place(epoch.toInt(), seq.toLong())
 
 internal fun throng.ffi.Ack.translated() = Ack(place.translated(), instant(tsMs), repeat)

@@ -102,6 +102,8 @@ class Entry internal constructor(
 
     val pinnedAt: Instant? = native.pinnedMs?.let(::instant)
 
+    val attachments: List<Attachment> = native.attachments.map { it.translated() }
+
     override fun toString() = "Entry($place, $kind, $sender, ${if (isGone) "gone" else text})"
 }
 

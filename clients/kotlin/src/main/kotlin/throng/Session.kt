@@ -41,6 +41,7 @@ class UnsentMessage internal constructor(
     val group: String = native.group()
     val channel: String = native.channel()
     val body: ByteArray = native.body()
+    val attachments: List<Attachment> = native.attachments().map { it.translated() }
 
     /** For a reply in a thread: its root. */
     val threadRoot: Place? = native.threadRoot()?.translated()

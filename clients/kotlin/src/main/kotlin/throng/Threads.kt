@@ -30,10 +30,12 @@ sealed class ThreadMethods {
         expansion: Map<String, String> = emptyMap(),
         pushText: String = "",
         silent: Boolean = false,
+        attachments: List<Attachment> = emptyList(),
     ): Ack {
         val message =
             Outgoing(body, id?.toULong(), contentType, quote?.native(), mentions.native(), listOf(), false, lowPriority, expansion, pushText, silent)
-        val command = ChannelCommand.Send(message.copy(thread = root.native("root"), alsoInChannel = alsoInChannel))
+        val files = attachments.map { it.native() }
+        val command = ChannelCommand.Send(message.copy(thread = root.native("root"), alsoInChannel = alsoInChannel, attachments = files))
         return (request(Command.InChannel(group, channel, command)) as Reply.Stored).ack.translated()
     }
 

@@ -9,7 +9,7 @@ import throng.ffi.rateLimitOf
 class ThrongException internal constructor(
     message: String,
     /**
-     * An error code of the protocol, such as `not_member`, or `closed`, `untrusted`, `no_token`, `unknown` or `local` (a bad
+     * An error code of the protocol, such as `not_member`, or `closed`, `untrusted`, `no_token`, `transfer_failed`, `unknown` or `local` (a bad
      * configuration or a failure of the local store).
      */
     val code: String,

@@ -1,0 +1,154 @@
+package throng
+
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.async
+import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.withContext
+import kotlinx.coroutines.withTimeoutOrNull
+import throng.ffi.ChannelCommand
+import throng.ffi.Command
+import throng.ffi.MessageCommand
+import throng.ffi.Reply
+import java.io.IOException
+import java.io.InputStream
+import java.io.OutputStream
+import java.net.HttpURLConnection
+import java.net.URI
+import java.nio.file.Files
+import java.nio.file.Path
+import java.nio.file.StandardCopyOption
+import java.security.SecureRandom
+import java.util.UUID
+import java.util.concurrent.atomic.AtomicLong
+
+private const val CHUNK_BYTES = 64 * 1024
+private const val PUTS_MAX = 3
+private const val STALL_MS = 60_000
+
+/** Gets the bytes transferred and the total, on a background thread. */
+typealias Progress = (done: Long, total: Long) -> Unit
+
+/** A file of a message. Dimensions and duration are 0 if unknown; [thumbnail] is the id of another upload with a small picture of it. */
+data class Attachment(
+    val id: Long,
+    val name: String,
+    val mediaType: String,
+    val size: Long,
+    val width: Int = 0,
+    val height: Int = 0,
+    val durationMs: Long = 0,
+    val thumbnail: Long? = null,
+)
+
+/** Where to `PUT` a file, with these headers and its size as `Content-Length`. */
+class UploadUrl internal constructor(
+    val url: String,
+    val headers: Map<String, String>,
+    val expiresInMs: Long,
+)
+
+/** Where to `GET` the files and thumbnails of a message, by id. */
+class FileUrls internal constructor(
+    val urls: Map<Long, String>,
+    val expiresInMs: Long,
+)
+
+/** The methods that [Client] has for attachments. Cancelling the caller ends a transfer. An unusable local file is an [IOException]. */
+sealed class FileMethods : ThreadMethods() {
+    /** Uploads a file, to attach it to one message of this channel. */
+    suspend fun upload(group: String, channel: String, file: Path, mediaType: String, progress: Progress = { _, _ -> }): Attachment {
+        val (id, size) = withContext(Dispatchers.IO) { (SecureRandom().nextLong() or 1L) to Files.size(file) }
+        val most = AtomicLong()
+        val rising: Progress = { done, _ -> progress(most.updateAndGet { maxOf(it, done) }, size) }
+        var failure = transferFailed("the store has not kept the file")
+        var attempts = 0
+        while (true) {
+            // The cluster decides whether the file has arrived, because the response to a PUT can be lost.
+            val target = prepareUpload(group, channel, id, size, mediaType) ?: return Attachment(id, file.fileName.toString(), mediaType, size)
+            if (attempts++ == PUTS_MAX) throw failure
+            try {
+                transfer(target.url, rising) { copy ->
+                    requestMethod = "PUT"
+                    doOutput = true
+                    setFixedLengthStreamingMode(size)
+                    for ((name, value) in target.headers) setRequestProperty(name, value)
+                    Files.newInputStream(file).use { copy(it, outputStream, size) }
+                    requireOk()
+                }
+            } catch (failed: ThrongException) {
+                failure = failed
+            }
+        }
+    }
+
+    /** Saves an attachment or a thumbnail. A failed or cancelled download leaves [file] as it was. */
+    suspend fun download(group: String, channel: String, message: Place, id: Long, file: Path, progress: Progress = { _, _ -> }) {
+        val url = fileUrls(group, channel, message).urls[id] ?: throw ThrongException("the message has no such file", "target_unknown")
+        val partial = file.resolveSibling(".${UUID.randomUUID()}.part")
+        withContext(Dispatchers.IO) {
+            try {
+                Files.newOutputStream(partial).use { output ->
+                    transfer(url, progress) { copy ->
+                        setRequestProperty("Accept-Encoding", "identity")
+                        requireOk()
+                        copy(inputStream, output, contentLengthLong)
+                    }
+                }
+                ensureActive()
+                Files.move(partial, file, StandardCopyOption.ATOMIC_MOVE)
+            } finally {
+                Files.deleteIfExists(partial)
+            }
+        }
+    }
+
+    /** Starts an upload under a random [id]. Repeat it after the `PUT`: null means that the file is stored. */
+    suspend fun prepareUpload(group: String, channel: String, id: Long, size: Long, mediaType: String): UploadUrl? {
+        val reply = request(Command.InChannel(group, channel, ChannelCommand.PrepareUpload(id.toULong(), size.unsigned("size"), mediaType)))
+        return (reply as? Reply.FoundUpload)?.let { UploadUrl(it.url, it.headers, it.expiresInMs.toLong()) }
+    }
+
+    /** Returns short-lived download URLs for a message's attachments and thumbnails. */
+    suspend fun fileUrls(group: String, channel: String, message: Place): FileUrls {
+        val reply = request(Command.OnMessage(group, channel, message.native("message"), MessageCommand.ReadFiles)) as Reply.FoundFiles
+        return FileUrls(reply.urls.mapKeys { it.key.toLong() }, reply.expiresInMs.toLong())
+    }
+}
+
+private fun transferFailed(reason: String) = ThrongException("the transfer has failed: $reason", "transfer_failed", isTemporary = true)
+
+private fun HttpURLConnection.requireOk() {
+    if (responseCode != HttpURLConnection.HTTP_OK) throw IOException("the store has answered $responseCode")
+}
+
+/** Runs [exchange] outside the caller's scope and watches it, because a blocked write has no timeout and ignores cancellation. */
+private suspend fun transfer(url: String, progress: Progress, exchange: HttpURLConnection.(copy: (InputStream, OutputStream, Long) -> Unit) -> Unit) =
+    withContext(Dispatchers.IO) {
+        val connection = runCatching { URI(url).toURL().openConnection() as HttpURLConnection }.getOrElse { throw transferFailed("no HTTP URL") }
+        connection.instanceFollowRedirects = false
+        connection.useCaches = false
+        connection.readTimeout = STALL_MS
+        val done = AtomicLong()
+        val copy: (InputStream, OutputStream, Long) -> Unit = { input, output, total ->
+            val buffer = ByteArray(CHUNK_BYTES)
+            for (count in generateSequence { input.read(buffer).takeIf { it >= 0 } }) {
+                output.write(buffer, 0, count)
+                ensureActive()
+                progress(done.addAndGet(count.toLong()), maxOf(total, done.get()))
+            }
+            if (done.get() < total) throw IOException("the file is incomplete")
+        }
+        val worker = CoroutineScope(Dispatchers.IO).async { connection.exchange(copy) }
+        try {
+            do {
+                val before = done.get()
+            } while (withTimeoutOrNull(STALL_MS.toLong()) { worker.join() } == null && done.get() != before)
+            if (worker.isCompleted) worker.await() else throw IOException("it has stalled")
+        } catch (failure: IOException) {
+            throw transferFailed(failure.toString().replace(url, "the store"))
+        } finally {
+            // It can block until a read times out.
+            CoroutineScope(Dispatchers.IO).async { connection.disconnect() }
+        }
+    }
