@@ -6,7 +6,7 @@ public struct ThrongError: LocalizedError, Sendable {
     /// A human-readable description.
     public let message: String
     /// The protocol's error code, such as `not_member`, or one of the SDK's own: `timeout`, `closed`, `untrusted`,
-    /// `no_token`, `unknown`, and `local` for the configuration and the local store. Never `nil`.
+    /// `no_token`, `transfer_failed`, `unknown`, and `local` for the configuration and local files. Never `nil`.
     public let code: String?
     /// Whether a retry may succeed.
     public let isTemporary: Bool

@@ -23,18 +23,20 @@ extension Client {
     ///   - silent: Sends no push notification for the message.
     ///   - thread: Makes the message a reply in the thread of this root, which stays out of the channel's unread count.
     ///   - alsoInChannel: Shows such a reply in the channel too, and counts it.
+    ///   - attachments: Up to ten results of `upload`. The body is their caption, and may be empty.
     ///   - isolation: The caller's actor, on which the message is queued; this preserves call order.
     @discardableResult
     public func send(
         _ body: Data, group: String, channel: String, id: UInt64? = nil, contentType: String = "", quote: Quote? = nil,
         mentions: Mentions = Mentions(), targets: [String] = [], uncounted: Bool = false, lowPriority: Bool = false,
         expansion: [String: String] = [:], pushText: String = "", silent: Bool = false, thread: Place? = nil,
-        alsoInChannel: Bool = false, isolation: isolated (any Actor)? = #isolation
+        alsoInChannel: Bool = false, attachments: [Attachment] = [], isolation: isolated (any Actor)? = #isolation
     ) async throws -> Ack {
         let outgoing = Outgoing(
             body: body, id: id, contentType: contentType, quote: quote?.native, mentions: mentions.native,
             targets: targets, uncounted: uncounted, lowPriority: lowPriority, expansion: expansion, pushText: pushText,
-            silent: silent, thread: thread?.native, alsoInChannel: alsoInChannel)
+            silent: silent, thread: thread?.native, alsoInChannel: alsoInChannel,
+            attachments: attachments.map(\.native))
         return try await Ack(submit(.send(outgoing: outgoing), group, channel))
     }
 
@@ -44,12 +46,13 @@ extension Client {
         _ text: String, group: String, channel: String, id: UInt64? = nil, contentType: String = "",
         quote: Quote? = nil, mentions: Mentions = Mentions(), targets: [String] = [], uncounted: Bool = false,
         lowPriority: Bool = false, expansion: [String: String] = [:], pushText: String = "", silent: Bool = false,
-        thread: Place? = nil, alsoInChannel: Bool = false, isolation: isolated (any Actor)? = #isolation
+        thread: Place? = nil, alsoInChannel: Bool = false, attachments: [Attachment] = [],
+        isolation: isolated (any Actor)? = #isolation
     ) async throws -> Ack {
         try await send(
             Data(text.utf8), group: group, channel: channel, id: id, contentType: contentType, quote: quote,
             mentions: mentions, targets: targets, uncounted: uncounted, lowPriority: lowPriority, expansion: expansion,
-            pushText: pushText, silent: silent, thread: thread, alsoInChannel: alsoInChannel)
+            pushText: pushText, silent: silent, thread: thread, alsoInChannel: alsoInChannel, attachments: attachments)
     }
 
     /// Returns the position of the user's message with this idempotency key, or `nil` if it was not stored.

@@ -55,6 +55,8 @@ public struct Entry: Hashable, Sendable {
     public private(set) var replies: ThreadSummary?
     /// The time at which the message was pinned, if it is.
     public private(set) var pinnedAt: Date?
+    /// The message's files.
+    public private(set) var attachments: [Attachment] = []
 
     /// Whether this is a message or a change, and which.
     public var entryKind: EntryKind { EntryKind(rawValue: kind) ?? .other }
@@ -107,6 +109,7 @@ public struct Entry: Hashable, Sendable {
             ThreadSummary(count: $0.count, last: $0.last, lastAt: Date(unixMilliseconds: $0.lastMs))
         }
         pinnedAt = native.pinnedMs.map(Date.init(unixMilliseconds:))
+        attachments = native.attachments.map { Attachment($0) }
     }
 }
 

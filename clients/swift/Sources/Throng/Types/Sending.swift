@@ -46,6 +46,8 @@ public struct UnsentMessage: Sendable {
     public var body: Data { native.body() }
     /// For a reply in a thread: its root.
     public var threadRoot: Place? { native.threadRoot().map(Place.init) }
+    /// The message's files.
+    public var attachments: [Attachment] { native.attachments().map { Attachment($0) } }
 
     /// Waits for the ack.
     public func stored() async throws -> Ack {

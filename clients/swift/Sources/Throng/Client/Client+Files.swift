@@ -1,0 +1,149 @@
+import Foundation
+internal import ThrongFFI
+
+#if canImport(FoundationNetworking)
+    import FoundationNetworking
+#endif
+
+// Attachments. `progress` gets the bytes transferred and the total.
+extension Client {
+    /// Uploads a file, to attach it to one message of this channel. Cancelling the task ends the transfer.
+    public func upload(
+        _ file: URL, mediaType: String, group: String, channel: String,
+        progress: @Sendable (UInt64, UInt64) -> Void = { _, _ in }
+    ) async throws -> Attachment {
+        let (id, size) = (UInt64.random(in: 1...UInt64.max), try FileHandle(forReadingFrom: file).seekToEnd())
+        var failure = transferFailed("the store has not kept the file")
+        var most: UInt64 = 0
+        for attempt in 0...putsMax {
+            // The cluster decides whether the file has arrived, because the response to a PUT can be lost.
+            let target = try await prepareUpload(id, size: size, mediaType: mediaType, group: group, channel: channel)
+            guard let target else {
+                return Attachment(id: id, name: file.lastPathComponent, mediaType: mediaType, size: size)
+            }
+            guard attempt < putsMax else { break }
+            var request = URLRequest(url: target.url)
+            request.httpMethod = "PUT"
+            request.allHTTPHeaderFields = target.headers
+            // A stream, because on Linux the end of a paused upload from a file can trap.
+            request.httpBodyStream = InputStream(url: file)
+            request.setValue(String(size), forHTTPHeaderField: "Content-Length")
+            #if canImport(FoundationNetworking)
+                // A blank value stops libcurl from sending the stream in chunks, which stores refuse.
+                request.setValue(" ", forHTTPHeaderField: "Transfer-Encoding")
+            #endif
+            do {
+                try await transfers.run(session.dataTask(with: request)) { done, _ in
+                    most = max(most, done)
+                    progress(most, size)
+                }
+            } catch let error as ThrongError {
+                failure = error
+            }
+        }
+        throw failure
+    }
+
+    /// Saves an attachment or a thumbnail. A failed or cancelled download leaves `file` as it was.
+    public func download(
+        _ id: UInt64, of message: Place, group: String, channel: String, to file: URL,
+        progress: @Sendable (UInt64, UInt64) -> Void = { _, _ in }
+    ) async throws {
+        guard let url = try await fileURLs(of: message, group: group, channel: channel).urls[id] else {
+            throw ThrongError(code: "target_unknown", "the message has no such file")
+        }
+        let partial = file.deletingLastPathComponent().appendingPathComponent(".\(UUID().uuidString).part")
+        defer { try? FileManager.default.removeItem(at: partial) }
+        var request = URLRequest(url: url)
+        request.setValue("identity", forHTTPHeaderField: "Accept-Encoding")
+        try await transfers.run(session.downloadTask(with: request), to: partial) { progress($0, $1) }
+        guard rename(partial.path, file.path) == 0 else { throw ThrongError(code: "local", "cannot replace \(file)") }
+    }
+
+    /// Starts an upload under a random `id`. Repeat it after the `PUT`: `nil` means that the file is stored.
+    public func prepareUpload(
+        _ id: UInt64, size: UInt64, mediaType: String, group: String, channel: String
+    ) async throws -> UploadURL? {
+        let reply = try await submit(.prepareUpload(id: id, size: size, mediaType: mediaType), group, channel)
+        guard case .foundUpload(let url, let headers, let expiresInMs) = reply else { return nil }
+        return UploadURL(url: try httpURL(url), headers: headers, expiresInMs: expiresInMs)
+    }
+
+    /// Returns short-lived download URLs for a message's attachments and thumbnails.
+    public func fileURLs(of message: Place, group: String, channel: String) async throws -> FileURLs {
+        let reply = try await submit(.readFiles, group, channel, message)
+        guard case .foundFiles(let urls, let expiresInMs) = reply else { throw ThrongError.unexpected }
+        return FileURLs(urls: try urls.mapValues(httpURL), expiresInMs: expiresInMs)
+    }
+}
+
+private let putsMax = 3
+private let transfers = Transfers()
+
+/// Caches nothing on disk, and fails a transfer that stalls for a minute.
+private let session = URLSession(configuration: .ephemeral, delegate: transfers, delegateQueue: nil)
+
+private func transferFailed(_ reason: String) -> ThrongError {
+    let message = "the transfer has failed: \(reason)"
+    return ThrongError(message: message, code: "transfer_failed", isTemporary: true, outcomeUnknown: false)
+}
+
+private func httpURL(_ text: String) throws -> URL {
+    if let url = URL(string: text), url.scheme == "http" || url.scheme == "https" { return url }
+    throw transferFailed("the URL is not HTTP")
+}
+
+/// The delegate of all requests, because FoundationNetworking ignores that of a task.
+private final class Transfers: NSObject, URLSessionDownloadDelegate, @unchecked Sendable {
+    typealias Steps = AsyncThrowingStream<(Int64, Int64), any Error>
+    private let running = Locked<[Int: (steps: Steps.Continuation, destination: URL?)]>([:])
+
+    func run(_ task: URLSessionTask, to destination: URL? = nil, progress: (UInt64, UInt64) -> Void) async throws {
+        let (steps, continuation) = Steps.makeStream(bufferingPolicy: .bufferingNewest(1))
+        running.withLock { $0[task.taskIdentifier] = (continuation, destination) }
+        defer { running.withLock { $0[task.taskIdentifier] = nil } }
+        task.resume()
+        for try await (done, total) in steps { progress(UInt64(done), UInt64(max(done, total))) }
+        if Task.isCancelled { task.cancel() }
+        try Task.checkCancellation()
+    }
+
+    private func stream(of task: URLSessionTask) -> Steps.Continuation? {
+        running.withLock { $0[task.taskIdentifier]?.steps }
+    }
+
+    func urlSession(
+        _: URLSession, task: URLSessionTask, didSendBodyData: Int64, totalBytesSent: Int64,
+        totalBytesExpectedToSend: Int64
+    ) {
+        stream(of: task)?.yield((totalBytesSent, totalBytesExpectedToSend))
+    }
+
+    func urlSession(
+        _: URLSession, downloadTask: URLSessionDownloadTask, didWriteData: Int64, totalBytesWritten: Int64,
+        totalBytesExpectedToWrite: Int64
+    ) {
+        stream(of: downloadTask)?.yield((totalBytesWritten, totalBytesExpectedToWrite))
+    }
+
+    func urlSession(_: URLSession, downloadTask: URLSessionDownloadTask, didFinishDownloadingTo location: URL) {
+        // Under the lock, so that a download that ends during its cancellation leaves no file.
+        running.withLock { all in
+            guard let one = all[downloadTask.taskIdentifier], let url = one.destination else { return }
+            do { try FileManager.default.moveItem(at: location, to: url) } catch { one.steps.finish(throwing: error) }
+        }
+    }
+
+    func urlSession(
+        _: URLSession, task: URLSessionTask, willPerformHTTPRedirection: HTTPURLResponse, newRequest: URLRequest,
+        completionHandler: @escaping (URLRequest?) -> Void
+    ) {
+        completionHandler(nil)
+    }
+
+    func urlSession(_: URLSession, task: URLSessionTask, didCompleteWithError error: (any Error)?) {
+        let status = (task.response as? HTTPURLResponse)?.statusCode ?? 0
+        let reason = error?.localizedDescription ?? (status == 200 ? nil : "the store has answered \(status)")
+        stream(of: task)?.finish(throwing: reason.map(transferFailed))
+    }
+}
