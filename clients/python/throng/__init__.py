@@ -6,10 +6,12 @@ requests. See `docs/clients/python.md` for a first program.
 
 from ._client import Client
 from ._errors import Error
+from ._files import FileMethods, FileUrls, UploadUrl
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._inbox import InboxCursor, InboxEnded, InboxEntry, InboxEvent, InboxGone
 from ._messages import (
     Ack,
+    Attachment,
     BlockVersions,
     Entry,
     Event,
@@ -56,6 +58,7 @@ from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, M
 __all__ = [
     "Client",
     "Ack",
+    "Attachment",
     "Audience",
     "BannedUser",
     "BlockVersions",
@@ -68,6 +71,8 @@ __all__ = [
     "Event",
     "Expansion",
     "Fence",
+    "FileMethods",
+    "FileUrls",
     "Gone",
     "GroupChannel",
     "GroupUnread",
@@ -123,4 +128,5 @@ __all__ = [
     "Token",
     "Transport",
     "Unsent",
+    "UploadUrl",
 ]

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from . import _native
 from ._convert import ffi
-from ._messages import Mentions, NotLoaded, Place, Quote
+from ._messages import Attachment, Mentions, NotLoaded, Place, Quote
 from ._moderation import ReportReason
 from ._notifications import NotifyLevel, PushedMessage, QuietHours
 from ._time import MILLISECOND, to_millis
@@ -179,6 +179,29 @@ def native_mentions(of: Mentions) -> _native.Mentions:
         roles=native_names("mentions.roles", of.roles),
         user_groups=native_names("mentions.user_groups", of.user_groups),
         users=native_names("mentions.users", of.users),
+    )
+
+
+def native_attachment(name: str, of: Attachment) -> _native.Attachment:
+    if not isinstance(of, Attachment):
+        raise wrong_type(name, "an Attachment, such as the result of `upload`", of)
+    fields: dict[str, Any] = {key: native_text(f"{name}.{key}", vars(of)[key]) for key in ("name", "media_type")}
+    for key, bits in {"id": 64, "size": 64, "width": 32, "height": 32, "duration_ms": 64, "thumbnail": 64}.items():
+        is_absent = key == "thumbnail" and of.thumbnail is None
+        fields[key] = None if is_absent else native_number(f"{name}.{key}", vars(of)[key], bits=bits)
+    return _native.Attachment(**fields)
+
+
+def native_registration(
+    provider: str, token: str, p256dh: bytes, auth: bytes, language: str, hide_previews: bool
+) -> _native.Registration:
+    return _native.Registration(
+        provider=native_text("provider", provider),
+        token=native_text("token", token),
+        p256dh=native_bytes("p256dh", p256dh),
+        auth=native_bytes("auth", auth),
+        language=native_text("language", language),
+        hide_previews=native_flag("hide_previews", hide_previews),
     )
 
 

@@ -11,9 +11,9 @@ from typing import Self
 from . import _convert, _native, _session
 from ._arguments import (
     native_anchor,
+    native_attachment,
     native_ban,
     native_body,
-    native_bytes,
     native_channel,
     native_expansion,
     native_fields,
@@ -33,6 +33,7 @@ from ._arguments import (
     native_quote,
     native_range,
     native_reason,
+    native_registration,
     native_seqs,
     native_setting,
     native_shown,
@@ -42,10 +43,11 @@ from ._arguments import (
 )
 from ._convert import ffi
 from ._errors import Error, translated
+from ._files import FileMethods
 from ._fork import is_owned, owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._inbox import InboxEvent, open_inbox
-from ._messages import Ack, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
+from ._messages import Ack, Attachment, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
 from ._moderation import BannedUser, ReportedMessage, ReportReason
 from ._notifications import (
     ListedDevice,
@@ -67,7 +69,7 @@ from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
 
 
-class Client(ReactionMethods, ThreadMethods):
+class Client(FileMethods, ReactionMethods, ThreadMethods):
     """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
     Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a
@@ -347,6 +349,7 @@ class Client(ReactionMethods, ThreadMethods):
         silent: bool = False,
         thread: Place | None = None,
         also_in_channel: bool = False,
+        attachments: Iterable[Attachment] = (),
     ) -> Ack:
         """Sends a message. Returns once a quorum of replicas has it on disk.
 
@@ -364,6 +367,7 @@ class Client(ReactionMethods, ThreadMethods):
         - `silent`: sends no push notification for it.
         - `thread`: makes it a reply in the thread of this root, which stays out of the channel's unread count.
         - `also_in_channel`: shows such a reply in the channel too, and counts it.
+        - `attachments`: up to ten results of `upload`; the body is their caption, and may be empty.
         """
         outgoing = _native.Outgoing(
             body=native_body(body),
@@ -379,6 +383,7 @@ class Client(ReactionMethods, ThreadMethods):
             silent=native_flag("silent", silent),
             thread=None if thread is None else native_place("thread", thread),
             also_in_channel=native_flag("also_in_channel", also_in_channel),
+            attachments=native_list("attachments", attachments, "a list of Attachment", native_attachment),
         )
         return _convert.ack((await self._in_channel(group, channel, ffi.ChannelCommand.SEND(outgoing))).ack)
 
@@ -760,14 +765,7 @@ class Client(ReactionMethods, ThreadMethods):
         - `language`: a BCP 47 tag.
         - `hide_previews`: whether notifications omit the message text.
         """
-        registration = _native.Registration(
-            provider=native_text("provider", provider),
-            token=native_text("token", token),
-            p256dh=native_bytes("p256dh", p256dh),
-            auth=native_bytes("auth", auth),
-            language=native_text("language", language),
-            hide_previews=native_flag("hide_previews", hide_previews),
-        )
+        registration = native_registration(provider, token, p256dh, auth, language, hide_previews)
         await self._request(ffi.Command.REGISTER_DEVICE(registration))
 
     async def review_notifications(self, shown: Iterable[PushedMessage]) -> NotificationReview:

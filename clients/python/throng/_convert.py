@@ -6,6 +6,7 @@ from . import _native
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._messages import (
     Ack,
+    Attachment,
     BlockVersions,
     Entry,
     Event,
@@ -82,6 +83,7 @@ def entry(of: _native.LogEntry) -> Entry:
         thread_root=None if of.thread_root is None else place(of.thread_root),
         replies=None if of.replies is None else _thread_summary(of.replies),
         pinned_at=None if of.pinned_ms is None else from_millis(of.pinned_ms),
+        attachments=[Attachment(**vars(one)) for one in of.attachments],
     )
 
 

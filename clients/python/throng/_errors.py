@@ -17,7 +17,7 @@ class Error(Exception):
         super().__init__(text)
         self.code = code
         """Always set by the SDK: an error code of the protocol, such as `not_member`, or `closed`, `untrusted`,
-        `no_token`, `unknown` or `local` (a bad configuration or a failure of the local store)."""
+        `no_token`, `transfer_failed`, `unknown` or `local` (a bad configuration or a failure of the local store)."""
         self.temporary = temporary
         """Whether a retry may succeed."""
         self.outcome_unknown = outcome_unknown

@@ -126,6 +126,21 @@ class ThreadSummary:
     last_at: datetime
 
 
+@dataclass(frozen=True)
+class Attachment:
+    """A file of a message. Dimensions and duration are 0 if unknown; `dataclasses.replace` sets them."""
+
+    id: int
+    name: str
+    media_type: str
+    size: int
+    width: int = 0
+    height: int = 0
+    duration_ms: int = 0
+    thumbnail: int | None = None
+    """The id of another upload with a small picture of this file."""
+
+
 @dataclass(kw_only=True)
 class Entry:
     """An entry of a channel: a message, or a change to one."""
@@ -174,6 +189,7 @@ class Entry:
     """For a reply in a thread, its root."""
     replies: ThreadSummary | None = None
     pinned_at: datetime | None = None
+    attachments: list[Attachment] = field(default_factory=list)
 
     @property
     def text(self) -> str:

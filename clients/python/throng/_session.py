@@ -11,7 +11,7 @@ from . import _convert, _native
 from ._convert import ffi
 from ._errors import translated
 from ._fork import owned
-from ._messages import Ack, Place
+from ._messages import Ack, Attachment, Place
 
 Token: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
 """A token, or a function (optionally `async`) that returns one. The function is called for each connection."""
@@ -103,6 +103,7 @@ class Unsent:
         root = unsent.thread_root()
         self.thread_root: Place | None = None if root is None else _convert.place(root)
         """For a reply in a thread: its root."""
+        self.attachments: list[Attachment] = [Attachment(**vars(one)) for one in unsent.attachments()]
 
     async def stored(self) -> Ack:
         """Waits for the ack."""

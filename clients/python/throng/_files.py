@@ -1,0 +1,162 @@
+"""The client's methods for attachments, over `http.client`."""
+
+import asyncio
+import secrets
+from collections.abc import Callable, Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from os import PathLike, fstat
+from pathlib import Path
+from typing import BinaryIO, TypeAlias
+from urllib.parse import urlsplit
+
+from ._arguments import native_channel, native_number, native_path, native_place, native_text, wrong_type
+from ._calls import Calls
+from ._convert import ffi
+from ._errors import Error
+from ._messages import Attachment, Place
+
+Progress: TypeAlias = Callable[[int, int], object]
+
+_CHUNK_BYTES = 64 * 1024
+_PUTS_MAX = 3
+_STALL_S = 60
+
+
+@dataclass(frozen=True)
+class UploadUrl:
+    """Where to `PUT` a file, with these headers and its size as `Content-Length`."""
+
+    url: str
+    headers: dict[str, str]
+    expires_in_ms: int
+
+
+@dataclass(frozen=True)
+class FileUrls:
+    """Where to `GET` the files and thumbnails of a message, by id."""
+
+    urls: dict[int, str]
+    expires_in_ms: int
+
+
+class FileMethods(Calls):
+    """The methods that `Client` has for attachments. `progress` gets the bytes transferred and the total."""
+
+    async def upload(
+        self, group: str, channel: str, path: str | PathLike[str], media_type: str, *, progress: Progress | None = None
+    ) -> Attachment:
+        """Uploads a file, to attach it to one message of this channel. Cancelling the call ends the transfer."""
+        key, media_type = native_channel(group, channel), native_text("media_type", media_type)
+        source, report = Path(native_path("path", path)), _rising(progress)
+        with await asyncio.to_thread(lambda: source.open("rb")) as file:
+            attachment = Attachment(secrets.randbits(64) | 1, source.name, media_type, fstat(file.fileno()).st_size)
+            failures: list[Error | None] = []
+            # The cluster decides whether the file has arrived, because the response to a PUT can be lost.
+            while target := await self.prepare_upload(*key, attachment.id, attachment.size, media_type):
+                if len(failures) == _PUTS_MAX:
+                    raise failures[-1] or _failed("the store has not kept the file")
+                headers = target.headers | {"Content-Length": str(attachment.size)}
+                failures.append(await _run(_transfer("PUT", target.url, headers, file), report))
+        return attachment
+
+    async def download(
+        self,
+        group: str,
+        channel: str,
+        message: Place,
+        id: int,
+        path: str | PathLike[str],
+        *,
+        progress: Progress | None = None,
+    ) -> None:
+        """Saves an attachment or a thumbnail. A failed or cancelled download leaves `path` as it was."""
+        id, destination, report = native_number("id", id), Path(native_path("path", path)), _rising(progress)
+        if (url := (await self.file_urls(group, channel, message)).urls.get(id)) is None:
+            raise Error("the message has no such file", "target_unknown")
+        with _replacing(destination) as file:
+            if failure := await _run(_transfer("GET", url, {}, file), report):
+                raise failure
+
+    async def prepare_upload(self, group: str, channel: str, id: int, size: int, media_type: str) -> UploadUrl | None:
+        """Starts an upload under a random `id`. Repeat it after the `PUT`: `None` means that the file is stored."""
+        upload = native_number("id", id), native_number("size", size), native_text("media_type", media_type)
+        reply = await self._in_channel(group, channel, ffi.ChannelCommand.PREPARE_UPLOAD(*upload))
+        return None if isinstance(reply, ffi.Reply.DONE) else UploadUrl(reply.url, reply.headers, reply.expires_in_ms)
+
+    async def file_urls(self, group: str, channel: str, message: Place) -> FileUrls:
+        """Returns short-lived download URLs for a message's attachments and thumbnails."""
+        key, place = native_channel(group, channel), native_place("message", message)
+        reply = await self._request(ffi.Command.ON_MESSAGE(*key, place, ffi.MessageCommand.READ_FILES()))
+        return FileUrls(reply.urls, reply.expires_in_ms)
+
+
+def _failed(reason: str) -> Error:
+    return Error(f"the transfer has failed: {reason}", "transfer_failed", temporary=True)
+
+
+def _rising(progress: Progress | None) -> Progress:
+    """Hides that a retry starts again at 0."""
+    if progress is not None and not callable(progress):
+        raise wrong_type("progress", "a function", progress)
+    most = 0
+
+    def report(done: int, total: int) -> None:
+        nonlocal most
+        if progress is not None and done > most:
+            progress(most := done, max(done, total))
+
+    return report
+
+
+@contextmanager
+def _replacing(path: Path) -> Iterator[BinaryIO]:
+    partial = path.parent / f".{secrets.token_hex(8)}.part"
+    try:
+        with partial.open("xb") as file:
+            yield file
+        partial.replace(path)
+    finally:
+        partial.unlink(missing_ok=True)
+
+
+async def _run(steps: Generator[tuple[int, int], None, None], report: Progress) -> Error | None:
+    """Runs each blocking step on a thread, and `report` on the event loop. Returns the failure, if any."""
+    thread = ThreadPoolExecutor(1)
+    try:
+        while True:
+            try:
+                step = await asyncio.wrap_future(thread.submit(lambda: next(steps, None)))
+            except (OSError, HTTPException, ValueError) as error:
+                # Only the texts of these errors never quote the URL, which grants access.
+                return _failed(str(error) if isinstance(error, OSError) else type(error).__name__)
+            if step is None:
+                return None
+            report(*step)
+    finally:
+        thread.submit(steps.close)
+        thread.shutdown(wait=False)
+
+
+def _transfer(method: str, url: str, headers: dict[str, str], file: BinaryIO) -> Generator[tuple[int, int], None, None]:
+    parts = urlsplit(url)
+    if parts.scheme not in ("http", "https"):
+        raise OSError("the URL is not HTTP")
+    connect = HTTPSConnection if parts.scheme == "https" else HTTPConnection
+    with closing(connect(parts.netloc, timeout=_STALL_S)) as connection:
+        connection.request(method, f"{parts.path}?{parts.query}", headers=headers)
+        file.seek(0)
+        while method == "PUT" and (chunk := file.read(_CHUNK_BYTES)):
+            connection.send(chunk)
+            yield file.tell(), int(headers["Content-Length"])
+        with connection.getresponse() as response:
+            if response.status != 200:
+                raise OSError(f"the store has answered {response.status}")
+            total = response.length or 0
+            while method == "GET" and (chunk := response.read(_CHUNK_BYTES)):
+                file.write(chunk)
+                yield file.tell(), total
+            if method == "GET" and file.tell() < total:
+                raise OSError("the response is incomplete")
