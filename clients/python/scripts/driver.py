@@ -6,7 +6,8 @@ import json
 import os
 import sys
 from collections.abc import AsyncIterable, Callable
-from dataclasses import asdict, is_dataclass
+from contextlib import suppress
+from dataclasses import asdict, is_dataclass, replace
 from datetime import UTC, datetime, timedelta
 from datetime import time as clock
 from pathlib import Path
@@ -96,6 +97,7 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
         "thread_root": entry.thread_root and entry.thread_root.seq,
         "replies": entry.replies and {"count": entry.replies.count, "last": entry.replies.last},
         "pinned_ms": millis(entry.pinned_at),
+        "attachments": [asdict(one) | {"id": str(one.id)} for one in entry.attachments],
     }
 
 
@@ -302,6 +304,27 @@ class Driver:
 
     async def live_receipts(self, **at: str) -> None:
         self.follow(self.client.live_receipts(**at), lambda now: emit(event="receipts", receipts=now, **at))
+
+    async def transfer(self, group: str, channel: str, path: str, cancel: bool = False, **given: Any) -> list[int]:
+        steps: list[int] = []
+
+        def progress(done: int, total: int) -> None:
+            steps.extend((done, total))
+            if cancel:
+                task.cancel()
+
+        async def run() -> None:
+            if "file" in given:
+                await self.client.download(group, channel, given["target"], int(given["file"]), path, progress=progress)
+            else:
+                file = await self.client.upload(group, channel, path, given["media_type"], progress=progress)
+                await self.client.send(group, channel, given["body"], attachments=[replace(file, width=given["width"])])
+
+        with suppress(asyncio.CancelledError):
+            await (task := asyncio.create_task(run()))
+        return steps
+
+    upload = download = transfer
 
     async def audience(self, group: str, channel: str) -> None:
         audiences = self.chats[group, channel].audience()

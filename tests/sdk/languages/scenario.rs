@@ -4,6 +4,7 @@
 
 mod devices;
 mod direct;
+mod files;
 mod groups;
 mod hot;
 mod lists;
@@ -220,6 +221,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         direct::uncap(&cast);
         reactions::react_and_edit(&cast);
         threads::reply_pin_and_read(&cast);
+        files::exchange(&cast);
         moderation::ban_and_report(&cast);
         devices::register(&cast);
         devices::report_activity(&cast);

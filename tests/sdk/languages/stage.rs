@@ -101,7 +101,9 @@ impl Stage {
     fn of(binary: &Binary) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let ctl = Ctl::new(binary, &dir.path().join("cluster"));
-        let system = binary.up(&ctl.cluster, &[]).expect("up serves");
+        let store = std::env::var("THRONG_FILES").ok();
+        let flags: Vec<&str> = store.iter().flat_map(|url| ["--files", url.as_str()]).collect();
+        let system = binary.up(&ctl.cluster, &flags).expect("up serves");
         let file = ClusterFile::read(&ctl.cluster).expect("a cluster");
         Self {
             edge: file.edges[0].clone(),

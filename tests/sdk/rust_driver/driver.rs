@@ -3,6 +3,7 @@
 //! Arguments: `CLUSTER_JSON_PATH USER TOKEN`.
 
 mod direct;
+mod files;
 mod json;
 mod moderation;
 mod notifications;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use throng_client::{
-    AnnotatedEntry, AnnotatedPage, ChannelId, ClientMessageId, EntryKind, Epoch, GroupId, Hole, Mentions,
-    NameError, OutgoingMessage, Position, RoleId, Seq, UserGroupId, UserId, reactions,
+    AnnotatedEntry, AnnotatedPage, Attachment, ChannelId, ClientMessageId, EntryKind, Epoch, GroupId, Hole,
+    Mentions, NameError, OutgoingMessage, Position, RoleId, Seq, UserGroupId, UserId, reactions,
 };
 
 /// A request, or an object within one. Absent texts, numbers and lists are empty.
@@ -215,7 +215,12 @@ pub fn entry(annotated: &AnnotatedEntry) -> Value {
         "thread_root": annotations.thread_root.map(|root| root.0),
         "replies": {"count": annotations.replies.count, "last": annotations.replies.last.0},
         "pinned_ms": (annotations.pinned_ms != 0).then_some(annotations.pinned_ms),
+        "attachments": annotations.attachments.iter().map(attachment).collect::<Value>(),
     })
+}
+
+fn attachment(of: &Attachment) -> Value {
+    json!({"id": of.id.to_string(), "name": of.name, "media_type": of.media_type, "size": of.size, "width": of.width})
 }
 
 pub fn rate_limit(limit: &throng_client::RateLimit) -> Value {

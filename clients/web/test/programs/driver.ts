@@ -1,5 +1,6 @@
 // The driver of the SDK scenario (docs/develop/sdk-scenario.md): maps JSON lines to the public API, without logic of its own.
-import { readFileSync } from 'node:fs';
+import { openAsBlob, readFileSync, writeFileSync } from 'node:fs';
+import { basename } from 'node:path';
 import { createInterface } from 'node:readline';
 import {
   type Chat,
@@ -85,6 +86,11 @@ interface Request {
   also_in_channel?: boolean;
   hide_replies?: boolean;
   sharing: boolean;
+  path: string;
+  media_type: string;
+  width: number;
+  file: string;
+  cancel?: boolean;
 }
 
 const [path = '', user = '', token = ''] = process.argv.slice(2);
@@ -129,6 +135,7 @@ function entryOf(entry: Entry): object {
     thread_root: entry.annotations?.threadRoot,
     replies: entry.annotations?.replies,
     pinned_ms: entry.annotations?.pinnedMs,
+    attachments: entry.annotations?.attachments?.map(({ id, name, mediaType, size, width }) => ({ id: `${id}`, name, media_type: mediaType, size, width })),
   };
 }
 
@@ -178,6 +185,27 @@ function followView({ op, group, channel }: Request, view: ReturnType<Client['pi
   view.on(() => print({ event: op, group, channel, messages: [...(view.root ? [view.root] : []), ...view.messages].map(entryOf) }));
 }
 
+async function transfer(r: Request): Promise<number[]> {
+  const [steps, controller] = [[] as number[], new AbortController()];
+  const onProgress = (done: number, total: number): void => {
+    steps.push(done, total);
+    if (r.cancel && done > 0) controller.abort();
+  };
+  const options = { onProgress, signal: controller.signal };
+  try {
+    if (r.op === 'upload') {
+      const file = await client.upload(r.group, r.channel, await openAsBlob(r.path), { ...options, name: basename(r.path), mediaType: r.media_type });
+      await client.send(r.group, r.channel, r.text, { attachments: [{ ...file, width: r.width }] });
+    } else {
+      const stream = await client.download(r.group, r.channel, r.target, BigInt(r.file), options);
+      writeFileSync(r.path, new Uint8Array(await new Response(stream).arrayBuffer()));
+    }
+  } catch (error) {
+    if (error !== controller.signal.reason) throw error;
+  }
+  return steps;
+}
+
 const OPERATIONS: Record<string, (r: Request) => unknown> = {
   create_group: (r) => client.createGroup(r.group),
   join: (r) => client.join(r.group),
@@ -206,6 +234,8 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
       if (error !== controller.signal.reason) throw error;
     });
   },
+  upload: transfer,
+  download: transfer,
   query_send: (r) => client.querySend(r.group, r.channel, r.id),
   modify: async (r) => void (await client.modify(r.group, r.channel, r.target, r.text, { mentions: mentionsOf(r) })),
   recall: async (r) => void (await client.recall(r.group, r.channel, r.target)),

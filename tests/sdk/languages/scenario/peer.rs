@@ -39,6 +39,8 @@ impl Peer {
         driver
             .env("THRONG_SYSTEM_CA", "1")
             .env("SSL_CERT_FILE", &stage.ca);
+        // On Linux, URLSession leaves the temporary file of a cancelled download there.
+        driver.env("TMPDIR", stage.dir());
         let driver = driver.stdin(Stdio::piped()).stdout(Stdio::piped());
         let began = Instant::now();
         let mut process = driver.spawn().expect("the driver starts");
@@ -182,6 +184,10 @@ impl Peer {
     pub fn forget_events(&self) {
         self.call("state", &json!({}));
         self.events.borrow_mut().clear();
+    }
+
+    pub fn pid(&self) -> u32 {
+        self.process.borrow().id()
     }
 
     /// The methods that have succeeded.

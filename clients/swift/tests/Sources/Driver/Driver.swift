@@ -179,6 +179,7 @@ final class Driver {
             let send = Task { try await client.send(a.text, group: group, channel: channel, id: a["id"]) }
             send.cancel()
             _ = await send.result
+        case "upload", "download": return try await transfer(a, group, channel)
         case "query_send":
             return try await client.querySend(id: a.required("id"), group: group, channel: channel).map(json)
         case "typing": try await client.typing(group: group, channel: channel)
@@ -299,6 +300,30 @@ final class Driver {
         default: fatalError("unknown operation \(op)")
         }
         return nil
+    }
+
+    private func transfer(_ a: Arguments, _ group: String, _ channel: String) async throws -> [UInt64] {
+        let (url, cancels): (URL, Bool) = (URL(fileURLWithPath: a.required("path")), a["cancel"] ?? false)
+        let (steps, recorder) = AsyncStream<[UInt64]>.makeStream()
+        let progress: @Sendable (UInt64, UInt64) -> Void = { done, total in
+            recorder.yield([done, total])
+            if cancels { withUnsafeCurrentTask { $0?.cancel() } }
+        }
+        let task = Task<Void, any Error> {
+            defer { recorder.finish() }
+            if let text: String = a["file"], let id = UInt64(text) {
+                return try await client.download(
+                    id, of: a.place("target"), group: group, channel: channel, to: url, progress: progress)
+            }
+            let type: String = a.required("media_type")
+            var file = try await client.upload(url, mediaType: type, group: group, channel: channel, progress: progress)
+            file.width = a.required("width")
+            try await client.send(a.text, group: group, channel: channel, attachments: [file])
+        }
+        var all: [UInt64] = []
+        for await step in steps { all += step }
+        do { try await task.value } catch is CancellationError {}
+        return all
     }
 
     private func history(_ a: Arguments, _ group: String, _ channel: String) async throws -> Page {

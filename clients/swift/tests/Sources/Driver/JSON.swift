@@ -124,12 +124,15 @@ func json(_ entry: Entry) -> Object {
     let shown: [Object] = entry.shownReactions.map { ["reaction": $0.reaction, "count": $0.count, "own": $0.isOwn] }
     let replies: Object? = entry.replies.map { ["count": $0.count, "last": $0.last] }
     let (root, pinned): (UInt64?, UInt64?) = (entry.threadRoot?.seq, entry.pinnedAt.map(milliseconds))
+    let files: [Object] = entry.attachments.map {
+        ["id": String($0.id), "name": $0.name, "media_type": $0.mediaType, "size": $0.size, "width": $0.width]
+    }
     return [
         "position": json(entry.place), "ts_ms": stored, "kind": kind, "sender": entry.sender, "text": entry.text,
         "target": entry.target, "version": entry.version, "gone": gone, "content_type": entry.contentType,
         "quote": entry.quote.map(json), "mentions": json(entry.mentions), "targets": entry.targets,
         "uncounted": entry.isUncounted, "low_priority": entry.isLowPriority, "expansion": entry.expansion,
-        "system": entry.isSystem, "thread_root": root, "replies": replies, "pinned_ms": pinned,
+        "system": entry.isSystem, "thread_root": root, "replies": replies, "pinned_ms": pinned, "attachments": files,
         "reactions": reactions, "edited_ms": edited, "reaction_counts": counts, "shown_reactions": shown,
     ]
 }

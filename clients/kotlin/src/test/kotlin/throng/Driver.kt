@@ -4,13 +4,16 @@ package throng.driver
 
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.CoroutineStart
+import kotlinx.coroutines.cancel
 import kotlinx.coroutines.cancelAndJoin
+import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.onCompletion
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import kotlinx.serialization.json.JsonObject
 import throng.Ack
+import throng.Attachment
 import throng.BannedUser
 import throng.ChannelUnread
 import throng.Chat
@@ -39,6 +42,7 @@ import throng.NotifySetting
 import throng.Page
 import throng.Place
 import throng.Profile
+import throng.Progress
 import throng.Push
 import throng.QuietHours
 import throng.Quote
@@ -245,6 +249,7 @@ private class Driver(
             "create_channel" -> client.createChannel(group, channel)
             "send" -> send(channel)
             "send_cancelled" -> launch(start = CoroutineStart.UNDISPATCHED) { send(channel) }.cancelAndJoin()
+            "upload", "download" -> mutableListOf<Long>().also { coroutineScope { launch { transfer(this, it) } } }
             "query_send" -> client.querySend(group, channel, long("id"))
             "modify" -> client.modify(group, channel, place("target"), text, mentions).let {}
             "recall" -> client.recall(group, channel, place("target")).let {}
@@ -294,6 +299,17 @@ private class Driver(
             pushText = optional("push_text").orEmpty(),
             silent = flag("silent"),
         )
+
+    private suspend fun Arguments.transfer(scope: CoroutineScope, steps: MutableList<Long>) {
+        val path = Path.of(text("path"))
+        val progress: Progress = { done, total ->
+            steps.addAll(listOf(done, total))
+            if (flag("cancel")) scope.cancel()
+        }
+        if (op == "download") return client.download(group, channel, place("target"), long("file"), path, progress)
+        val file = client.upload(group, channel, path, text("media_type"), progress)
+        client.send(group, channel, listOf(file.copy(width = long("width").toInt())), text)
+    }
 
     private suspend fun Arguments.history(channel: String) =
         time("before_ms")?.let { client.historyBefore(group, channel, it, limit) }
@@ -381,6 +397,7 @@ private fun Any.plain(): Any =
         is Ack -> mapOf("position" to place, "repeat" to isRepeat)
         is Page -> entries
         is Entry -> fields()
+        is Attachment -> mapOf("id" to id.toULong().toString(), "name" to name, "media_type" to mediaType, "size" to size, "width" to width)
         is Row.Message -> entry
         is Row.NotLoaded -> mapOf("before" to before)
         is IndexedPage -> mapOf("messages" to messages, "next" to next)
@@ -443,6 +460,7 @@ private fun Entry.fields() =
         "thread_root" to threadRoot?.seq,
         "replies" to replies?.let { mapOf("count" to it.count, "last" to it.last) },
         "pinned_ms" to pinnedAt?.toEpochMilli(),
+        "attachments" to attachments,
     )
 
 private fun Mention.fields() =
