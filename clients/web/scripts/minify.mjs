@@ -15,7 +15,7 @@ const sharedClasses = {
 /** Modules with a similar vocabulary are adjacent, because gzip looks back only 32 KiB. It saves 1.5%. Others go before their first importer. */
 const ORDER = `edges wire/encoding wire/schema errors levels wire/flat wire/rows wire/checks wire/frames carriers arguments addresses session reactions
   host abort connection queues model settings store collections updates list kept sweep listing reading receiving follow originals stream
-  writes history outbox profiles signals device quotes follows removed timeline reacting threads receipts channel subscription groups chat`.split(/\s+/);
+  writes history outbox profiles signals device quotes follows removed timeline reacting threads files receipts channel subscription groups chat`.split(/\s+/);
 const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} export * from './index.ts';`;
 const ENTRIES = {
   index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, ...listedMembers() },

@@ -8,6 +8,7 @@ import { notify } from './collections.ts';
 import { ANSWER_WITHIN_MS, Connection, type Hooks } from './connection.ts';
 import { defaultDevice } from './device.ts';
 import { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
+import * as files from './files.ts';
 import type { Follower } from './follow.ts';
 import { Follows } from './follows.ts';
 import * as groups from './groups.ts';
@@ -19,7 +20,7 @@ import { type InboxOptions, inbox } from './inbox/stream.ts';
 import type { Level } from './levels.ts';
 import { ChannelList, type Listed, type Read } from './list.ts';
 import { Listing } from './listing.ts';
-import { type Body, bodyOf, type Entry, keyOf, type Place, type Position } from './model.ts';
+import { type Attachment, type Body, bodyOf, type Entry, keyOf, type Place, type Position } from './model.ts';
 import * as moderation from './moderation.ts';
 import { Activity } from './notifications/activity.ts';
 import type { Device, DeviceOptions, WebPushSubscription } from './notifications/devices.ts';
@@ -447,6 +448,28 @@ export class Client {
   /** Opens the live list of a channel's pinned messages. */
   pinsView(group: string, channel: string): threads.MessageList {
     return new threads.MessageList(this, this.channel(group, channel));
+  }
+
+  // ---- attachments
+
+  /** Uploads a file without buffering it, for the option `attachments` of one message in this channel. A failed transfer is tried three times. */
+  upload(group: string, channel: string, file: Blob, options: files.UploadOptions = {}): Promise<Attachment> {
+    return files.upload(this, { group, channel }, file, options);
+  }
+
+  /** Downloads an attachment or a thumbnail of a message. Read the stream to its end, or cancel it. It fails if the transfer is cut off. */
+  download(group: string, channel: string, target: Position, id: bigint, options: files.TransferOptions = {}): Promise<ReadableStream<Uint8Array>> {
+    return files.download(this, { group, channel }, target, id, options);
+  }
+
+  /** For an upload with another HTTP client: returns where to PUT the file. Repeat the call after each PUT, until `undefined` says that it is stored. */
+  prepareUpload(group: string, channel: string, id: bigint, size: number, mediaType: string, options?: CallOptions): Promise<files.UploadUrl | undefined> {
+    return files.prepareUpload(this, { group, channel }, id, size, mediaType, options);
+  }
+
+  /** Returns short-lived URLs for the attachments of a message and their thumbnails. */
+  fileUrls(group: string, channel: string, target: Position, options?: CallOptions): Promise<files.FileUrls> {
+    return files.fileUrls(this, { group, channel }, target, options);
   }
 
   // ---- read receipts

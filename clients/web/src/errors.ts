@@ -50,7 +50,8 @@ const CODES = [
  * The reason for an error: a code of the protocol (SPEC.md section 8), or one of this client. A later server may add others, which appear as
  * `code_NUMBER`.
  */
-export type ErrorCode = Exclude<(typeof CODES)[number][number], ''> | 'closed' | 'no_connection' | 'no_answer' | 'other_user' | 'cancelled' | (string & {});
+export type ErrorCode =
+  Exclude<(typeof CODES)[number][number], ''> | 'closed' | 'no_connection' | 'no_answer' | 'other_user' | 'cancelled' | 'transfer_failed' | (string & {});
 
 /** The name of an error code (SPEC.md section 8). */
 export const codeName = (code: number): string => CODES[Math.floor(code / 100) - 1]?.[code % 100] || `code_${code}`;

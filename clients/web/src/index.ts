@@ -9,6 +9,7 @@ export { Channel } from './channel.ts';
 export { Chat, type ChatOptions, type LoadOptions } from './chat.ts';
 export { Client, type ClientEvents, type Options, type State } from './client.ts';
 export { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
+export { type AttachmentKind, attachmentKind, type FileUrls, type TransferOptions, type UploadOptions, type UploadUrl } from './files.ts';
 export type { Follower } from './follow.ts';
 export type {
   CursorOptions,
@@ -32,7 +33,7 @@ export type { InboxEvent } from './inbox/receiver.ts';
 export type { InboxOptions } from './inbox/stream.ts';
 export type { EffectiveLevel, Level, Rule } from './levels.ts';
 export { ChannelList, type Listed } from './list.ts';
-export type { Annotations, Body, Entry, Hole, Kind, Mentions, Position, Quote, ReactionCount, StoredEntry, ThreadSummary } from './model.ts';
+export type { Annotations, Attachment, Body, Entry, Hole, Kind, Mentions, Position, Quote, ReactionCount, StoredEntry, ThreadSummary } from './model.ts';
 export type { Ban, BanOptions, ListOptions, Report, ReportReason } from './moderation.ts';
 export { type Decision, decide, effectiveLevel, type Preferences, type Relevance, type Setting } from './notifications/decide.ts';
 export type { Device, DeviceOptions, WebPushSubscription } from './notifications/devices.ts';

@@ -2,7 +2,7 @@
 import { serializable } from './json.ts';
 import { type Reaction, reactionsOf } from './reactions.ts';
 import { bytes, text } from './wire/encoding.ts';
-import type { Qualities, Entry as WireEntry } from './wire/schema.ts';
+import type { Qualities, Attachment as WireAttachment, Entry as WireEntry } from './wire/schema.ts';
 
 /** A position in a channel's log. */
 export interface Position {
@@ -64,6 +64,23 @@ export interface ThreadSummary {
   lastMs: number;
 }
 
+/** A file of a message. The cluster vouches for `size` and `mediaType` as those of the upload; it does not inspect the content. */
+export interface Attachment {
+  /** The id of the upload. */
+  id: bigint;
+  /** Readers receive it without directories, control characters and bidirectional marks. */
+  name: string;
+  mediaType: string;
+  /** In bytes. */
+  size: number;
+  /** In pixels, as displayed. */
+  width?: number | undefined;
+  height?: number | undefined;
+  durationMs?: number | undefined;
+  /** The id of another upload with a small picture of this file. */
+  thumbnail?: bigint | undefined;
+}
+
 /** The part of a message that the cluster owns. */
 export interface Annotations {
   /** The time of the last edit, in Unix milliseconds; 0 for none. */
@@ -80,6 +97,8 @@ export interface Annotations {
   replies?: ThreadSummary;
   /** If the message is pinned: since when, in Unix milliseconds. */
   pinnedMs?: number;
+  /** The message's files, if it has any. They never change. */
+  attachments?: Attachment[];
 }
 
 /** An entry of a log: a message, or a change to one. It never changes; a view replaces a changed message with a new object. */
@@ -202,14 +221,21 @@ export const entriesOf = ({ epoch, entries }: { epoch: number; entries: WireEntr
 
 export const bodyOf = (body: Body): Uint8Array => (typeof body === 'string' ? bytes(body) : body);
 
+function attachmentOf({ id, name, media_type, size, width, height, duration_ms, thumbnail }: WireAttachment): Attachment {
+  const known = Object.entries({ width, height, durationMs: Number(duration_ms), thumbnail }).filter(([, value]) => value);
+  return { id, name, mediaType: media_type, size: Number(size), ...Object.fromEntries(known) };
+}
+
 function annotationsOf(wire: Required<WireEntry>): Annotations | undefined {
-  const { edited_ms, reactions, reaction_counts, reactions_revision, reactions_cleared, thread_root, replies, pinned_ms } = wire;
-  if (!(edited_ms || reactions_revision || reactions_cleared || thread_root || replies || pinned_ms || reactions.length > 0)) return undefined;
+  const { edited_ms, reactions, reaction_counts, reactions_revision, reactions_cleared, thread_root, replies, pinned_ms, attachments } = wire;
+  if (!(edited_ms || reactions_revision || reactions_cleared || thread_root || replies || pinned_ms || reactions.length + attachments.length > 0))
+    return undefined;
   const counts = reactions.map((reaction, at) => ({ reaction, count: Number(reaction_counts[at]) }));
   const all: Annotations = { editedMs: Number(edited_ms), reactions: counts, revision: Number(reactions_revision), cleared: Number(reactions_cleared) };
   if (thread_root) all.threadRoot = Number(thread_root);
   if (replies) all.replies = { count: Number(replies), last: Number(wire.last_reply), lastMs: Number(wire.last_reply_ms) };
   if (pinned_ms) all.pinnedMs = Number(pinned_ms);
+  if (attachments.length > 0) all.attachments = attachments.map(attachmentOf);
   return all;
 }
 

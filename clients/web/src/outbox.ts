@@ -13,6 +13,8 @@ import { outgoing, type SendOptions, type Sent, sendFields } from './writes.ts';
 /** How long a message waits for its answer before another tab may try. */
 const ANSWER_WITHIN_MS = 10_000;
 const PAGE_MAX = 300;
+/** A tab with an older SDK would send a message without its attachments. It skips one that is stored as refused. */
+const NEEDS_NEWER_SDK = 'this message has attachments, which need a newer SDK';
 
 /** The outcome of {@link Channel.send}. */
 export type Fate =
@@ -79,10 +81,18 @@ export class Outbox {
     };
   }
 
+  private save(message: Outgoing): Promise<void> {
+    return this.store.put(message.attachments ? { refused: NEEDS_NEWER_SDK, ...message } : message);
+  }
+
+  private async loadAll(): Promise<Outgoing[]> {
+    return (await this.store.outgoing()).map(({ refused, ...rest }) => (refused && refused !== NEEDS_NEWER_SDK ? { ...rest, refused } : rest));
+  }
+
   /** @internal Resumes the sends of an earlier page. */
   async begin(): Promise<void> {
     const left: Outgoing[] = [];
-    for (const one of await this.store.outgoing()) {
+    for (const one of await this.loadAll()) {
       const defect = defectOf(one);
       if (defect) void this.drop(one, defect);
       else left.push(one);
@@ -125,11 +135,11 @@ export class Outbox {
     if (!this.batch) {
       const messages: Outgoing[] = [];
       const write = async (): Promise<void> => {
-        let last = (await this.store.outgoing()).reduce((most, one) => Math.max(most, one.order), 0);
+        let last = (await this.loadAll()).reduce((most, one) => Math.max(most, one.order), 0);
         // Not one that was discarded meanwhile. One with its own id may have left `all` through the delivery of an earlier send.
         const wanted = new Set(this.all);
         for (const one of messages) one.order = last = Math.max(one.order, last + 1);
-        await Promise.all(messages.filter((one) => wanted.has(one) || one.id !== undefined).map((one) => this.store.put({ ...one })));
+        await Promise.all(messages.filter((one) => wanted.has(one) || one.id !== undefined).map((one) => this.save({ ...one })));
       };
       queueMicrotask(() => {
         this.batch = undefined;
@@ -143,14 +153,14 @@ export class Outbox {
   /** Retries a refused message. */
   async again(key: bigint): Promise<void> {
     // As it was sent, with the time of its first attempt.
-    const old = (await this.store.outgoing()).find((one) => one.key === key);
+    const old = (await this.loadAll()).find((one) => one.key === key);
     if (!old) return;
     if (old.isTooOld && (await this.isStored(old))) return this.discard(key);
     // What was refused has changed nothing, and its key may be too old.
     const { refused, code, isTooOld, ...rest } = old;
     const message = { ...rest, key: key + 1n, firstAttemptMs: 0 };
     this.all = this.all.map((one) => (one.key === key ? serializable({ ...message }) : one));
-    await this.store.put(message);
+    await this.save(message);
     await this.store.remove(key);
     this.changed();
     void this.send(message);
@@ -184,7 +194,7 @@ export class Outbox {
     let isCancelled = false;
     if (!message) return false;
     await this.exclusively(keyOf(message), async () => {
-      isCancelled = (await this.store.outgoing()).some((one) => one.key === key);
+      isCancelled = (await this.loadAll()).some((one) => one.key === key);
       if (!isCancelled) return;
       await this.store.remove(key);
       this.settle(key, { refused: 'the message was cancelled', code: 'cancelled', isTooOld: false });
@@ -238,7 +248,7 @@ export class Outbox {
   }
 
   private async drain(place: string): Promise<void> {
-    const left = async (): Promise<Outgoing[]> => (await this.store.outgoing()).filter((one) => keyOf(one) === place && !one.refused);
+    const left = async (): Promise<Outgoing[]> => (await this.loadAll()).filter((one) => keyOf(one) === place && !one.refused);
     for (let all = await left(); all.length > 0; all = await left()) {
       for (const message of all) {
         if (await this.one(message)) continue;
@@ -256,7 +266,7 @@ export class Outbox {
         // By the clock of the edge: that of this machine may be wrong.
         await this.client.opened();
         message.firstAttemptMs = this.client.now;
-        await this.store.put(message);
+        await this.save(message);
       }
       const fields = sendFields(message);
       const ack = await this.client.connection.retryUnlessLimited(
@@ -281,7 +291,7 @@ export class Outbox {
         return true;
       }
       fate = { refused: why.message || code, code, isTooOld: why.code === 'retry_too_old' };
-      await this.store.put({ ...message, ...fate });
+      await this.save({ ...message, ...fate });
     }
     this.settle(message.key, fate);
     return true;
@@ -298,7 +308,7 @@ export class Outbox {
   private reclaim(key: bigint, fate: Fate): boolean {
     const message = this.all.find((one) => one.key === key);
     if (!message || !this.waiters.has(key) || 'stored' in fate || fate.code === 'malformed_frame') return false;
-    void this.store.put({ ...message, ...fate });
+    void this.save({ ...message, ...fate });
     return true;
   }
 

@@ -163,8 +163,8 @@ export class ReactionState {
   private async refetch(session: Session): Promise<void> {
     const { timeline } = this;
     const { epoch } = timeline;
-    // A reply has annotations from the start, and always a quote.
-    const seqs = timeline.messages.flatMap(({ seq, version, hole, quote }) => ((version > 0 || quote) && hole === 'none' ? seq : []));
+    // Also unchanged messages: nothing in a copy shows that it has lost its attachments.
+    const seqs = timeline.messages.flatMap(({ seq, hole }) => (hole === 'none' ? seq : []));
     const copies = await messages(this.client, this.place, epoch, seqs);
     timeline.refetched(epoch, copies);
     this.applied(copies);

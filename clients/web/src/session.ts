@@ -47,7 +47,7 @@ export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
 const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
 const LARGE_RESPONSES =
-  /^(History|Sync|Changes|ReadMessages|ReadIndexed|ReadReceipts|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
+  /^(History|Sync|Changes|ReadMessages|ReadIndexed|ReadFiles|ReadReceipts|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
 /** How long a session sends one request at a time, after the edge has closed the previous one for a malformed frame. */
 const ISOLATE_MS = 10_000;
 /** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */
@@ -146,8 +146,9 @@ export class Session {
   ask<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
     return new Promise((resolve, reject) => {
       if (this.isOver || this.leaving) return reject(new ThrongError('closed', 'the connection was closed', true));
-      // An edge without threads would store a reply as an ordinary message.
-      const needed = name === 'Send' && (fields as Fields<Messages['Send']>).thread_seq ? 'ReadIndexed' : name;
+      // An older edge would store the message without its files, or a reply as an ordinary message.
+      const send: Fields<Messages['Send']> = name === 'Send' ? fields : {};
+      const needed = send.attachments?.length ? 'PrepareUpload' : send.thread_seq ? 'ReadIndexed' : name;
       if (!this.supports(needed)) return reject(new ThrongError('not_supported', `${needed} is not supported: the edge is older than this SDK; upgrade it`));
       const transferMs = LARGE_RESPONSES.test(name) ? FRAME_TRANSFER_MS : 0;
       this.queue.push({ transferMs, isInTransit: false, fields, frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });

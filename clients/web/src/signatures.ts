@@ -29,7 +29,7 @@ import type { Listed } from './list.ts';
 import type { Mentions } from './model.ts';
 import { REPORT_REASONS } from './moderation.ts';
 import type { Outgoing } from './store.ts';
-import { isReaction } from './wire/checks.ts';
+import { ATTACHMENTS_MAX, FILE_NAME_BYTES_MAX, isMediaType, isReaction } from './wire/checks.ts';
 import { isBytes } from './wire/encoding.ts';
 import { fieldsOf } from './wire/flat.ts';
 import { REQUESTS } from './wire/schema.ts';
@@ -61,6 +61,7 @@ const SEND_KEYS: (keyof SendOptions)[] = [
   'silent',
   'thread',
   'alsoInChannel',
+  'attachments',
 ];
 const OUTGOING_KEYS: (keyof Outgoing)[] = ['group', 'channel', 'order', 'key', 'firstAttemptMs', 'body', 'groupMentions', 'refused', 'code', 'isTooOld'];
 const ROW_KEYS: (keyof Listed | keyof GroupChannel)[] = [
@@ -127,6 +128,17 @@ const withRule =
   (value, field) =>
     must(expected, isValid)(check(value, field), field);
 
+const fileId = withRule(id, 'other than 0', Boolean);
+const fileName = text(FILE_NAME_BYTES_MAX);
+const mediaType = must('type/subtype, in at most 127 bytes of ASCII', (value) => isText(value) && isMediaType(value));
+const pixels = integer(0, 2 ** 32 - 1);
+const attachment = withRule(
+  record({ id: fileId, name: fileName, mediaType, size: integer(1), width: pixels, height: pixels, durationMs: integer(0), thumbnail: id }),
+  'a result of upload',
+  (value) => ['id', 'name', 'mediaType', 'size'].every((key) => key in value),
+);
+const file = must('a Blob that is not empty', (value) => typeof value?.arrayBuffer === 'function' && value.size > 0);
+
 const sendOptions = withRule(
   optionsWith(
     {
@@ -139,6 +151,7 @@ const sendOptions = withRule(
         silent: flag,
         thread: target,
         alsoInChannel: flag,
+        attachments: array(attachment, ATTACHMENTS_MAX),
         pushText: text(1_024),
         expansion: extensions(0, text(VALUE_BYTES_MAX)),
       },
@@ -311,6 +324,10 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   pinMessage: { ...MESSAGE, options },
   unpinMessage: { ...MESSAGE, options },
   pins: { ...PLACE, options: readOptions },
+  upload: { ...PLACE, file, options: optionsWith({ name: fileName, mediaType, id: fileId, onProgress: callback }) },
+  download: { ...MESSAGE, id: fileId, options: optionsWith({ onProgress: callback }) },
+  prepareUpload: { ...PLACE, id: fileId, size: integer(1), mediaType, options },
+  fileUrls: { ...MESSAGE, options: readOptions },
   receipts: { ...PLACE, options: readOptions },
   shareReceipts: { sharing: flag, options },
   receiptSharing: { options: readOptions },

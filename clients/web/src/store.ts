@@ -1,7 +1,7 @@
 // Local persistence of pending messages and loaded data, shared by the tabs of one user.
 import { text } from './arguments.ts';
 import type { ErrorCode } from './errors.ts';
-import type { Mentions } from './model.ts';
+import type { Attachment, Mentions } from './model.ts';
 
 /** A pending message: not yet acknowledged by the cluster. */
 export interface Outgoing {
@@ -29,6 +29,7 @@ export interface Outgoing {
   /** For a reply: the root of its thread. */
   thread?: { epoch: number; seq: number };
   alsoInChannel?: boolean;
+  attachments?: Attachment[];
   /** The reason for a refusal. A refused message is not resent until the user retries it. */
   refused?: string;
   /** The code of the refusal. */

@@ -368,7 +368,10 @@ function changed(message: StoredEntry, change: Entry): StoredEntry {
     held.qualities = qualitiesOf({ uncounted, targets });
   }
   if (held.hole !== 'none') return held;
-  if (change.kind === 'modification' || isPublication(change)) held.annotations = change.annotations;
+  if (change.kind === 'modification' || isPublication(change)) {
+    const attachments = held.annotations?.attachments;
+    held.annotations = attachments ? { editedMs: 0, reactions: [], revision: 0, cleared: 0, ...change.annotations, attachments } : change.annotations;
+  }
   if (change.kind === 'modification') {
     held.body = change.body;
     const { mention_all, mentioned_roles, mentioned_user_groups, mentioned_users } = change.qualities ?? NO_QUALITIES;

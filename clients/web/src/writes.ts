@@ -2,7 +2,7 @@
 import type { CallOptions } from './abort.ts';
 import { isRecord } from './arguments.ts';
 import type { Client } from './client.ts';
-import { type Body, bodyOf, keyOf, type Mentions, NO_QUALITIES, type Place, type Position, qualitiesOf } from './model.ts';
+import { type Attachment, type Body, bodyOf, keyOf, type Mentions, NO_QUALITIES, type Place, type Position, qualitiesOf } from './model.ts';
 import type { Outgoing } from './store.ts';
 import type { Change, Fields, Qualities, Send } from './wire/schema.ts';
 
@@ -34,6 +34,8 @@ export interface SendOptions extends CallOptions {
   thread?: Position | undefined;
   /** With `thread`: the reply is also in the channel's view, and counts as unread. */
   alsoInChannel?: boolean | undefined;
+  /** At most 10 results of {@link Client.upload} for this channel. The body is their caption, and may be empty. */
+  attachments?: readonly Attachment[] | undefined;
 }
 
 /** The options of an edit. */
@@ -73,7 +75,7 @@ const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => (
 /** A new pending message, from checked arguments. */
 export function outgoing(place: Place, body: Body, options: SendOptions): Outgoing {
   const { id, contentType = '', quote, targets = [], uncounted = false, lowPriority = false, expansion, pushText = '', silent = false } = options;
-  const { thread, alsoInChannel = false } = options;
+  const { thread, alsoInChannel = false, attachments = [] } = options;
   const { users, ...groupMentions } = mentionsOf(options.mentions);
   return {
     ...place,
@@ -91,6 +93,7 @@ export function outgoing(place: Place, body: Body, options: SendOptions): Outgoi
     pushText,
     silent,
     ...(thread && { thread, alsoInChannel, uncounted: uncounted || !alsoInChannel }),
+    ...(attachments.length > 0 && { attachments: [...attachments] }),
     ...(id !== undefined && { id: BigInt(id) }),
     ...(quote && { quote: { epoch: quote.epoch, seq: quote.seq, ...(quote.channel && { channel: quote.channel }) } }),
   };
@@ -120,6 +123,7 @@ export function sendFields(message: Outgoing): Fields<Send> {
     silent: message.silent,
     thread_epoch: message.thread?.epoch,
     thread_seq: message.thread?.seq,
+    attachments: message.attachments?.map(({ mediaType, durationMs, ...rest }) => ({ ...rest, media_type: mediaType, duration_ms: durationMs }) as never),
   };
 }
 

@@ -2,7 +2,19 @@
 import { readFileSync } from 'node:fs';
 import { CURSOR_BYTES_MAX } from '../src/inbox/checks.ts';
 import { devicesWrong, hoursWrong, notificationsWrong } from '../src/notifications/checks.ts';
-import { areNames, check, common, type Fields, hasControl, isName, REPORTS_CURSOR_BYTES_MAX, type Rules, seqsWrong, type Wrong } from '../src/wire/checks.ts';
+import {
+  areNames,
+  check,
+  common,
+  type Fields,
+  hasControl,
+  isMediaType,
+  isName,
+  REPORTS_CURSOR_BYTES_MAX,
+  type Rules,
+  seqsWrong,
+  type Wrong,
+} from '../src/wire/checks.ts';
 import { decodeFrame, type Message } from '../src/wire/frames.ts';
 import type { Devices, Notifications } from '../src/wire/schema.ts';
 
@@ -21,6 +33,9 @@ const noPlace = (epoch: unknown, seq: unknown): boolean => epoch === 0 || seq ==
 const isLine = (text: string): boolean => !hasControl(text) && !/[\u2028-\u202e\u2066-\u2069]/.test(text);
 const namesNoMessages = (fields: Fields): boolean => fields['epoch'] === 0 || fields['seqs'].length === 0 || seqsWrong(fields);
 const isStray = ({ group, channel }: Fields): boolean => group === '' && channel !== '';
+
+const isBadUpload = ({ id, size, media_type }: Fields): boolean => id === 0n || size === 0n || !isMediaType(media_type);
+const areBadFiles = (all: Fields[]): boolean => all.some(isBadUpload) || isTwice(all.flatMap(({ id, thumbnail }) => (thumbnail ? [id, thumbnail] : id)));
 
 function isBadDevice({ provider, token, p256dh, auth, language }: Fields): boolean {
   const hasKeys = p256dh.length + auth.length > 0;
@@ -42,7 +57,8 @@ const RULES: Rules = {
   Changes: ({ epoch, from, to }) => noPlace(epoch, from) || to < from || to - from >= 300n,
   ReadVersions: ({ epoch, from, to }) => noPlace(epoch, from) || to < from,
   Signal: ({ users, priority }) => users.length > 300 || priority > 1,
-  Send: ({ keys, thread_epoch, thread_seq }) => keys.length > 20 || isTwice(keys) || !thread_epoch !== !thread_seq,
+  Send: ({ keys, thread_epoch, thread_seq, attachments }) => keys.length > 20 || isTwice(keys) || !thread_epoch !== !thread_seq || areBadFiles(attachments),
+  PrepareUpload: isBadUpload,
   Change: (fields) => {
     const { kind, epoch, target, keys, removed, qualities: said } = fields;
     const all = [...keys, ...removed];

@@ -23,6 +23,9 @@ const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 const REACTIONS_MAX = 50;
 const RECEIPTS_MAX = 500;
+export const ATTACHMENTS_MAX = 10;
+export const FILE_NAME_BYTES_MAX = 255;
+const URL_BYTES_MAX = 8_192;
 
 const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender', 'peer'];
 /** The most bytes of a string, or of each string in a vector. */
@@ -40,6 +43,8 @@ const TEXTS: Record<string, number> = {
   data: TEXT_BYTES_MAX,
   title: LINE_BYTES_MAX,
   topic: TEXT_BYTES_MAX,
+  media_type: 127,
+  url: URL_BYTES_MAX,
 };
 
 const size = (text: string): number => bytes(text).length;
@@ -51,6 +56,9 @@ export const isName = (text: string): boolean => isWord(text, NAME_BYTES_MAX);
 
 /** Whether a text can be a reaction. */
 export const isReaction = (text: string): boolean => isName(text) && !/^( |\ufe0e|\ufe0f)*$/.test(text);
+
+/** Whether a text is `type/subtype` with optional parameters, in at most 127 bytes of ASCII. */
+export const isMediaType = (text: string): boolean => /^(?=[ -~]{0,127}$)[^ /;]+\/[^ /;]+ *(;|$)/.test(text);
 
 const ascends = (seqs: bigint[]): boolean => seqs.every((seq, at) => at === 0 || seq > (seqs[at - 1] as bigint));
 
@@ -75,7 +83,8 @@ export function common(table: string, fields: Fields): Wrong {
       }
     } else if (field === 'body' && value.length > (table.startsWith('Signal') ? TEXT_BYTES_MAX : BODY_BYTES_MAX)) return field;
   }
-  const { keys = [], values = [], qualities, reactions = [], reaction_counts = reactions } = fields;
+  const { keys = [], values = [], qualities, reactions = [], reaction_counts = reactions, attachments = [] } = fields;
+  if (attachments.length > ATTACHMENTS_MAX || attachments.some((one: Fields) => size(one['name']) > FILE_NAME_BYTES_MAX)) return 'attachments';
   if (reactions.length !== reaction_counts.length || reactions.length > REACTIONS_MAX) return 'reactions';
   if (keys.length !== values.length || keys.length > 300) return 'keys';
   return qualities && qualitiesWrong(qualities) ? 'qualities' : undefined;
@@ -136,6 +145,8 @@ const EDGE_RULES: Rules = {
   OwnReactions: ({ messages }) => messages.length > SEQS_MAX,
   Receipts: ({ receipts }) => receipts.length > RECEIPTS_MAX,
   ReceiptsChanged: ({ receipts }) => receipts.length > 2 * RECEIPTS_MAX,
+  Upload: ({ headers }) => headers.length > 8 || headers.some(({ name, value }: Fields) => Math.max(size(name), size(value)) > URL_BYTES_MAX),
+  Files: ({ files }) => files.length > 2 * ATTACHMENTS_MAX,
   Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 

@@ -99,6 +99,7 @@ export interface Send {
   silent: boolean;
   thread_epoch?: number;
   thread_seq?: bigint;
+  attachments?: Attachment[];
 }
 
 export interface Ack {
@@ -166,6 +167,7 @@ export interface Entry {
   last_reply?: bigint;
   last_reply_ms?: bigint;
   pinned_ms?: bigint;
+  attachments?: Attachment[];
 }
 
 export interface Deliver {
@@ -1112,6 +1114,58 @@ export interface ReceiptSharing {
   sharing: boolean;
 }
 
+export interface Attachment {
+  id: bigint;
+  name: string;
+  media_type: string;
+  size: bigint;
+  width: number;
+  height: number;
+  duration_ms: bigint;
+  thumbnail: bigint;
+}
+
+export interface PrepareUpload {
+  request: bigint;
+  group: string;
+  channel: string;
+  id: bigint;
+  size: bigint;
+  media_type: string;
+}
+
+export interface HttpHeader {
+  name: string;
+  value: string;
+}
+
+export interface Upload {
+  request: bigint;
+  stored: boolean;
+  url: string;
+  headers: HttpHeader[];
+  expires_in_ms: number;
+}
+
+export interface ReadFiles {
+  request: bigint;
+  group: string;
+  channel: string;
+  epoch: number;
+  seq: bigint;
+}
+
+export interface FileUrl {
+  id: bigint;
+  url: string;
+}
+
+export interface Files {
+  request: bigint;
+  files: FileUrl[];
+  expires_in_ms: number;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -1233,6 +1287,10 @@ export interface Messages {
   ReceiptsChanged: ReceiptsChanged;
   ShareReceipts: ShareReceipts;
   ReceiptSharing: ReceiptSharing;
+  PrepareUpload: PrepareUpload;
+  Upload: Upload;
+  ReadFiles: ReadFiles;
+  Files: Files;
 }
 
 /** The requests that have one response, with its type. */
@@ -1299,6 +1357,8 @@ export interface Responses {
   ReadIndexed: Page;
   ReadReceipts: Receipts;
   ShareReceipts: ReceiptSharing;
+  PrepareUpload: Upload;
+  ReadFiles: Files;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -1306,7 +1366,7 @@ export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> |
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
 /** The frames that a client sends with a request id. */
-export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions PinMessage ReadIndexed ReadReceipts ShareReceipts'.split(' ');
+export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions PinMessage ReadIndexed ReadReceipts ShareReceipts PrepareUpload ReadFiles'.split(' ');
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
@@ -1328,7 +1388,7 @@ CreateChannel,,group:s,channel:s;\
 Join,,group:s;\
 Leave,,group:s;\
 Done,;\
-Send,,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b,thread_epoch:i,thread_seq;\
+Send,,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b,thread_epoch:i,thread_seq,attachments:[@Attachment;\
 Ack,,channel,epoch:i,seq,ts,repeat:b,before;\
 Subscribe,,group:s,channel:s,epoch:i,seq,ts,allow_skip:b,audience:b;\
 Subscribed,,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts;\
@@ -1437,11 +1497,15 @@ ReadReceipts,,group:s,channel:s,watch:b;\
 Receipts,,epoch:i,receipts:[@Receipt;;\
 ShareReceipts,,change:y;\
 ReceiptSharing,,enabled:b,sharing:b;\
-ReceiptsChanged,group:s,channel:s,epoch:i,receipts:[@Receipt,ended:b`,
+ReceiptsChanged,group:s,channel:s,epoch:i,receipts:[@Receipt,ended:b;;;;;;\
+PrepareUpload,,group:s,channel:s,id,size,media_type:s;\
+Upload,,stored:b,url:s,headers:[@HttpHeader,expires_in_ms:i;\
+ReadFiles,,group:s,channel:s,epoch:i,seq;\
+Files,,files:[@FileUrl,expires_in_ms:i`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
-Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities,edited_ms,reactions:[s,reaction_counts:[l,reactions_revision,reactions_cleared,thread_root,replies,last_reply,last_reply_ms,pinned_ms;\
+Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities,edited_ms,reactions:[s,reaction_counts:[l,reactions_revision,reactions_cleared,thread_root,replies,last_reply,last_reply_ms,pinned_ms,attachments:[@Attachment;\
 Place,group:s,channel:s,epoch:i,seq,ts;\
 Mention,channel:s,number,epoch:i,seq,ts,sender:s,sender_number,all:b,role:b,user_group:b,user:b;\
 ListedChannel,channel:s,number,private:b,archived:b;\
@@ -1460,5 +1524,8 @@ InboxItem,group:s,channel:s,number,epoch:i,prev,head,oldest,entries:[@Entry,more
 BannedUser,user:s,until_ms;\
 ReportedMessage,channel:s,epoch:i,seq,reported_ms,reasons:[y;\
 OwnReactionSet,seq,revision,reactions:[s;\
-Receipt,user:s,seq`,
+Receipt,user:s,seq;\
+Attachment,id,name:s,media_type:s,size,width:i,height:i,duration_ms,thumbnail;\
+HttpHeader,name:s,value:s;\
+FileUrl,id,url:s`,
 ];
