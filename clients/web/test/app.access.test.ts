@@ -66,7 +66,8 @@ async function attachPicture(user: User): Promise<void> {
     const canvas = new OffscreenCanvas(480, 160);
     Object.assign(canvas.getContext('2d') as OffscreenCanvasRenderingContext2D, { fillStyle: 'teal' }).fillRect(0, 0, 480, 160);
     const transfer = new DataTransfer();
-    transfer.items.add(new File([await canvas.convertToBlob()], 'teal.png', { type: 'image/png' }));
+    for (const name of ['teal.png', 'again.png']) transfer.items.add(new File([await canvas.convertToBlob()], name, { type: 'image/png' }));
+    transfer.items.add(new File(['text'], `${'W'.repeat(200)}.txt`));
     input.files = transfer.files;
     input.dispatchEvent(new Event('change', { bubbles: true }));
   });

@@ -1,6 +1,6 @@
-// The content of messages in the web app, and the actions on them: text, pictures, reactions, replies and deletion.
+// The content of messages in the web app, and the actions on them: text, attachments, pictures, reactions, replies and deletion.
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -8,6 +8,7 @@ import { reactionKey } from '../src/index.ts';
 import { DESKTOP, Group, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
 import { act, at, boxHas, delivered, fill, gone, stored } from './compose.ts';
+import { intercept, LOCATION, photo, VOICE } from './files.ts';
 
 const browser = await launch();
 const directory = mkdtempSync(join(tmpdir(), 'pictures-'));
@@ -55,75 +56,125 @@ const alphaOfCorner = (user: User, selector: string): Promise<number | undefined
 const edges = (user: User, selector: string): Promise<DOMRect> => user.page.$eval(selector, (element) => element.getBoundingClientRect().toJSON());
 
 for (const width of WIDTHS) {
-  test(`pictures at ${width} px`, async (context) => {
-    const name = unique('ann');
-    const group = await Group.create([name]);
+  test(`attachments and pictures at ${width} px`, async (context) => {
+    const [name, bobName] = [unique('ann'), unique('bob')];
+    const group = await Group.create([name, bobName]);
     const ann = await User.signIn(context, browser, width, name, group.url('general'));
+    const bob = await User.signIn(context, browser, width, bobName, group.url('general'));
     const [small, large] = [await png(ann, 120), await png(ann, 400)];
-    const sendWith = async (caption: string) => {
-      await ann.page.waitForSelector('.attachments .thumbnail');
-      await ann.send(caption);
-      await delivered(ann, group, caption);
-      const { place = '', body = '' } = (await stored(group)).at(-2) ?? {};
-      return { place, body: Buffer.from(body, 'base64') };
+    const choose = async (files: Record<string, Buffer | string>): Promise<void> => {
+      for (const [file, bytes] of Object.entries(files)) writeFileSync(join(directory, file), bytes);
+      const [chooser] = await Promise.all([ann.page.waitForFileChooser(), ann.press('Attach files')]);
+      await chooser.accept(Object.keys(files).map((file) => join(directory, file)));
+      await ann.page.waitForSelector('.attachments');
     };
+    const sendWith = async (caption: string) => {
+      await ann.send(caption);
+      const { place } = await delivered(ann, group, caption);
+      const { files } = await group.api<{ files: { url: string }[] }>('GET', `channels/general/messages/${place}/files`);
+      return { place, urls: files.map(({ url }) => url) };
+    };
+    const bytesAt = async (url = ''): Promise<Buffer> => Buffer.from(await (await fetch(url)).arrayBuffer());
+    const downloads = await browser.target().createCDPSession();
+    const downloadPath = mkdtempSync(join(directory, 'saved-'));
+    const browserContextId = bob.page.browserContext().id ?? '';
+    await downloads.send('Browser.setDownloadBehavior', { behavior: 'allowAndName', browserContextId, downloadPath, eventsEnabled: true });
 
-    await context.test('a chosen picture has a preview, a large view, and a thumbnail in quotes, until it is deleted', async () => {
-      writeFileSync(join(directory, 'small.png'), small);
-      const [chooser] = await Promise.all([ann.page.waitForFileChooser(), ann.press('Add a picture')]);
-      await chooser.accept([join(directory, 'small.png')]);
-      const { place } = await sendWith('small');
-      assert.equal(await alphaOfCorner(ann, `${at(place)} .picture img`), 0);
+    await context.test('a photo without its location, a PDF and a voice note reach another user, and nothing jumps while they load', async () => {
+      const gate = { open: (_: boolean): void => {} };
+      const opened = new Promise<boolean>((open) => Object.assign(gate, { open }));
+      const held = await intercept(bob, ['Image', 'Media'], () => opened);
+      await choose({ 'view.jpg': await photo(ann), 'report.pdf': '%PDF-1.4', 'voice.wav': VOICE });
+      const { place, urls } = await sendWith('holiday');
+      for (const url of urls) assert.ok(!(await bytesAt(url)).includes(LOCATION));
+      const sizes = (): Promise<number[][]> =>
+        bob.page.$$eval(`${at(place)}, ${at(place)} :is(.picture, audio, .file)`, (all) => all.map((one) => [one.clientWidth, one.clientHeight]));
+      await bob.until('the URLs', () => document.querySelector<HTMLImageElement>('.picture img')?.complete === false && document.querySelector('audio[src]'));
+      const before = await sizes();
+      gate.open(true);
+      await bob.until(
+        'the files',
+        () => document.querySelector<HTMLImageElement>('.picture img')?.naturalWidth && document.querySelector('audio')?.duration === 1,
+      );
+      assert.deepEqual([await sizes(), before[1]], [before, [225, 300]]);
+      await held.detach();
+      await bob.shoot('attachments');
+      await bob.click('.picture');
+      await bob.until('the whole photo, upright', () => document.querySelector<HTMLImageElement>('dialog img')?.naturalHeight === 4_000);
+      await bob.page.keyboard.press('Escape');
+      await bob.page.waitForSelector('.picture:focus');
+      const saved = new Promise<string>((done) => downloads.on('Browser.downloadProgress', ({ state, guid }) => state !== 'inProgress' && done(guid)));
+      await bob.press('Download report.pdf');
+      assert.equal(readFileSync(join(downloadPath, await saved), 'utf8'), '%PDF-1.4');
+    });
+    await context.test('SVG and HTML run no script, also when their URL is opened', async () => {
+      const script = '<script>console.error("ran")</script>';
+      await choose({ 'a.svg': `<svg xmlns="http://www.w3.org/2000/svg">${script}</svg>`, 'a.html': script });
+      const { place, urls } = await sendWith('scripts');
+      await bob.sees(`${at(place)} .file`, 'a.svg');
+      assert.equal(urls.length, 2);
+      // The browser saves the file instead of opening it.
+      for (const url of urls) await assert.rejects(bob.page.goto(url), /ERR_ABORTED/);
+      assert.deepEqual(bob.errors, []);
+      await bob.page.goto('about:blank');
+    });
+    await context.test('dropped and pasted pictures keep their transparency and frames, and form a gallery until they are deleted', async () => {
+      await offer(ann, 'drop', 'large.png', large);
+      await offer(ann, 'paste', 'moving.gif', GIF);
+      await ann.until('two previews', () => document.querySelectorAll('.attachments .thumbnail').length === 2);
+      assert.equal(await alphaOfCorner(ann, '.attachments .thumbnail'), 0);
+      const { place, urls } = await sendWith('both');
+      assert.deepEqual(await bytesAt(urls.at(-1)), GIF);
+      await group.api('PUT', `channels/general/messages/${place}`, { by: name, text: '' });
+      await group.say('general', bobName, 'nice', { quote: { place } });
+      await ann.sees('.quote', 'Photo');
       await ann.click(`${at(place)} .picture`);
-      await ann.page.waitForSelector('.large-view img');
-      await ann.press('Close');
-      await act(ann, place, 'Reply');
-      await ann.page.waitForSelector('.about .thumbnail');
-      await ann.send('nice');
+      await ann.page.waitForSelector('dialog img[alt="large.png"]');
+      await ann.page.keyboard.press('ArrowRight');
+      await ann.page.waitForSelector('dialog img[alt="moving.gif"]');
+      await ann.until('the frames', () => document.querySelector<HTMLImageElement>('dialog img')?.naturalWidth);
+      await group.api('POST', `channels/general/messages/${place}/recall`);
+      await gone(ann, `dialog, ${at(place)} .picture`);
+    });
+    await context.test('a failed upload holds its message until a retry, and a reload warns and keeps the caption', async () => {
+      let passes: Promise<boolean> | boolean = false;
+      const store = await intercept(ann, ['XHR'], () => passes);
+      await choose({ 'first.txt': 'text' });
+      await ann.sees('.attachments', 'The file storage cannot be reached.');
+      await ann.send('late');
+      await ann.sees('.attachments', 'Waiting to send: late');
+      passes = true;
+      await ann.press('Retry');
+      await delivered(ann, group, 'late');
+      passes = new Promise(() => {});
+      await choose({ 'second.txt': 'text' });
+      await ann.send('never');
+      await ann.sees('.attachments', 'Waiting to send: never');
+      const warnings: string[] = [];
+      ann.page.once('dialog', (dialog) => warnings.push(dialog.type()) && dialog.accept());
+      await ann.page.reload();
+      await store.detach();
+      await boxHas(ann, 'never');
+      assert.deepEqual([warnings, (await stored(group)).at(-1)?.text], [['beforeunload'], 'late']);
+      ann.errors.splice(0, Number.POSITIVE_INFINITY, ...ann.errors.filter((error) => !error.includes('ERR_FAILED')));
+    });
+    await context.test('an empty file is refused, and a photo that may keep its location waits for the user', async () => {
+      await offer(ann, 'drop', 'nothing', Buffer.alloc(0));
+      await ann.sees('.toast', 'is empty');
+      await ann.press('Dismiss');
+      await offer(ann, 'drop', 'cut\u202e.png', small.subarray(0, 40));
+      await ann.sees('.attachments', 'may contain its location');
+      await ann.press('Remove cut.png');
+      await gone(ann, '.toast, .attachments');
+    });
+    await context.test('a picture in the body of a message has a large view, and a thumbnail in quotes', async () => {
+      const message = { body: small.toString('base64'), qualities: { content_type: 'image/png' } };
+      const { place } = await group.api<{ place: string }>('POST', 'channels/general/messages', message);
+      await group.say('general', bobName, 'old', { quote: { place } });
       await ann.page.waitForSelector('.quote .thumbnail');
       await ann.click(`${at(place)} .picture`);
       await ann.page.waitForSelector('.large-view img');
-      await group.api('POST', `channels/general/messages/${place}/recall`);
-      await gone(ann, '.large-view, .quote .thumbnail');
-    });
-    await context.test('a large picture keeps its transparency, and a small GIF its frames', async () => {
-      assert.ok(large.length > 128 * 1_024);
-      await offer(ann, 'drop', 'large.png', large);
-      assert.equal(await alphaOfCorner(ann, `${at((await sendWith('large')).place)} .picture img`), 0);
-      await offer(ann, 'paste', 'moving.gif', GIF);
-      assert.deepEqual((await sendWith('moving')).body, GIF);
-    });
-    await context.test('a message that is sent while its picture is being scaled waits for it', async () => {
-      const scaling = await ann.page.evaluateHandle(() => {
-        const decode = createImageBitmap;
-        const gate = { open: (): void => {} };
-        const opened = new Promise<void>((open) => Object.assign(gate, { open }));
-        Object.assign(globalThis, { createImageBitmap: (file: Blob) => opened.then(() => decode(file)) });
-        return gate;
-      });
-      await offer(ann, 'drop', 'slow.gif', GIF);
-      await ann.page.waitForSelector('.attachments .spinner');
-      await ann.send('early');
-      await scaling.evaluate((gate) => gate.open());
-      await delivered(ann, group, 'early');
-      assert.equal((await stored(group)).at(-2)?.body, GIF.toString('base64'));
-      await boxHas(ann, '');
-      await ann.page.$$eval('.toast button', (all) => {
-        for (const button of all) button.click();
-      });
-      await gone(ann, '.toast');
-    });
-    await context.test('a bad file gets a sentence that can be dismissed and moves nothing', async () => {
-      const top = (): Promise<number> => ann.page.$eval('.timeline', (log) => log.getBoundingClientRect().top);
-      const before = await top();
-      for (const [file, bytes] of Object.entries({ huge: HUGE, svg: SVG, cut: small.subarray(0, 40), text: Buffer.from('text') })) {
-        const reason = { huge: 'is too large', cut: 'is damaged' }[file] ?? 'cannot be read as a picture';
-        await offer(ann, 'drop', file, bytes);
-        await ann.sees('.toast', `“${file}” ${reason}`);
-        assert.equal(await top(), before);
-        await ann.press('Dismiss');
-        await gone(ann, '.toast, .attachments');
-      }
+      await ann.press('Close');
     });
     await context.test('a bad picture of another client is not shown, and keeps the size of its header', async () => {
       let place = '';
@@ -142,10 +193,6 @@ for (const width of WIDTHS) {
       const { place } = await group.api<{ place: string }>('POST', 'channels/general/messages', message);
       await ann.page.waitForSelector(at(place));
       assert.equal(await ann.page.$eval(`${at(place)} .picture`, (picture) => picture.clientHeight), 300);
-    });
-    await context.test('a GIF that loses its animation says so', async () => {
-      await offer(ann, 'drop', 'long.gif', Buffer.concat([GIF, Buffer.alloc(130_000)]));
-      await ann.sees('.toast', 'It will be sent as a still picture.');
     });
     await context.test('a message that fails to render leaves the others alone', async () => {
       await ann.page.evaluate('URL.createObjectURL = () => { throw new Error("provoked"); }');

@@ -58,7 +58,7 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   await bob.until('the change', () => [...document.querySelectorAll('.message p')].some((one) => one.textContent === 'coffee, @bob? Or tea?'));
   await ann.page.waitForSelector('button.send[aria-label=Send]');
 
-  // A picture of one colour, larger than a message may be.
+  // A picture of one colour.
   await ann.page.evaluate(async () => {
     const canvas = new OffscreenCanvas(3_000, 2_000);
     const context = canvas.getContext('2d') as OffscreenCanvasRenderingContext2D;

@@ -1,6 +1,6 @@
 // Turns failures into sentences for people. The messages of the SDK and the cluster are written for developers.
 import { type ErrorCode, type RateLimit, ThrongError } from '@throng/client';
-import { deadlineOf, plural } from './format.ts';
+import { deadlineOf, fileSizeOf, plural } from './format.ts';
 import { AppError } from './site.ts';
 
 const BUSY = 'The server is busy. Try again in a moment.';
@@ -27,6 +27,7 @@ const SENTENCES: Partial<Record<ErrorCode, string>> = {
   target_gone: 'This message was deleted.',
   target_unknown: 'This message no longer exists.',
   too_many_requests: BUSY,
+  transfer_failed: 'The file storage cannot be reached. Check your connection, or try again later.',
   unavailable: BUSY,
 };
 
@@ -52,6 +53,7 @@ const LIMITS: Partial<Record<RateLimit['kind'], string>> = {
   join: 'Too many groups and channels were joined or created in a short time.',
   mass_mention: 'Mentions of everyone are limited.',
   slow_mode: 'Slow mode is on.',
+  upload_bytes: 'Too much was uploaded in a short time.',
 };
 
 export function limitSentenceOf({ scope, kind }: RateLimit): string {
@@ -73,6 +75,16 @@ export function describe(error: unknown): string {
   if (error instanceof ThrongError) return error.code === 'rejected' ? rejectionOf(error.message) : sentenceFor(error.code);
   console.error(error);
   return sentenceFor(undefined);
+}
+
+/** Only the messages have the size limit and the store's HTTP status. */
+export function describeUpload(error: unknown): string {
+  const { code, message } = error as ThrongError;
+  const limit = /the limit is (\d+)/.exec(message);
+  if (code === 'message_too_large') return `This file is too large.${limit ? ` The limit is ${fileSizeOf(Number(limit[1]))}.` : ''}`;
+  if (code === 'not_supported') return 'This server does not accept files.';
+  if (code === 'transfer_failed' && /HTTP \d/.test(message)) return `The file storage ${message.endsWith('507') ? 'is full' : 'has refused this file'}.`;
+  return code === 'no_answer' ? sentenceFor('transfer_failed') : describe(error);
 }
 
 /** A `catch` handler that gives one error code a more specific sentence. */

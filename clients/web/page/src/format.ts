@@ -46,6 +46,11 @@ export function repliesOf({ annotations }: Entry): string | undefined {
 /** The name of a channel as plain text. */
 export const labelOf = (row: Listed): string => row.peer || `${row.title || row.channel} · ${row.groupTitle || row.group}`;
 
+export function fileSizeOf(bytes: number): string {
+  const power = Math.min(3, Math.floor(Math.log2(bytes || 1) / 10));
+  return `${(bytes / 1_024 ** power).toLocaleString(undefined, { maximumFractionDigits: 1 })} ${['bytes', 'KB', 'MB', 'GB'][power]}`;
+}
+
 export const byteLength = (text: string): number => new TextEncoder().encode(text).length;
 
 /** The protocol's limit for the names of users, groups and channels. */

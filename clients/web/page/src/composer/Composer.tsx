@@ -11,7 +11,7 @@ import { useAttention } from '../state/attention.ts';
 import { useChannel } from '../state/chat.ts';
 import { useEntry } from '../state/session.ts';
 import { IconButton } from '../ui/IconButton.tsx';
-import { AttachButton, Attachments, useAttachments } from './Attachments.tsx';
+import { AttachButton, Attachments, dropOn } from './Attachments.tsx';
 import { type Draft, draftOf, drafts, endEdit, fetchDraft, NO_DRAFT, updateDraft } from './drafts.ts';
 import { useMentionHint } from './Suggestions.tsx';
 import { insert, TextBox } from './TextBox.tsx';
@@ -30,10 +30,10 @@ interface Props {
 
 export function Composer({ place, access, label, box, messages, onSent }: Props): ReactElement {
   const { channel, error, messages: inChannel } = useChannel(place);
+  const client = useClient();
   const draft = useDraft(place);
   const { editing, replyTo } = draft;
   const text = (editing ? draft.edits[editing.seq] : draft.text) ?? '';
-  const pictures = useAttachments(place);
   const { submit, canSubmit, problem } = useSending(place, access, text, onSent);
   const focus = (): void => box.current?.focus();
   const cancel = (): void => {
@@ -45,7 +45,7 @@ export function Composer({ place, access, label, box, messages, onSent }: Props)
   const target = editing ?? replyTo;
   const hint = useMentionHint(place.group, text, access.permissions.includes('mention_all'));
   return (
-    <div className="composer">
+    <div className="composer" {...dropOn(client, place)}>
       <p className="restriction" role="status">
         {/* The channel's error is shown in place of the log. */}
         {!error && (problem ?? hint)}
@@ -58,7 +58,7 @@ export function Composer({ place, access, label, box, messages, onSent }: Props)
             <IconButton icon={X} label="Cancel" onClick={cancel} />
           </div>
         )}
-        {pictures.length > 0 && !editing && <Attachments all={pictures} />}
+        <Attachments place={place} isEditing={Boolean(editing)} onAction={focus} />
         <AttachButton place={place} disabled={Boolean(editing || access.restriction)} onPicked={focus} />
         <TextBox place={place} access={access} label={label} box={box} messages={messages ?? inChannel} text={text} onSubmit={submit} onCancel={cancel} />
         <IconButton

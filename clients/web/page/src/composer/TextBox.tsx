@@ -7,9 +7,9 @@ import type { Access } from '../conversation/access.ts';
 import { isEditable } from '../conversation/actions.ts';
 import type { Place } from '../site.ts';
 import { isComposing } from '../ui/keys.ts';
-import { attach } from './Attachments.tsx';
 import { beginEdit, draftOf, setText } from './drafts.ts';
 import { LIST_ID, Suggestions, useCompletion } from './Suggestions.tsx';
+import { attach } from './uploads.ts';
 
 /** The part of the log's height that Page Up and Page Down scroll. */
 const PAGE_SHARE = 0.85;
@@ -92,7 +92,7 @@ export function TextBox({ place, access, label, box, messages, text, onSubmit, o
           access.revalidate();
           if (value && !editing && !access.restriction && !place.root) channel.typing();
         }}
-        onPaste={({ clipboardData }) => attach(place, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
+        onPaste={({ clipboardData }) => attach(client, place, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
       />
     </>
   );

@@ -1,9 +1,8 @@
 // Sends what the user has composed. Mentions are looked up first, so a journal holds each text until the SDK's outbox has it.
-import { type Client, isDirect, type Mentions, type Position } from '@throng/client';
+import { type Attachment, type Client, isDirect, type Mentions, type Position } from '@throng/client';
 import { loadCategories } from '../content/EmojiPicker.tsx';
 import { hasShortCodes, withEmoji } from '../content/emoji.ts';
 import { MENTIONS_MAX, mentionsAfterEdit, mentionsIn, withUserNames } from '../content/mentions.ts';
-import type { PictureData } from '../content/pictures.ts';
 import { ERASED_USER } from '../people/direct.ts';
 import { directoryOf, PROFILES_MAX } from '../people/directory.ts';
 import { shownLabel } from '../people/person.ts';
@@ -19,7 +18,7 @@ const RESEND_WITHIN_MS = 24 * 3_600_000;
 /** The cluster adds the root's author and the previous replier to a reply's mentions. */
 const ADDED_MENTIONS = 2;
 
-interface Composed {
+export interface Composed {
   text: string;
   quote: Position | undefined;
   mayMentionAll: boolean;
@@ -27,11 +26,12 @@ interface Composed {
 }
 
 /** `id` is the idempotency key, which makes it safe to send the text again after a reload. `at` is the time of the first attempt. */
-type Journaled = Composed & { id: string; at: number };
+type Journaled = Composed & { id: string; at: number; files?: JsonAttachment[] };
+type JsonAttachment = Omit<Attachment, 'id' | 'thumbnail'> & { id: string; thumbnail: string };
 
 const journal = new ChannelTable<Journaled[]>(localStorage, 'journal', Number.POSITIVE_INFINITY, [{ id: '', at: 0, text: '' } as Journaled]);
 
-/** Keeps messages in order while one of them waits for its lookup or its picture. */
+/** Keeps messages in order while one of them waits for its lookup. */
 let queue: Promise<void> = Promise.resolve();
 
 function enqueue(step: () => Promise<void> | void): void {
@@ -90,11 +90,12 @@ function forget(place: Place, id: string): void {
   journal.set(place, rest?.length ? rest : undefined);
 }
 
-function transmit(client: Client, place: Place, { id, text: typed, quote, mayMentionAll, alsoInChannel }: Journaled): void {
+function transmit(client: Client, place: Place, { id, text: typed, quote, mayMentionAll, alsoInChannel, files }: Journaled): void {
   enqueue(async () => {
     const { text, mentions } = await resolveText(client, place, typed, mayMentionAll);
     mentions.users = [...new Set([...(await authorOf(client, place, quote)), ...mentions.users])].slice(0, MENTIONS_MAX - (place.root ? ADDED_MENTIONS : 0));
-    const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions, thread: place.root, alsoInChannel });
+    const attachments = files?.map((file) => ({ ...file, id: BigInt(file.id), thumbnail: BigInt(file.thumbnail) }));
+    const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions, thread: place.root, alsoInChannel, attachments });
     sent.then(async (fate) => {
       forget(place, id);
       // An earlier page has stored it, with other mentions.
@@ -104,23 +105,11 @@ function transmit(client: Client, place: Place, { id, text: typed, quote, mayMen
   });
 }
 
-export function sendText(client: Client, place: Place, composed: Composed): void {
-  const message = { ...composed, id: String(crypto.getRandomValues(new BigUint64Array(1))[0]), at: Date.now() };
+export function sendText(client: Client, place: Place, composed: Composed, attachments: Attachment[] = []): void {
+  const files = attachments.map((file) => ({ ...file, id: String(file.id), thumbnail: String(file.thumbnail ?? 0) }));
+  const message = { ...composed, files, id: String(crypto.getRandomValues(new BigUint64Array(1))[0]), at: Date.now() };
   journal.set(place, [...(journal.get(place) ?? []), message]);
   transmit(client, place, message);
-}
-
-export function sendPicture(client: Client, place: Place, ready: Promise<PictureData | undefined>, quote: Position | undefined, alsoInChannel?: boolean): void {
-  enqueue(async () => {
-    const picture = await ready;
-    const mentions = await authorOf(client, place, quote);
-    const options = { quote, mentions, thread: place.root, alsoInChannel };
-    if (picture)
-      client
-        .channel(place.group, place.channel)
-        .send(picture.body, { contentType: picture.contentType, ...options })
-        .catch(showError);
-  });
 }
 
 function returnToDraft(place: Place, { id, text, quote }: Journaled): void {

@@ -6,10 +6,10 @@ import { deleteMessage } from '../conversation/actions.ts';
 import { sentenceFor } from '../errors.ts';
 import { byteLength } from '../format.ts';
 import type { Place } from '../site.ts';
-import { showError, showNotice } from '../ui/Toasts.tsx';
-import { detach, useAttachments } from './Attachments.tsx';
+import { showError } from '../ui/Toasts.tsx';
 import { type Draft, draftOf, endEdit, setText, updateDraft } from './drafts.ts';
-import { saveEdit, sendPicture, sendText } from './sending.ts';
+import { saveEdit, sendText } from './sending.ts';
+import { sendWithFiles, useUploads } from './uploads.ts';
 
 const BODY_BYTES_MAX = 128 * 1_024;
 
@@ -22,29 +22,25 @@ interface Submission {
 
 export function useSending(place: Place, access: Access, typed: string, onSent: () => void): Submission {
   const client = useClient();
-  const pictures = useAttachments(place);
+  const hasFiles = useUploads(place).some(({ message }) => !message);
   const [isSaving, setSaving] = useState(false);
   const { editing, replyTo, alsoInChannel } = draftOf(place);
   // The indentation of the first line belongs to the text.
   const text = typed.trimEnd().replace(/^\s*\n/, '');
   const mayMentionAll = access.permissions.includes('mention_all');
   const problem = access.restriction ?? (byteLength(text) > BODY_BYTES_MAX ? sentenceFor('message_too_large') : undefined);
-  const canSubmit = !problem && (editing ? !isSaving : text !== '' || pictures.length > 0);
+  const canSubmit = !problem && (editing ? !isSaving : text !== '' || hasFiles);
 
   const send = (): void => {
-    if (pictures.some(({ picture }) => !picture)) showNotice('Your message is sent as soon as its pictures are ready.');
-    pictures.forEach(({ id, ready }, index) => {
-      sendPicture(client, place, ready, index === 0 ? replyTo : undefined, alsoInChannel);
-      detach(id);
-    });
-    if (text) sendText(client, place, { text, quote: pictures.length === 0 ? replyTo : undefined, mayMentionAll, alsoInChannel });
+    (hasFiles ? sendWithFiles : sendText)(client, place, { text, quote: replyTo, mayMentionAll, alsoInChannel });
     updateDraft(place, { replyTo: undefined, alsoInChannel: false });
     setText(place, '');
     onSent();
   };
   // The text stays in the box until the cluster has it.
   const save = async (target: NonNullable<Draft['editing']>): Promise<void> => {
-    if (!text) return deleteMessage(client, place, target, 'recall');
+    const isCaption = client.channel(place.group, place.channel).timeline.get(target.seq)?.annotations?.attachments;
+    if (!text && !isCaption) return deleteMessage(client, place, target, 'recall');
     setSaving(true);
     try {
       await saveEdit(client, place, target, text, mayMentionAll);

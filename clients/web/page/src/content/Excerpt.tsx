@@ -1,6 +1,6 @@
 // Short forms of a message: for quotes, the channel list, search results and mentions.
 
-import type { Entry } from '@throng/client';
+import { attachmentKind, type Entry } from '@throng/client';
 import { useProfiles } from '@throng/client/react';
 import type { ReactElement } from 'react';
 import { briefTimeOf } from '../format.ts';
@@ -26,13 +26,19 @@ export const isMarkdown = (contentType: string): boolean => contentType === '' |
 
 const shortened = (text: string): string => (text.length > SUMMARY_CHARS ? `${text.slice(0, SUMMARY_CHARS)}…` : text);
 
-export function summaryOf({ contentType, text }: Pick<Entry, 'contentType' | 'text'>): string {
+/** By the content type of the channel list's preview, whose text is the file's name. */
+const FILE_LABELS = new Map(Object.entries({ 'throng/photo': 'Photo', 'throng/video': 'Video', 'throng/audio': 'Audio', 'throng/file': '' }));
+
+export function summaryOf({ contentType, text, annotations }: Content): string {
+  const first = annotations?.attachments?.[0];
+  if (first && !text) return FILE_LABELS.get(`throng/${attachmentKind(first)}`) || first.name;
+  if (FILE_LABELS.has(contentType)) return FILE_LABELS.get(contentType) || shortened(text);
   if (!isText(contentType)) return isPicture(contentType) ? 'Picture' : 'Attachment';
   return isMarkdown(contentType) ? plainOf(shortened(text)) : shortened(text);
 }
 
 /** The channel list has no mentions with its last messages. */
-type Content = Pick<Entry, 'contentType' | 'text'> & Partial<Pick<Entry, 'mentions'>>;
+type Content = Pick<Entry, 'contentType' | 'text'> & Partial<Pick<Entry, 'mentions' | 'annotations'>>;
 
 /** A summary in which mentions show display names. */
 function useLabelled(summary: string, { mentions }: Content): string {

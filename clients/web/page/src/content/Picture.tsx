@@ -1,12 +1,24 @@
-// A picture in a message, its thumbnail, and its large view.
+// A picture in the body of a message, as earlier versions of this app sent it: with its thumbnail and its large view.
 import { Download, ImageOff, X } from 'lucide-react';
-import { type ReactElement, useEffect, useMemo, useState } from 'react';
+import { type CSSProperties, type ReactElement, useEffect, useMemo, useState } from 'react';
 import { IconButton } from '../ui/IconButton.tsx';
 import { closeOverlay, Modal } from '../ui/Overlay.tsx';
 import { fit, inspect, type Size } from './pictures.ts';
 
 const WIDTH_MAX = 400;
 const HEIGHT_MAX = 300;
+
+/** The box of a picture or a video in the log. */
+export function boxOf(size: Size): CSSProperties {
+  const { width, height } = fit(size, WIDTH_MAX, HEIGHT_MAX);
+  return { width, maxHeight: HEIGHT_MAX, aspectRatio: `${width} / ${height}` };
+}
+
+export const Broken = (): ReactElement => (
+  <span className="broken">
+    <ImageOff size={16} /> This picture cannot be shown.
+  </span>
+);
 
 /** The blob's type comes from the header, never from the sender: a blob URL has this page's origin, and SVG can hold scripts. */
 function usePicture(body: Uint8Array): (Size & { url: string }) | undefined {
@@ -21,22 +33,10 @@ function usePicture(body: Uint8Array): (Size & { url: string }) | undefined {
 export function Picture({ body, onOpen }: { body: Uint8Array; onOpen: (largeView: ReactElement) => void }): ReactElement {
   const picture = usePicture(body);
   const [isBroken, setBroken] = useState(false);
-  const fallback = (
-    <span className="broken">
-      <ImageOff size={16} /> This picture cannot be shown.
-    </span>
-  );
-  if (!picture) return fallback;
-  const { width, height } = fit(picture, WIDTH_MAX, HEIGHT_MAX);
+  if (!picture) return <Broken />;
   return (
-    <button
-      type="button"
-      className="picture"
-      style={{ width, maxHeight: HEIGHT_MAX, aspectRatio: `${width} / ${height}` }}
-      disabled={isBroken}
-      onClick={() => onOpen(<LargeView body={body} />)}
-    >
-      {isBroken ? fallback : <img src={picture.url} alt="Attachment; open the large view" decoding="async" onError={() => setBroken(true)} />}
+    <button type="button" className="picture" style={boxOf(picture)} disabled={isBroken} onClick={() => onOpen(<LargeView body={body} />)}>
+      {isBroken ? <Broken /> : <img src={picture.url} alt="Attachment; open the large view" decoding="async" onError={() => setBroken(true)} />}
     </button>
   );
 }

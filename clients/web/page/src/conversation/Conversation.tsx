@@ -78,7 +78,7 @@ export function Conversation({ group, channel, thread, message }: Place & Record
   const closePanel = (): void => setChosen(undefined);
   return (
     <>
-      <main className={panel || thread ? 'conversation with-panel' : 'conversation'} {...dropOn(place)}>
+      <main className={panel || thread ? 'conversation with-panel' : 'conversation'} {...dropOn(client, place)}>
         <Header scope={scope} row={row} label={label} panel={panel} setPanel={setPanel} />
         {error ? (
           <Closed scope={scope} error={error} wasListed={wasListed.current} />

@@ -1,12 +1,14 @@
 // One message in the log, stored or pending.
 
-import { type Entry, isDirect, type Outgoing, type ShownReaction, text } from '@throng/client';
+import { type Attachment, type Entry, isDirect, type Outgoing, type Position, type ShownReaction, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { Check, CheckCheck, Clock, CornerUpRight, Ellipsis, MessagesSquare, SmilePlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode } from 'react';
 import { restoreText } from '../composer/drafts.ts';
+import { reattach } from '../composer/uploads.ts';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
 import { isMarkdown, isText, Quoted, Sender } from '../content/Excerpt.tsx';
+import { Files } from '../content/Files.tsx';
 import { Picture } from '../content/Picture.tsx';
 import { isPicture } from '../content/pictures.ts';
 import { RichText } from '../content/RichText.tsx';
@@ -91,7 +93,7 @@ export const Message = memo(function Message({ entry, reactions, original, isCon
         </header>
       )}
       <div className="content" id={contentId}>
-        {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} scope={scope} />}
+        {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} attachments={entry.annotations?.attachments} scope={scope} />}
         {!isGone && (entry.annotations?.editedMs || entry.expansion.has(EDITED)) && <small className="edited">(edited)</small>}
         {tick && !isGone && (
           <span className={tick === 'Read' ? 'tick read' : 'tick'} role="img" aria-label={tick} title={tick}>
@@ -118,19 +120,32 @@ function ThreadLink({ entry, place }: { entry: Entry; place: Place }): ReactNode
   );
 }
 
-type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & { mentions: { users: string[]; all: boolean }; scope: MessageScope; seq?: number };
+type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & {
+  mentions: { users: string[]; all: boolean };
+  scope: MessageScope;
+  position?: Position;
+  attachments: Attachment[] | undefined;
+};
 
-function Content({ body, text, contentType, mentions, scope, seq }: ContentProps): ReactElement {
+function Content(props: ContentProps): ReactElement {
+  const { body, text, contentType, mentions, scope, position, attachments } = props;
   const open = (view: ReactElement): void =>
     openOverlay(
-      seq ? (
-        <WhileShown place={scope.place} seq={seq}>
+      position ? (
+        <WhileShown place={scope.place} seq={position.seq}>
           {view}
         </WhileShown>
       ) : (
         view
       ),
     );
+  if (attachments) {
+    return (
+      <Files attachments={attachments} source={position && { ...scope.place, position }} onOpen={open}>
+        {body.length > 0 && <Content {...props} attachments={undefined} />}
+      </Files>
+    );
+  }
   if (isPicture(contentType)) return <Picture body={body} onOpen={open} />;
   if (!isText(contentType)) return <em className="gone">This app cannot show messages of the type {contentType}.</em>;
   return <RichText text={text} isPlain={!isMarkdown(contentType)} mentions={mentions} onMention={(event, user) => openPerson(anchorOf(event), user, scope)} />;
@@ -166,7 +181,8 @@ interface PendingProps {
   scope: MessageScope;
 }
 
-function reasonOf({ group, code, refused = '' }: Outgoing): string {
+function reasonOf({ group, code, refused = '', attachments }: Outgoing): string {
+  if (attachments && code === 'target_unknown') return 'Its files have expired, or it replies to a message that is gone.';
   if (code === 'rejected') return rejectionOf(refused);
   return code === 'forbidden' && isDirect(group) ? 'You were blocked.' : (REFUSED[code ?? ''] ?? sentenceFor(code));
 }
@@ -174,18 +190,22 @@ function reasonOf({ group, code, refused = '' }: Outgoing): string {
 /** A message that the cluster has not stored yet, or has refused. */
 export function PendingMessage({ message, isContinued, isNext, scope }: PendingProps): ReactElement {
   const { outbox } = useClient();
-  const { key, body, contentType, refused, code, quote } = message;
+  const { key, body, contentType, refused, code, quote, attachments } = message;
   // A reply that also goes to the channel waits in both places, but its text belongs to the thread.
   const origin = { ...scope.place, root: message.thread };
   const mentions = { users: message.mentions, all: message.groupMentions?.all ?? false };
-  const edit = (): void => {
+  const restore = (): void => {
     restoreText(origin, text(body), quote);
+    reattach(origin, attachments ?? []);
+  };
+  const edit = (): void => {
+    restore();
     void outbox.discard(key);
     scope.focusComposer();
   };
   const cancel = async (): Promise<void> => {
     scope.focusComposer();
-    if ((await outbox.cancel(key)) && isText(contentType)) restoreText(origin, text(body), quote);
+    if ((await outbox.cancel(key)) && isText(contentType)) restore();
   };
   return (
     <article
@@ -200,7 +220,14 @@ export function PendingMessage({ message, isContinued, isNext, scope }: PendingP
         </header>
       )}
       <div className="content">
-        <Content body={body} text={isText(contentType) ? text(body) : ''} contentType={contentType} mentions={mentions} scope={scope} />
+        <Content
+          body={body}
+          text={isText(contentType) ? text(body) : ''}
+          contentType={contentType}
+          mentions={mentions}
+          attachments={attachments}
+          scope={scope}
+        />
       </div>
       {!refused && (
         <small className="unsent">

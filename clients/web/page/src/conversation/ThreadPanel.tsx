@@ -29,7 +29,8 @@ interface Props {
 /** Render it with a `key` for the root. */
 export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked, onClose }: Props): ReactElement {
   const place = useMemo(() => ({ ...outer.place, root: { epoch, seq } }), [outer.place, epoch, seq]);
-  const channel = useClient().channel(place.group, place.channel);
+  const client = useClient();
+  const channel = client.channel(place.group, place.channel);
   const { root, messages, outgoing, hasOlder, isLoading, error, loadOlder } = useThread(place.group, place.channel, place.root);
   const box = useRef<HTMLTextAreaElement>(null);
   const scroller = useRef<HTMLDivElement>(null);
@@ -69,7 +70,7 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   return (
     <Panel title="Thread" className="thread" hasAddress onClose={onClose}>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages */}
-      <div ref={scroller} className="replies" role="log" aria-label="Replies" tabIndex={0} onKeyDown={onKeyDown} {...dropOn(place)}>
+      <div ref={scroller} className="replies" role="log" aria-label="Replies" tabIndex={0} onKeyDown={onKeyDown} {...dropOn(client, place)}>
         <div>
           {root && render(root)}
           <p className="day">{error ? describe(error) : isLoading ? 'Loading…' : count > 0 ? plural(count, 'reply', 'replies') : 'No replies yet'}</p>

@@ -83,7 +83,7 @@ export function allActions(client: Client, entry: Entry, scope: MessageScope, an
     scope.canPin && entry.targets.length === 0 && pin,
     !isOwn(entry, client) &&
       !scope.place.root && { label: 'Mark unread', icon: MailWarning, run: () => client.markUnread(group, channel, { epoch, seq: seq - 1 }) },
-    isText(entry.contentType) && { label: 'Copy text', icon: Copy, run: () => copy(entry.text, 'Text copied.') },
+    isText(entry.contentType) && entry.text !== '' && { label: 'Copy text', icon: Copy, run: () => copy(entry.text, 'Text copied.') },
     { label: 'Copy link', icon: Link2, run: () => copy(urlOf(routeTo(scope.place, entry)), 'Link copied.') },
     entry.senderNumber !== 0n && { label: 'View sender', icon: UserRound, run: () => openPerson(anchor, entry.sender, scope) },
     { label: 'Hide for me', icon: EyeOff, run: hide },

@@ -1,0 +1,43 @@
+// The URLs of attachments. They are short-lived, so they are read when a file is on screen, and again when one has expired.
+import type { Client, Position } from '@throng/client';
+import { useClient, useConnectionState } from '@throng/client/react';
+import { useEffect, useState } from 'react';
+import type { Place } from '../site.ts';
+import { keyOf } from '../state/session.ts';
+
+/** The rest of a URL's lifetime allows for latency, and for the store's clock. */
+const USED_SHARE = 0.8;
+
+/** A stored message. */
+export type Source = Place & { position: Position };
+
+/** A pending message has no source. */
+export type Shown = { source: Source | undefined; isVisible: boolean };
+
+/** The files of a message share a request, and the same URL lets the browser use its cache. */
+const cache = new Map<string, { until: number; urls: Promise<Map<bigint, string>> }>();
+
+async function urlOf(client: Client, { group, channel, position }: Source, id: bigint): Promise<{ url: string | undefined; until: number }> {
+  const [key, now] = [keyOf({ group, channel, root: position }), Date.now()];
+  for (const [other, { until }] of cache) if (until <= now) cache.delete(other);
+  const read = async (): Promise<Map<bigint, string>> => {
+    const found = await client.fileUrls(group, channel, position).catch(() => undefined);
+    entry.until = now + USED_SHARE * (found?.expiresInMs ?? 0);
+    return found?.urls ?? new Map();
+  };
+  const entry = cache.get(key) ?? { until: Number.POSITIVE_INFINITY, urls: read() };
+  cache.set(key, entry);
+  return { url: (await entry.urls).get(id), until: entry.until };
+}
+
+/** Keeps a URL until its element calls `onError`. A broken file is tried again when it returns to the screen, and after a reconnect. */
+export function useUrl({ source, isVisible }: Shown, id: bigint | undefined): { url: string | undefined; isBroken: boolean; onError: () => void } {
+  const client = useClient();
+  const isDue = useConnectionState().is === 'open' && isVisible;
+  const [state, setState] = useState<{ url: string | undefined; until: number }>();
+  const renew = (): void => void (source && id && urlOf(client, source, id).then(setState));
+  // biome-ignore lint/correctness/useExhaustiveDependencies: a component shows one file
+  useEffect(() => void (isDue && !state?.url && renew()), [isDue]);
+  const onError = (): void => (state?.url && Date.now() >= state.until ? renew() : setState({ url: undefined, until: 0 }));
+  return { url: state?.url, isBroken: state !== undefined && !state.url, onError };
+}
