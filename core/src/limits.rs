@@ -293,6 +293,9 @@ pub const ERASURE_PAUSE: Duration = Duration::from_millis(10);
 /// The pause before a failed step is retried.
 pub const ERASURE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// How often erasures that await the deletion of files ask the shards again. That may take days, if the store is unclaimed.
+pub const ERASURE_FILES_PAUSE: Duration = Duration::from_secs(1);
+
 /// How often a scan commits its cursor: the work that a new leader repeats.
 pub const ERASURE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 

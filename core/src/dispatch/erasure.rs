@@ -102,12 +102,6 @@ async fn log_released(ctx: &Context, shard: ShardId) -> Result<ErasureReply, Ref
     if !ctx.backups.is_empty() {
         return Err(refused(Code::Unavailable, "a backup is being gathered"));
     }
-    if replica.read(throng_state::files::is_erasing)? {
-        return Err(refused(
-            Code::Unavailable,
-            "files of erased users await their deletion",
-        ));
-    }
     match replica.handle().holds_log() {
         true => Err(refused(
             Code::Unavailable,

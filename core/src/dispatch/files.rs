@@ -70,6 +70,11 @@ pub(super) async fn execute(ctx: &Context, request: FilesRequest) -> Answer {
             FilesReply::Probe(problems.unwrap_or_else(|error| vec![error]))
         }
         FilesRequest::Ownership { claim } => return file_ownership::execute(ctx, claim).await,
+        FilesRequest::Erasing { shard, users } => {
+            let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
+            replica.linearize().await?;
+            FilesReply::Erasing(replica.read(|view| files::erasing(view, &users))?)
+        }
     };
     Ok(Reply::Files(Box::new(reply)))
 }

@@ -137,6 +137,7 @@
 //! | 0xd9 | message    | channel u64, seq u64         | `IndexRecord`           | pinned messages |
 //! | 0xda | message    | channel u64, user number u64, id u64 | `FileRecord`    | uploaded files |
 //! | 0xdb | message    | queue u64, time u64, channel u64, user number u64, id u64 | `IndexRecord` | unbound files, and those that await a deletion |
+//! | 0xdc | message    | user number u64, channel u64, id u64 | `IndexRecord`   | the files whose first deletion an erasure awaits |
 //! | 0xde | meta       |                              | `UnclaimedFilesRecord`  | the mark of a restored cluster, which deletes no files |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xe1 | not meta   |                              | `RecoveryRecord`        | progress in reconciling with recovered shards |

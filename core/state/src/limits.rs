@@ -371,7 +371,7 @@ pub const REPLY_MENTIONS_MAX: usize = MENTIONS_MAX - 2;
 /// The maximum size of a page of pins: a frame, less a margin for its envelope and for the error of estimated sizes.
 pub(crate) const PINS_PAGE_BYTES_MAX: usize = FRAME_BYTES_MAX - PAGE_BYTES_TARGET;
 
-/// The maximum number of files that one command moves to their next queue. Each costs a read and three small writes.
+/// The maximum number of files that one command moves to their next queue. Each costs a read and up to four small writes.
 pub const FILES_ADVANCED_MAX: usize = 256;
 
 /// The maximum number of a channel's messages with attachments that one retention pass removes: up to [`SWEPT_RECORDS_MAX`] files.

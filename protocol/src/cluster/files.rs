@@ -6,7 +6,7 @@ use std::pin::Pin;
 use serde::{Deserialize, Serialize};
 
 use super::{By, Request};
-use crate::model::ids::{ChannelNumber, FileId, Position, ShardId};
+use crate::model::ids::{ChannelNumber, FileId, Position, ShardId, UserNumber};
 
 /// A request about files. Answered with the [`FilesReply`] of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,8 @@ pub enum FilesRequest {
     Probe { origins: Vec<String> },
     /// Reads whether the cluster may delete objects. `claim` first allows it, after a restore.
     Ownership { claim: bool },
+    /// Those of some scrubbed users whose erasure awaits the first deletion of a file. Core nodes only.
+    Erasing { shard: ShardId, users: Vec<UserNumber> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +47,7 @@ pub enum FilesReply {
     Probe(Vec<String>),
     /// False from a restore until the claim.
     Ownership(bool),
+    Erasing(Vec<UserNumber>),
 }
 
 /// A presigned `PUT`. The signature also covers `Content-Length`, which clients set themselves.

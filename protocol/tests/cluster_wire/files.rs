@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::files::*;
 use throng_protocol::cluster::{Append, By, Reply, Request, ShardRequest};
-use throng_protocol::ids::{ClientMessageId, FileId};
+use throng_protocol::ids::{ClientMessageId, FileId, UserNumber};
 
 use super::sample::Samples;
 use super::values::*;
@@ -18,6 +18,7 @@ pub fn add(samples: &mut Samples) {
         FilesRequest::Verify { shard, after: key() },
         FilesRequest::Probe { origins: vec!["https://app.example".into()] },
         FilesRequest::Ownership { claim: true },
+        FilesRequest::Erasing { shard, users: vec![UserNumber(7)] },
     ], Request::from);
     samples.answers(vec![
         FilesReply::Upload(Some(SignedUpload { url: url(), headers: expansion(), expires_in_ms: 300_000 })),
@@ -25,6 +26,7 @@ pub fn add(samples: &mut Samples) {
         FilesReply::Verify(Verified { files: 1, bytes: 900, deleting: 2, missing: vec![key()], orphaned: Vec::new(), next: Some(key()) }),
         FilesReply::Probe(vec!["why".into()]),
         FilesReply::Ownership(false),
+        FilesReply::Erasing(vec![UserNumber(7)]),
     ], |reply| Ok(Reply::Files(Box::new(reply))));
     let mut options = qualities().unwrap();
     options.attachments = attachments();

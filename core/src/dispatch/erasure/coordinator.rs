@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all, join4};
+use throng_protocol::cluster::files::{FilesReply, FilesRequest};
 use throng_protocol::cluster::{ErasurePhase, ErasureReply, ErasureRequest, Refusal, Reply, Request};
 use throng_protocol::code::Code;
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, PlacementKey, Plane};
 use throng_protocol::sort;
@@ -22,8 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::dispatch::{Context, forward};
 use crate::limits::{
-    ERASURE_BATCH_MAX, ERASURE_CHECKPOINT_INTERVAL, ERASURE_GRACE, ERASURE_PAUSE, ERASURE_RETRY_PAUSE,
-    ERASURE_WARN_INTERVAL,
+    ERASURE_BATCH_MAX, ERASURE_CHECKPOINT_INTERVAL, ERASURE_FILES_PAUSE, ERASURE_GRACE, ERASURE_PAUSE,
+    ERASURE_RETRY_PAUSE, ERASURE_WARN_INTERVAL,
 };
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
@@ -91,12 +92,19 @@ pub(crate) async fn run(ctx: Arc<Context>, meta: Arc<Replica>) {
 /// Completes one stage of all jobs that reach it. Returns only if the replica has failed.
 async fn work(ctx: &Context, meta: &Replica, stage: Stage) {
     let mut applied = meta.watch_applied();
+    // The users whose files await their deletion. Their jobs are tried again after all others, which they must not hold up.
+    let mut deferred: Vec<UserNumber> = Vec::new();
     loop {
         applied.mark_unchanged();
-        let Ok(jobs) = meta.read(query::erasure_jobs) else {
+        let Ok(mut jobs) = meta.read(query::erasure_jobs) else {
             return;
         };
+        jobs.retain(|job| !deferred.contains(&job.subject.number));
         let Some(mut batch) = Batch::next(ctx, meta, stage, jobs) else {
+            if !std::mem::take(&mut deferred).is_empty() {
+                sleep(ERASURE_FILES_PAUSE).await;
+                continue;
+            }
             match applied.changed().await {
                 Ok(()) => continue,
                 Err(_) => return,
@@ -106,7 +114,7 @@ async fn work(ctx: &Context, meta: &Replica, stage: Stage) {
             Stage::Block => batch.block().await,
             Stage::Revoke => batch.revoke().await,
             Stage::Scrub => batch.scrub().await,
-            Stage::Finish => batch.finish().await,
+            Stage::Finish => batch.finish(&mut deferred).await,
         };
         if let Err(refusal) = completed {
             tracing::debug!(?refusal, "an erasure checkpoint was not committed");
@@ -201,15 +209,39 @@ impl<'a> Batch<'a> {
     }
 
     /// Waits until each shard has been without a log hold: a held log and its snapshot may contain the erased data, and do not expire.
-    /// It also waits for gathered backups, which need the job to erase the shards that they have already copied, and for the first
-    /// deletion of the erased users' files.
-    async fn finish(&mut self) -> Result<(), Refusal> {
+    /// It also waits for gathered backups, which need the job to erase the shards that they have already copied. Jobs that
+    /// await the deletion of files are `deferred`.
+    async fn finish(&mut self, deferred: &mut Vec<UserNumber>) -> Result<(), Refusal> {
         let shards: Vec<ShardId> = self.map()?.shards.iter().map(|shard| shard.id).collect();
         let released = |shard: ShardId| self.call(shard, None, ErasureRequest::LogReleased { shard });
         join_all(shards.into_iter().map(released)).await;
+        deferred.extend(self.awaiting_files().await?);
+        self.jobs.retain(|job| !deferred.contains(&job.subject.number));
+        if self.jobs.is_empty() {
+            return Ok(());
+        }
         self.advance(Checkpoint::start_of(ErasurePhase::Done)).await?;
         tracing::info!(users = self.jobs.len(), "users erased");
         Ok(())
+    }
+
+    /// The users with a file that awaits its first deletion.
+    async fn awaiting_files(&self) -> Result<Vec<UserNumber>, Refusal> {
+        let mut waiting = Vec::new();
+        if !self.meta.level()?.stores_files() {
+            return Ok(waiting);
+        }
+        let shards: Vec<ShardId> = self.map()?.shard_ids(Plane::Message).collect();
+        for shard in shards {
+            let users = self.jobs.iter().map(|job| job.subject.number).collect();
+            let request = Request::from(FilesRequest::Erasing { shard, users });
+            if let Reply::Files(reply) = forward::call(self.ctx, shard, &request).await?
+                && let FilesReply::Erasing(users) = *reply
+            {
+                waiting.extend(users);
+            }
+        }
+        Ok(waiting)
     }
 
     /// The applied map. The node's cached one may still lack a shard that other nodes already use.

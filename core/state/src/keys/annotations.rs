@@ -12,6 +12,7 @@ pub(crate) const THREAD: u8 = 0xd8;
 pub(crate) const PIN: u8 = 0xd9;
 pub(crate) const FILE: u8 = 0xda;
 const QUEUED_FILE: u8 = 0xdb;
+const ERASED_FILE: u8 = 0xdc;
 
 /// The live annotations of a message.
 pub(crate) fn live(channel: ChannelNumber, seq: Seq) -> Key {
@@ -158,6 +159,18 @@ pub(crate) fn queued_files(queue: Queue, after: Option<(u64, FileKey)>, through_
     let (since_ms, first) = after.unwrap_or((0, FileKey::of_numbers([0; 3])));
     let last = queued_file(queue, through_ms, FileKey::of_numbers([u64::MAX; 3]));
     behind(&queued_file(queue, since_ms, first), &last)
+}
+
+/// A file whose first deletion the erasure of its uploader awaits.
+pub(crate) fn erased_file(file: FileKey) -> Key {
+    let of_user = Parts::new(ERASED_FILE).u64(file.user.0);
+    of_user.u64(file.channel.0).u64(file.id.0).done()
+}
+
+/// The keys of [`erased_file`] of one user, as a range.
+pub(crate) fn erased_files_of(user: UserNumber) -> (Bytes, Bytes) {
+    let start = |user: u64| Parts::new(ERASED_FILE).u64(user).bytes();
+    (start(user.0), start(user.0.saturating_add(1)))
 }
 
 /// The parts of a key in a table whose keys are `N` numbers.

@@ -5,14 +5,14 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, FileId, Position, Seq, ShardId, UserNumber};
+use throng_protocol::ids::{AppId, ChannelNumber, FileId, GroupId, Position, Seq, ShardId, UserNumber};
 use throng_protocol::model::{Annotations, Attachment, GrantClaims, Permissions, check_upload};
 
 use super::{admit, rights, target};
 use crate::command::AppendMessage;
 pub use crate::command::{FileCommand, Upload};
 use crate::effect::Effects;
-use crate::erasure::{Batch, Marked, is_erased};
+use crate::erasure::{Batch, Marked};
 use crate::limits::{DELETIONS_LOOKED_MAX, FILES_ADVANCED_MAX};
 use crate::outcome::{Outcome, Stop, verdict};
 use crate::record::{ChangedRecord, IndexRecord, Record as _, corrupt, read, read_present};
@@ -124,7 +124,10 @@ pub(super) fn apply(view: &dyn View, command: &FileCommand, effects: &mut Effect
                 let Some(found) = found else { continue };
                 match queue {
                     Queue::Unbound => found.advance(file, FileState::Queued, *proposed_ms, effects),
-                    Queue::FirstDeletion => found.advance(file, FileState::Deleted, *proposed_ms, effects),
+                    Queue::FirstDeletion => {
+                        effects.delete(keys::erased_file(file));
+                        found.advance(file, FileState::Deleted, *proposed_ms, effects);
+                    }
                     Queue::SecondDeletion => {
                         effects.delete(keys::queued_file(*queue, found.since_ms, file));
                         effects.delete(keys::file(file));
@@ -268,8 +271,8 @@ pub(crate) fn discard(key: &[u8], value: &[u8], ms: u64, effects: &mut Effects) 
     Ok(())
 }
 
-/// Queues the remaining files of the users who are erased with their messages: unbound ones, and those of deleted channels. Returns the
-/// next cursor, or `None` at the end.
+/// Queues the remaining files of the users who are erased with their messages: unbound ones, and those of deleted channels. Indexes all
+/// their queued files for [`erasing`]. Returns the next cursor, or `None` at the end.
 pub(super) fn erase(
     batch: &mut Batch<'_>,
     subjects: &[Marked<'_>],
@@ -282,8 +285,13 @@ pub(super) fn erase(
         return Ok(None);
     }
     batch.visit_tables(&[keys::FILE], cursor, |batch, key, value| {
-        if keys::file_of(key).is_some_and(|file| users.contains(&file.user)) {
-            batch.run(|_, effects| Ok(discard(key, value, now_ms, effects)?))?;
+        if let Some(file) = keys::file_of(key).filter(|file| users.contains(&file.user))
+            && FileRecord::decode(key, value)?.state < FileState::Deleted
+        {
+            batch.run(|_, effects| {
+                effects.put(keys::erased_file(file), &IndexRecord {});
+                Ok(discard(key, value, now_ms, effects)?)
+            })?;
         }
         Ok(())
     })
@@ -336,21 +344,26 @@ pub fn due(
     view.scan(&from, &to, limit)?.into_iter().map(decode).collect()
 }
 
-/// Whether a wanted file awaits its first deletion. A backlog too long to search counts as such a file.
-pub(crate) fn is_any_queued(
-    view: &dyn View,
-    is_wanted: impl Fn(FileKey, FileRecord) -> Result<bool, ApplyError>,
-) -> Result<bool, ApplyError> {
+/// Whether a file of a group awaits its first deletion. A backlog too long to search counts as such a file.
+pub(crate) fn is_any_queued(view: &dyn View, app: &AppId, group: &GroupId) -> Result<bool, ApplyError> {
     let queued = due(view, Queue::FirstDeletion, None, u64::MAX, DELETIONS_LOOKED_MAX)?;
     for &(_, file) in &queued {
-        if is_wanted(file, read_present(view, &keys::file(file))?)? {
+        let found: FileRecord = read_present(view, &keys::file(file))?;
+        if found.app == *app && found.group == *group {
             return Ok(true);
         }
     }
     Ok(queued.len() == DELETIONS_LOOKED_MAX)
 }
 
-/// Whether a file of an erased user awaits its first deletion.
-pub fn is_erasing(view: &dyn View) -> Result<bool, ApplyError> {
-    is_any_queued(view, |file, _| is_erased(view, file.user))
+/// Those of some scrubbed users whose erasure awaits the first deletion of a file.
+pub fn erasing(view: &dyn View, users: &[UserNumber]) -> Result<Vec<UserNumber>, ApplyError> {
+    let mut waiting = Vec::new();
+    for &user in users {
+        let (from, to) = keys::erased_files_of(user);
+        if !view.scan(&from, &to, 1)?.is_empty() {
+            waiting.push(user);
+        }
+    }
+    Ok(waiting)
 }

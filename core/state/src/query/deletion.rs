@@ -91,7 +91,7 @@ pub fn is_deleting(
         |doomed: DoomedRecord| doomed.group.is_some_and(|of| of.0 == *app && of.1 == *group);
     let is_list_of_group = |list: DeletedChannelsRecord| list.app == *app && list.group == *group;
     Ok(is_scanning(view, GroupRef { app, group })?
-        || files::is_any_queued(view, |_, file| Ok(file.app == *app && file.group == *group))?
+        || files::is_any_queued(view, app, group)?
         || any(view, logs, is_log_of_group)?
         || any(view, keys::deleted_channels_after(forgotten), is_list_of_group)?)
 }

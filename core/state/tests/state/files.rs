@@ -150,10 +150,25 @@ fn files_outlast_an_edit_and_their_senders_name_and_need_the_right_to_read() {
     assert_eq!(readable(shard, 2), Err(Reply::GrantStale));
 }
 
-/// Whether the deletions of the groups `g` and `h`, and erasures, are unfinished.
+/// Whether the deletions of the groups `g` and `h`, and the erasure of user 1, are unfinished.
 fn waits(shard: &MapView) -> [bool; 3] {
     let [g, h] = ["g", "h"].map(|name| query::is_deleting(shard, &app(), &group(name), u64::MAX));
-    [g, h, files::is_erasing(shard)].map(|waits| waits.expect("readable"))
+    let erasing = files::erasing(shard, &[UserNumber(1)]).map(|users| !users.is_empty());
+    [g, h, erasing].map(|waits| waits.expect("readable"))
+}
+
+#[test]
+fn an_erasure_waits_only_for_its_own_files() {
+    let shard = &mut with_photo();
+    scrub(shard, false);
+    applies_change(shard, &command(&moderation(9, 1, Change::Delete.into())));
+    shard.reply(&Command::Erase(erasure(Task::Scrub, &[2], true)));
+    let erasing = |shard: &MapView| files::erasing(shard, &[1, 2].map(UserNumber)).expect("readable");
+    assert!(erasing(shard).is_empty());
+    // The erasure is extended to messages, of which one is deleted already.
+    scrub(shard, true);
+    advance(shard, Queue::FirstDeletion, &[3], NOW);
+    assert_eq!(erasing(shard), [UserNumber(1)]);
 }
 
 fn ban(shard: &mut MapView) {

@@ -476,6 +476,7 @@ impl FilesRequest {
             Self::Upload { shard, by, .. } => of_user(*shard, by),
             Self::Urls { shard, by, .. } => of_user(*shard, by).harmless(),
             Self::Verify { shard, .. } => row(NOT_EDGE).to(Route::Shard(*shard)),
+            Self::Erasing { shard, .. } => Spec::new(12, CORE).to(Route::Shard(*shard)),
             Self::Probe { .. } => row(ADMIN),
             Self::Ownership { .. } => row(NOT_EDGE).to(Route::Shard(META_SHARD)),
         }
