@@ -39,6 +39,8 @@ fn same_errors_as_a_missing_channel(t: &Server) -> Check {
         .into_iter()
         .map(|(_, request)| beside(&room, "secret").at(request))
         .collect();
+    let too_large = super::messaging::files::prepare("a/b").with("size", u64::MAX);
+    requests.push(beside(&room, "secret").at(too_large));
     requests.retain(|request| bob.require(request.kind()).is_ok());
     requests.push(
         room.message("reply")

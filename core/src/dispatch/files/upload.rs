@@ -36,6 +36,16 @@ pub(super) async fn prepare(
     replica: &Replica,
     upload: &Upload,
 ) -> Result<Option<SignedUpload>, Refusal> {
+    let demand = Demand {
+        cost: upload_cost(upload.size),
+        ..Demand::granted(&upload.claims, None, Kind::UploadBytes)
+    };
+    // A retry waits for the earlier attempt, and so finds its record and is not charged.
+    let _attempt = ctx.attempts.begin(&demand, ClientMessageId(upload.id.0)).await?;
+    replica.linearize().await?;
+    // Access comes first: any other refusal would reveal that a private channel exists.
+    let forecast = replica.read(|view| files::forecast_upload(view, upload))?;
+    let is_stored = forecast.map_err(denied)?;
     let (store, settings, size) = (store(ctx)?, settings(ctx), upload.size);
     if settings.read_only {
         return Err(refused(Code::NotSupported, "the file store is read-only"));
@@ -44,17 +54,9 @@ pub(super) async fn prepare(
         let text = format!("the file has {size} bytes; the limit is {}", settings.bytes_max);
         return Err(refused(Code::MessageTooLarge, text));
     }
-    let demand = Demand {
-        cost: upload_cost(size),
-        ..Demand::granted(&upload.claims, None, Kind::UploadBytes)
-    };
-    // A retry waits for the earlier attempt, and so finds its record and is not charged.
-    let _attempt = ctx.attempts.begin(&demand, ClientMessageId(upload.id.0)).await?;
-    replica.linearize().await?;
     let key = upload.file().object(replica.shard());
     let counters = &ctx.cluster.counters().files;
-    let is_stored = replica.read(|view| files::forecast_upload(view, upload))?;
-    match is_stored.map_err(denied)? {
+    match is_stored {
         Some(true) => return Ok(None),
         Some(false) => {
             if object_size(ctx, &key).await? == Some(size) {
