@@ -41,7 +41,7 @@ pub(super) async fn prepare(
         ..Demand::granted(&upload.claims, None, Kind::UploadBytes)
     };
     // A retry waits for the earlier attempt, and so finds its record and is not charged.
-    let _attempt = ctx.attempts.begin(&demand, ClientMessageId(upload.id.0)).await?;
+    let attempt = ctx.attempts.begin(&demand, ClientMessageId(upload.id.0)).await?;
     replica.linearize().await?;
     // Access comes first: any other refusal would reveal that a private channel exists.
     let forecast = replica.read(|view| files::forecast_upload(view, upload))?;
@@ -59,6 +59,8 @@ pub(super) async fn prepare(
     match is_stored {
         Some(true) => return Ok(None),
         Some(false) => {
+            // Repeats must not queue behind the store: an edge that gets no answer in time forgets the shard's leader.
+            drop(attempt);
             if object_size(ctx, &key).await? == Some(size) {
                 commit(replica, FileCommand::Stored(upload.clone())).await?;
                 counters.uploads.inc();
@@ -71,6 +73,7 @@ pub(super) async fn prepare(
             let result = commit(replica, FileCommand::Record(upload.clone())).await;
             ticket.settle(result.as_ref().err().map_or(Outcome::Done, Outcome::of_refusal));
             result?;
+            drop(attempt);
         }
     }
     let media_type = inline_type(&upload.media_type).unwrap_or("application/octet-stream");
