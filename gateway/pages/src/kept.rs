@@ -47,7 +47,7 @@ pub enum Worth {
 
 impl Kept {
     /// The version of the on-disk encoding. Increase it whenever the encoded bytes change.
-    pub const FORMAT: u32 = 3;
+    pub const FORMAT: u32 = 4;
 
     /// Builds a cache entry from a core node's reply. If the reply was truncated, the unit is marked as too large.
     pub fn new(unit: Unit, read: Stretch) -> Self {
@@ -272,7 +272,7 @@ mod tests {
         assert_eq!(
             (Kept::FORMAT, written.as_str()),
             (
-                3,
+                4,
                 "01ae02050200ad02020100000001ad0202010303616e6e040268690528000001036b657900010000"
             )
         );
