@@ -290,6 +290,7 @@ impl ClientMachine {
         {
             // An older edge would skip the frame, and the caller would wait until the deadline.
             let name = match request {
+                Request::Send(send) if !send.attachments.is_empty() => "a message with attachments",
                 Request::Send(_) => "a reply in a thread",
                 other => other.name(),
             };
