@@ -44,7 +44,7 @@ pub(super) async fn attach(
                 client.send_message(group, channel, message).await?.seq,
             ))
         }
-        Err(error) => failed(path, error),
+        Err(error) => Ok(failed(path, error)),
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) async fn save(
         };
         match saved {
             Ok(_) => lines.push(format!("saved {}", piece(&path.to_string_lossy()))),
-            Err(error) => return failed(&path, error),
+            Err(error) => return Ok(failed(&path, error)),
         }
     }
     Ok(match lines.is_empty() {
@@ -81,11 +81,12 @@ pub(super) async fn save(
     })
 }
 
-fn failed(path: &Path, error: TransferError) -> Result<Done, RequestError> {
-    match error {
-        TransferError::Request(error) => Err(error),
-        other => Ok(not_done(format!("{}: {other}", piece(&path.to_string_lossy())))),
-    }
+/// A failed transfer has sent no message, and is no sign of an outage: messages continue while the store is down.
+fn failed(path: &Path, error: TransferError) -> Done {
+    not_done(match error {
+        TransferError::Request(error) => NotDone::from(error).why,
+        other => format!("{}: {other}", piece(&path.to_string_lossy())),
+    })
 }
 
 fn not_done(why: String) -> Done {
