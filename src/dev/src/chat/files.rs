@@ -24,6 +24,9 @@ const MEDIA_TYPES: &[(&str, &str)] = &[
     ("webp", "image/webp"),
 ];
 
+/// A longer name loses its beginning, so that with its prefix it fits a file system's 255 bytes.
+const SAVED_NAME_BYTES_MAX: usize = 220;
+
 /// Uploads a file and sends it.
 pub(super) async fn attach(
     client: &Client,
@@ -61,7 +64,9 @@ pub(super) async fn save(
     let files = message.map(|message| message.annotations.attachments);
     for (number, mut file) in (1..).zip(files.unwrap_or_default()) {
         file.clean_name();
-        let path = Path::new(directory).join(format!("{}-{number}-{}", target.seq, file.name));
+        let excess = file.name.len().saturating_sub(SAVED_NAME_BYTES_MAX);
+        let name = &file.name[file.name.floor_char_boundary(excess)..];
+        let path = Path::new(directory).join(format!("{}-{number}-{name}", target.seq));
         let saved = match path.exists() {
             true => Err(std::io::Error::from(std::io::ErrorKind::AlreadyExists).into()),
             false => {
