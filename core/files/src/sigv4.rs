@@ -54,6 +54,10 @@ pub(crate) async fn query(
             .map(|token| ("X-Amz-Security-Token", token)),
     );
     query.extend(terms.response_headers());
+    if terms.upload_bytes.is_none() {
+        // A store serves the unsigned `Content-Encoding` of the upload, and readers would decompress the file beyond its size.
+        query.insert("response-content-encoding", "identity".to_owned());
+    }
     let pair = |(name, value): (&str, String)| format!("{name}={}", utf8_percent_encode(&value, ESCAPED));
     let query = query.into_iter().map(pair).collect::<Vec<_>>().join("&");
     let request = [method, url.path(), &query, &headers, names, "UNSIGNED-PAYLOAD"].join("\n");

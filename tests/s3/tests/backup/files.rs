@@ -52,6 +52,8 @@ async fn put(store: &Store, key: &str, data: &[u8]) -> u16 {
         .headers
         .iter()
         .fold(request, |put, (name, value)| put.header(name, value));
+    // Not signed, so any sender can add it.
+    let request = request.header("content-encoding", "gzip");
     request.send().await.expect("a response").status().as_u16()
 }
 
@@ -86,6 +88,8 @@ async fn both_stores_keep_serve_list_and_delete_objects() {
             let disposition = format!("{how}; filename*=UTF-8''%22%C3%A9%22%20%2B%0A");
             assert_eq!(whole.headers()["content-type"], served);
             assert_eq!(whole.headers()["content-disposition"], disposition);
+            let encoding = whole.headers().get("content-encoding");
+            assert!(encoding.is_none_or(|encoding| encoding == "identity"));
             assert!(whole.bytes().await.unwrap() == data);
         }
         let url = store.sign_download("1/a", "image/png", "a", 600).await.unwrap();
