@@ -17,6 +17,7 @@ use crate::Terms;
 const INCOMING: &str = "incoming";
 const UNFINISHED: &str = ".unfinished-";
 
+const OBJECTS: &str = "objects";
 const SECRET: &str = "secret";
 const SECRET_BYTES: usize = 32;
 
@@ -31,6 +32,7 @@ impl Directory {
     /// Creates what is missing, and removes the unfinished uploads of an earlier server. No other server may be running.
     pub fn create(path: &Path) -> io::Result<Self> {
         fs::create_dir_all(path.join(INCOMING))?;
+        fs::create_dir_all(path.join(OBJECTS))?;
         for entry in fs::read_dir(path.join(INCOMING))?.flatten() {
             if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
                 fs::remove_file(entry.path())?;
@@ -90,7 +92,7 @@ impl Directory {
 
     /// The file of an object. The key must come from a core node, or have a valid signature.
     pub(crate) fn object(&self, key: &str) -> PathBuf {
-        self.path.join("objects").join(key)
+        self.path.join(OBJECTS).join(key)
     }
 
     /// A file for an upload, which is removed on drop unless it is [published](publish).
@@ -141,7 +143,8 @@ pub(crate) fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
     file.as_file().sync_all()?;
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     file.persist_noclobber(path)?;
-    sync_parent(path)
+    // Its directory may be new too.
+    path.ancestors().take(2).try_for_each(sync_parent)
 }
 
 /// Runs file IO outside the runtime's workers.
