@@ -91,7 +91,7 @@ pub struct UpArgs {
     /// Send Web Push notifications to the web page, signed with the key in DIR/web-push.pem; created if missing
     #[arg(long)]
     pub web_push: bool,
-    /// Keep attachments at this S3 URL instead of in DIR/files (see docs/operate/files.md)
+    /// Keep attachments at this S3 URL instead of in DIR/files, also in later runs (see docs/operate/files.md)
     #[arg(long, value_name = "s3://BUCKET/PREFIX")]
     pub files: Option<String>,
     /// Add a group with 100,000 generated members, and bots that chat in it

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
+use std::fs;
 
 use futures_util::future::BoxFuture;
 use throng_files::Directory;
@@ -36,10 +37,14 @@ pub async fn start(
     let mut settings = FileSettings::default();
     let endpoint = std::env::var("THRONG_CORE_FILES_PUBLIC_ENDPOINT").ok();
     settings.public_endpoint = endpoint.filter(|endpoint| !endpoint.is_empty());
-    settings.url = url.map(str::to_owned);
+    // A later run without `--files` would otherwise mark the bucket's objects as deleted, and leave them there.
+    let path = held.dir.join("files");
+    let remembered = path.join("url");
+    settings.url = url
+        .map(str::to_owned)
+        .or_else(|| fs::read_to_string(&remembered).ok());
     let mut server: BoxFuture<'static, Infallible> = Box::pin(std::future::pending());
-    if let (None, Some(addr)) = (url, held.layout.files) {
-        let path = held.dir.join("files");
+    if let (None, Some(addr)) = (&settings.url, held.layout.files) {
         let directory = Directory::create(&path).map_err(|error| Failure::io("preparing", &path, &error))?;
         let listener = TcpListener::bind(addr).await.map_err(|error| {
             let next = "stop the program that uses this port, and start again";
@@ -53,11 +58,15 @@ pub async fn start(
         settings
             .public_endpoint
             .get_or_insert_with(|| format!("http://{addr}"));
-        settings.directory = Some(path);
+        settings.directory = Some(path.clone());
     }
     // Mistakes are reported here once, instead of in the log of each node.
     let origin = files::open(&settings)?
         .map(|store| store.origin())
         .unwrap_or_default();
+    if let Some(url) = url {
+        let written = fs::create_dir_all(&path).and_then(|()| fs::write(&remembered, url));
+        written.map_err(|error| Failure::io("writing", &remembered, &error))?;
+    }
     Ok((Files { settings, origin }, server))
 }
