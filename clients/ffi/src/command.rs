@@ -19,6 +19,7 @@ use crate::types::{Ack, Place};
 /// A request to the cluster.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "UniFFI cannot export a box")]
 pub enum Command {
     /// A command for a group.
     InGroup { group: String, command: GroupCommand },

@@ -223,10 +223,9 @@ async fn in_channel(
         C::HideChannel { up_to } => done(client.hide_channel(group, channel, up_to.into()).await),
         C::UnhideChannel => done(client.unhide_channel(group, channel).await),
         C::KeepDraft { body } => done(client.keep_draft(group, channel, body).await),
-        C::ReadDraft => {
-            let body = client.draft(group, channel).await?.into();
-            Ok(Reply::FoundDraft { body })
-        }
+        C::ReadDraft => Ok(Reply::FoundDraft {
+            body: client.draft(group, channel).await?.into(),
+        }),
         C::ReadProfile => Ok(client.channel_profile(group, channel).await?.into()),
         C::SetProfile { title, topic } => {
             let update = members::heading_update(title, topic);

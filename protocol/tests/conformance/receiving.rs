@@ -16,6 +16,7 @@ use super::support::{Client, NUMBER, at, deliver, request_of, subscribed, welcom
 
 /// An incoming frame, or a pause in milliseconds.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "nearly all steps are frames")]
 pub enum Step {
     Frame(Message),
     Wait(u64),

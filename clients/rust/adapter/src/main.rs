@@ -140,9 +140,8 @@ async fn in_channel(app: &App, op: &str, key: Key, c: &Value) -> Result<Value> {
             for (key, value) in c["expansion"].as_object().into_iter().flatten() {
                 message = message.expansion(key, value.as_str().context("expansion")?);
             }
-            if let Some(file) = get::<Option<Attachment>>(c, "attachment")? {
-                message = message.attach(file);
-            }
+            let file: Option<Attachment> = get(c, "attachment")?;
+            message = file.into_iter().fold(message, OutgoingMessage::attach);
             if c["silent"] == true {
                 message = message.silent();
             }
@@ -154,9 +153,8 @@ async fn in_channel(app: &App, op: &str, key: Key, c: &Value) -> Result<Value> {
                 Some(seq) => (Anchor::Seq(seq), Direction::After),
                 None => (Anchor::Seq(get(c, "before").unwrap_or(Seq(0))), Direction::Before),
             };
-            let limit = get(c, "limit").unwrap_or(0);
-            let page = client.history(group, channel, anchor, direction, limit).await?;
-            return Ok(page.entries.iter().map(|entry| entry.seq.0).collect());
+            let page = client.history(group, channel, anchor, direction, get(c, "limit").unwrap_or(0));
+            return Ok(page.await?.entries.iter().map(|entry| entry.seq.0).collect());
         }
         "subscribe" => {
             let from = position.map_or(From::Head, From::Position);

@@ -80,6 +80,7 @@ impl State {
             | Request::Profile(_)
             | Request::Devices(_)
             | Request::Push(_)
+            | Request::Files(_)
             | Request::Receipts(_)
             | Request::Threads(_)
             | Request::Reports(_)
