@@ -36,7 +36,7 @@ const CONNECTIONS_MAX: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The size of a chunk of a download.
-const CHUNK_BYTES: u64 = 256 * 1024;
+const CHUNK_BYTES: u64 = 64 * 1024;
 
 /// How much of a refused upload is discarded. Closing with unread data would reset the connection and lose the response.
 const DRAIN_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -203,8 +203,9 @@ impl Connection {
         };
         let chunks = stream::try_unfold((file, start), move |(file, at)| {
             self.progress.notify_one();
+            // Allocated here, because each blocking thread would otherwise grow a heap of its own.
+            let mut chunk = vec![0; (end - at).min(CHUNK_BYTES) as usize];
             blocking(move || {
-                let mut chunk = vec![0; (end - at).min(CHUNK_BYTES) as usize];
                 file.read_exact_at(&mut chunk, at)?;
                 let next = at + chunk.len() as u64;
                 Ok((next > at).then(|| (Frame::data(Bytes::from(chunk)), (file, next))))
