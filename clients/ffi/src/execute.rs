@@ -211,7 +211,7 @@ async fn in_channel(
         C::ReadPins => Ok(threads::page(session, client.pins(group, channel).await?, None)),
         C::ReadReceipts => Ok(client.receipts(group, channel).await?.into()),
         C::PrepareUpload { id, size, media_type } => {
-            let prepared = client.prepare_upload(group, channel, FileId(id), size, &media_type);
+            let prepared = client.prepare_upload(group, channel, FileId::new(id), size, &media_type);
             Ok(prepared.await?.map_or(Reply::Done, Reply::from))
         }
         C::Typing => done(client.typing(group, channel).await),

@@ -36,9 +36,9 @@ impl From<throng_client::Attachment> for Attachment {
 
 impl From<Attachment> for throng_client::Attachment {
     fn from(of: Attachment) -> Self {
-        let mut new = Self::new(FileId(of.id), of.name, of.media_type, of.size);
+        let mut new = Self::new(FileId::new(of.id), of.name, of.media_type, of.size);
         (new.width, new.height, new.duration_ms) = (of.width, of.height, of.duration_ms);
-        new.thumbnail = of.thumbnail.map(FileId);
+        new.thumbnail = of.thumbnail.map(FileId::new);
         new
     }
 }

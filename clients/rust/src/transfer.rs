@@ -68,7 +68,7 @@ impl Client {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file").into());
         }
         // The children of a fork inherit the state of the random generator.
-        let id = FileId((rand::random::<u64>() ^ u64::from(std::process::id())).max(1));
+        let id = FileId::new((rand::random::<u64>() ^ u64::from(std::process::id())).max(1));
         let (size, mut puts, mut failure) = (metadata.len(), 0, None);
         while let Some(target) = self.prepare_upload(group, channel, id, size, media_type).await? {
             if puts == PUTS_MAX {

@@ -193,7 +193,8 @@ mod tests {
         messages[0].request.push_text = "ping".to_owned();
         messages[1].request.silent = true;
         messages[2].request.thread = root;
-        messages[3].request.attachments = vec![Attachment::new(crate::FileId(1), "a.txt", "text/plain", 3)];
+        messages[3].request.attachments =
+            vec![Attachment::new(crate::FileId::new(1), "a.txt", "text/plain", 3)];
         for message in messages {
             assert_eq!(
                 UnsentMessage::decode(&message.encode().unwrap()).as_ref(),

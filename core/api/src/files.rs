@@ -86,7 +86,7 @@ pub fn attachments(given: Vec<Attachment>) -> Result<Vec<model::Attachment>, Api
 fn file_id(field: &str, text: &str) -> Result<FileId, ApiError> {
     let invalid =
         |_| ApiError::invalid("a file id is a decimal number of at most 64 bits").in_fields(&[field]);
-    text.parse().map(FileId).map_err(invalid)
+    text.parse().map(FileId::new).map_err(invalid)
 }
 
 /// A file to upload.

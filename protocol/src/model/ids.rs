@@ -203,10 +203,24 @@ impl ClientMessageId {
     }
 }
 
-number!(
-    /// The random id that a client gives an upload; never 0. It is unique per channel and user.
-    FileId(u64)
-);
+/// The random id that a client gives an upload; never 0. It is unique per channel and user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FileId(pub u64);
+
+impl FileId {
+    /// The id with this number.
+    pub const fn new(number: u64) -> Self {
+        Self(number)
+    }
+}
+
+impl fmt::Display for FileId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
 number!(
     /// A shard: one Raft group.
     ShardId(u32)

@@ -9,7 +9,7 @@ use super::values::*;
 
 #[rustfmt::skip]
 pub fn add(samples: &mut Samples) {
-    let (shard, channel, id, member) = (SHARD, CHANNEL, FileId(5), || By::Member(grant()));
+    let (shard, channel, id, member) = (SHARD, CHANNEL, FileId::new(5), || By::Member(grant()));
     let (key, url) = (|| "101/key".to_owned(), || "https://files.example/key".to_owned());
     samples.requests(vec![
         FilesRequest::Upload { shard, channel, by: member(), id, size: 900, media_type: "image/png".into() },

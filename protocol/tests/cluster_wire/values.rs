@@ -147,8 +147,8 @@ pub fn qualities() -> Option<Box<KeptQualities>> {
 }
 
 pub fn attachments() -> Vec<throng_protocol::model::Attachment> {
-    let mut file = throng_protocol::model::Attachment::new(FileId(5), "a.mp4", "video/mp4", 900);
-    (file.width, file.height, file.duration_ms, file.thumbnail) = (4, 3, 2, Some(FileId(6)));
+    let mut file = throng_protocol::model::Attachment::new(FileId::new(5), "a.mp4", "video/mp4", 900);
+    (file.width, file.height, file.duration_ms, file.thumbnail) = (4, 3, 2, Some(FileId::new(6)));
     vec![file]
 }
 

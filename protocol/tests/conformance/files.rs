@@ -22,8 +22,8 @@ pub fn largest(count: usize) -> Vec<Attachment> {
         "a/".to_owned() + &"b".repeat(125),
     );
     let one = |id| {
-        let mut file = Attachment::new(FileId(id), name.as_str(), media_type.as_str(), 1 << 32);
-        (file.width, file.height, file.duration_ms, file.thumbnail) = (4, 3, 2, Some(FileId(!id)));
+        let mut file = Attachment::new(FileId::new(id), name.as_str(), media_type.as_str(), 1 << 32);
+        (file.width, file.height, file.duration_ms, file.thumbnail) = (4, 3, 2, Some(FileId::new(!id)));
         file
     };
     (1..).take(count).map(one).collect()
@@ -49,12 +49,12 @@ fn send(attachments: Vec<Attachment>) -> Send {
 pub fn samples() -> Vec<Sample> {
     let (request, expires_in_ms, url) = (90, 300_000, || "https://files.example/1?signature=2".to_owned());
     let prepare = |id, size, media_type: &str| {
-        PrepareUpload { request, group: group(), channel: channel(), id: FileId(id), size, media_type: media_type.into() }
+        PrepareUpload { request, group: group(), channel: channel(), id: FileId::new(id), size, media_type: media_type.into() }
     };
     let read = |position| ReadFiles { request, group: group(), channel: channel(), position };
     let headers = vec![HttpHeader { name: "if-none-match".into(), value: "*".into() }];
     vec![
-        ("send_a_file", send(vec![Attachment::new(FileId(7), "报告.pdf", "application/pdf", 1)]).into()),
+        ("send_a_file", send(vec![Attachment::new(FileId::new(7), "报告.pdf", "application/pdf", 1)]).into()),
         ("send_10_attachments", send(largest(ATTACHMENTS_MAX)).into()),
         ("prepare_an_upload", prepare(7, 1, "application/pdf").into()),
         ("prepare_a_large_upload", prepare(u64::MAX, 1 << 32, "audio/webm; codecs=opus").into()),
@@ -62,7 +62,7 @@ pub fn samples() -> Vec<Sample> {
         ("upload_is_stored", Upload { request, stored: true, ..Upload::default() }.into()),
         ("read_files", read(at(1, 42)).into()),
         ("read_files_of_a_late_message", read(at(u32::MAX, 1 << 40)).into()),
-        ("files", Files { request, files: vec![FileUrl { id: FileId(7), url: url() }], expires_in_ms }.into()),
+        ("files", Files { request, files: vec![FileUrl { id: FileId::new(7), url: url() }], expires_in_ms }.into()),
         ("no_files", Files { request, files: Vec::new(), expires_in_ms: 0 }.into()),
     ]
 }
@@ -121,7 +121,7 @@ pub fn malformed() -> Vec<Malformed> {
 fn the_largest_frames_about_files_fit() {
     let (request, expires_in_ms, url) = (u64::MAX, u32::MAX, || "u".repeat(FILE_URL_BYTES_MAX));
     let headers = vec![HttpHeader { name: url(), value: url() }; UPLOAD_HEADERS_MAX];
-    let files = vec![FileUrl { id: FileId(1), url: url() }; 2 * ATTACHMENTS_MAX];
+    let files = vec![FileUrl { id: FileId::new(1), url: url() }; 2 * ATTACHMENTS_MAX];
     let expansion = (0..EXPANSION_KEYS_PER_CHANGE_MAX).map(|key| (key.to_string(), "v".repeat(EXPANSION_VALUE_BYTES_MAX))).collect();
     let mut send = Send { body: vec![0; BODY_BYTES_MAX].into(), expansion, ..send(largest(ATTACHMENTS_MAX)) };
     while send.check().is_err() {

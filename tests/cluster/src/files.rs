@@ -222,7 +222,9 @@ impl Member {
     /// Prepares the upload of a small file; `None` if it is stored.
     async fn prepare(&self, id: u64) -> Result<Option<UploadUrl>> {
         let (group, channel, size) = (&self.group, &self.channel, SMALL.len() as u64);
-        let prepared = self.sdk.prepare_upload(group, channel, FileId(id), size, "a/b");
+        let prepared = self
+            .sdk
+            .prepare_upload(group, channel, FileId::new(id), size, "a/b");
         Ok(prepared.await?)
     }
 }

@@ -27,7 +27,10 @@ pub async fn transfer(client: &Client, request: Arguments<'_>) -> Result<Value> 
             let message = request.message()?.attach(file);
             client.send_message(group, channel, message).await?;
         } else {
-            let (at, id) = (request.position("target")?, FileId(request.text("file").parse()?));
+            let (at, id) = (
+                request.position("target")?,
+                FileId::new(request.text("file").parse()?),
+            );
             client.download(group, channel, at, id, path, progress).await?;
         }
         anyhow::Ok(())

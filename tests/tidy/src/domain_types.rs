@@ -7,6 +7,7 @@ const MODEL: &str = "protocol/src/model";
 
 /// The modules of the model whose types are their own encoding.
 const SERIALIZABLE: &[&str] = &[
+    "attachment",
     "block",
     "code",
     "device",

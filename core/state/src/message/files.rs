@@ -34,7 +34,7 @@ impl FileKey {
     }
 
     pub(crate) fn of_numbers([channel, user, id]: [u64; 3]) -> Self {
-        Self::new(ChannelNumber(channel), UserNumber(user), FileId(id))
+        Self::new(ChannelNumber(channel), UserNumber(user), FileId::new(id))
     }
 
     /// The key of its object. Those of a shard sort like the records.

@@ -21,7 +21,7 @@ pub fn upload(by: u64, id: u64) -> Upload {
     Upload {
         channel: C,
         claims: message(by, 0, "").claims,
-        id: FileId(id),
+        id: FileId::new(id),
         size: 300,
         media_type: "image/png".to_owned(),
         proposed_ms: NOW,
@@ -40,8 +40,8 @@ pub fn store(shard: &mut MapView, by: u64, id: u64) {
 
 /// A message without a caption, with the file `id` and the thumbnail `id + 1`.
 pub fn photo(by: u64, id: u64) -> AppendMessage {
-    let mut attachment = Attachment::new(FileId(id), "secret.png", "image/png", 300);
-    attachment.thumbnail = Some(FileId(id + 1));
+    let mut attachment = Attachment::new(FileId::new(id), "secret.png", "image/png", 300);
+    attachment.thumbnail = Some(FileId::new(id + 1));
     let mut photo = message(by, id, "");
     options(&mut photo).attachments.push(attachment);
     photo
@@ -121,7 +121,7 @@ fn a_send_binds_all_its_files_once_or_none() {
     let [mut elsewhere, mut larger, mut twice, mut renamed] = [3, 3, 3, 1].map(|id| photo(1, id));
     elsewhere.channel = ChannelNumber(2);
     options(&mut larger).attachments[0].size += 1;
-    options(&mut twice).attachments[0].thumbnail = Some(FileId(3));
+    options(&mut twice).attachments[0].thumbnail = Some(FileId::new(3));
     options(&mut renamed).attachments[0].name.push('x');
     for wrong in [elsewhere, larger, photo(2, 3)] {
         refused(shard, &append(&wrong), Code::TargetUnknown);

@@ -208,8 +208,8 @@ async fn a_slow_hook_is_called_once_and_its_retries_pass_slow_mode() {
 #[tokio::test(flavor = "multi_thread")]
 async fn attachments_without_a_caption_are_reviewed_once_they_are_stored() {
     fn attach(append: &mut Append, name: &str) {
-        let mut file = Attachment::new(FileId(1), name, "image/png", 3);
-        file.thumbnail = Some(FileId(2));
+        let mut file = Attachment::new(FileId::new(1), name, "image/png", 3);
+        file.thumbnail = Some(FileId::new(2));
         options(append).attachments = vec![file];
     }
     let hooked = Hooked::start().await;

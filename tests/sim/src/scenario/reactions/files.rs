@@ -30,7 +30,7 @@ impl World {
     /// Uploads a file, and usually sends it.
     pub(super) async fn attach(&self, random: &mut StdRng) -> Option<()> {
         let sender = Arc::clone(self.devices.lock().choose(random)?);
-        let (group, channel, id) = (&self.group, &self.channel, FileId(random.random()));
+        let (group, channel, id) = (&self.group, &self.channel, FileId::new(random.random()));
         let prepare = || sender.sdk.prepare_upload(group, channel, id, SIZE, "image/png");
         while prepare().await.ok()?.is_some() {
             let exists = *self.store.objects.lock().entry(id).or_insert(true);
@@ -74,7 +74,7 @@ impl Store {
             let id = u64::from_str_radix(&key[key.len() - 16..], 16).map_err(|error| error.to_string())?;
             let fate = self.env.random(key).random_range(0..20_u64);
             wait(fate * MS).await;
-            let result = (fate != 0).then(|| effect(self, FileId(id)));
+            let result = (fate != 0).then(|| effect(self, FileId::new(id)));
             result.filter(|_| fate != 19).ok_or("a fault".to_owned())
         })
     }
