@@ -275,9 +275,10 @@ mod tests {
         }
     }
 
-    /// Only Linux allows several workers.
+    /// Only Linux allows several workers, and a directory for files excludes their URL.
     fn with_all_settings(example: &str) -> String {
-        uncommented(example).replace("workers = 4", "workers = 1")
+        let text = uncommented(example).replace("workers = 4", "workers = 1");
+        text.replace("directory = \"files\"\n", "")
     }
 
     /// Each setting's line index, table and key.
