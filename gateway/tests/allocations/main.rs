@@ -44,8 +44,9 @@ use crate::client::Client;
 use crate::stand_in::Edge;
 
 /// The two audience sizes whose allocation counts are subtracted from each other. The first is minimal: CPU contention adds allocations
-/// to each delivery, and a larger first audience would subtract that noise too.
-const AUDIENCES: [usize; 2] = [1, 40];
+/// to each delivery, and a larger first audience would subtract that noise too. The second fits into one step of a worker, so that the edge
+/// needs one system call per message, like the baseline; each call allocates its headers.
+const AUDIENCES: [usize; 2] = [1, 32];
 /// The number of messages sent before the measurement, during which lanes open and buffers grow.
 const WARM_UP: u64 = 50;
 /// The number of messages sent during the measurement.
