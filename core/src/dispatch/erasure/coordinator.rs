@@ -235,7 +235,7 @@ impl<'a> Batch<'a> {
         for shard in shards {
             let users = self.jobs.iter().map(|job| job.subject.number).collect();
             let request = Request::from(FilesRequest::Erasing { shard, users });
-            if let Reply::Files(reply) = forward::call(self.ctx, shard, &request).await?
+            if let Reply::Files(reply) = forward::call_for_back_end(self.ctx, shard, &request).await?
                 && let FilesReply::Erasing(users) = *reply
             {
                 waiting.extend(users);
