@@ -198,6 +198,9 @@ pub const BLOCK_BATCH_DELAY: Duration = Duration::from_millis(5);
 /// The pause between two attempts to find a leader: a tenth of the shortest default election timeout.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
 
+/// A last attempt that the deadline ends within this time says nothing about its node, so the call reports the previous refusal.
+pub(crate) const CALL_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
+
 /// The maximum of users × channels in a push request with `MemberSelection::Listed`. It keeps the reply under 4 MB.
 pub const PUSH_LISTED_ACCESSES_MAX: usize = 500_000;
 

@@ -16,8 +16,8 @@ use super::{Context, outage};
 use crate::cluster::peers::PeerError;
 use crate::dispatch;
 use crate::limits::{
-    BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_MISSED_HEARTBEATS,
-    CALL_RETRY_PAUSE, CALL_TIMEOUT, OUTAGE_REFUSAL_DELAY,
+    BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_CONCLUSIVE_WAIT,
+    CALL_MISSED_HEARTBEATS, CALL_RETRY_PAUSE, CALL_TIMEOUT, OUTAGE_REFUSAL_DELAY,
 };
 use crate::refusal::refused;
 
@@ -131,11 +131,17 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
             continue;
         };
         turn += 1;
+        let is_rushed = may_have_run && Instant::now() + CALL_CONCLUSIVE_WAIT > deadline;
         let attempt = timeout_at(
             deadline,
             attempt(ctx, caller, shard, node, request, &mut may_have_run),
         );
-        match attempt.await.unwrap_or_else(|_| Err(timed_out(ctx, node))) {
+        let answer = match attempt.await {
+            Ok(answer) => answer,
+            Err(_) if is_rushed && matches!(last, Refusal::Code { .. }) => break,
+            Err(_) => Err(timed_out(ctx, node)),
+        };
+        match answer {
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
                 // Follow the first redirects at once. Pause before later ones, which may form a loop, and if there is no redirect.
