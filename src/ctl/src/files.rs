@@ -68,6 +68,13 @@ pub async fn run(command: FilesCommand) -> Result<Exit, Failure> {
 }
 
 async fn verify(admin: &Admin, origins: &[String]) -> Result<Findings, Failure> {
+    if let Some(origin) = origins.iter().find(|url| !url.contains("://")) {
+        return Err(Failure::usage(
+            "an origin begins with its scheme",
+            origin.as_str(),
+            format!("write https://{origin}"),
+        ));
+    }
     // Browsers send an origin without a path.
     let origins = origins.iter().map(|url| url.trim_end_matches('/').to_owned());
     let mut found = Findings {
@@ -79,9 +86,9 @@ async fn verify(admin: &Admin, origins: &[String]) -> Result<Findings, Failure> 
     for shard in map.shard_ids(Plane::Message) {
         // If the store is down, each further shard would take a whole timeout.
         if let Err(Failure { what, .. }) = found.add_shard(admin, shard).await {
-            found
-                .problems
-                .push(format!("the comparison stopped at shard {shard}: {what}"));
+            found.problems.push(format!(
+                "the counts are incomplete, because the comparison stopped at shard {shard}: {what}"
+            ));
             break;
         }
     }
