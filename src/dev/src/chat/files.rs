@@ -19,6 +19,7 @@ const MEDIA_TYPES: &[(&str, &str)] = &[
     ("ogg", "audio/ogg"),
     ("pdf", "application/pdf"),
     ("png", "image/png"),
+    ("txt", "text/plain"),
     ("wav", "audio/wav"),
     ("webm", "video/webm"),
     ("webp", "image/webp"),
@@ -68,7 +69,7 @@ pub(super) async fn save(
         let name = &file.name[file.name.floor_char_boundary(excess)..];
         let path = Path::new(directory).join(format!("{}-{number}-{name}", target.seq));
         let saved = match path.exists() {
-            true => Err(std::io::Error::from(std::io::ErrorKind::AlreadyExists).into()),
+            true => Err(std::io::Error::other("the file already exists").into()),
             false => {
                 client
                     .download(group, channel, target, file.id, &path, |_, _| {})
