@@ -1,6 +1,6 @@
 // The content of messages in the web app, and the actions on them: text, attachments, pictures, reactions, replies and deletion.
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -158,10 +158,16 @@ for (const width of WIDTHS) {
       assert.deepEqual([warnings, (await stored(group)).at(-1)?.text], [['beforeunload'], 'late']);
       ann.errors.splice(0, Number.POSITIVE_INFINITY, ...ann.errors.filter((error) => !error.includes('ERR_FAILED')));
     });
-    await context.test('an empty file is refused, and a photo that may keep its location waits for the user', async () => {
+    await context.test('empty and oversized files are refused, and a photo that may keep its location waits for the user', async () => {
       await offer(ann, 'drop', 'nothing', Buffer.alloc(0));
       await ann.sees('.toast', 'is empty');
       await ann.press('Dismiss');
+      writeFileSync(join(directory, 'large.zip'), '');
+      truncateSync(join(directory, 'large.zip'), 101 * 2 ** 20);
+      await (await ann.page.$('input[type=file]'))?.uploadFile(join(directory, 'large.zip'));
+      await ann.sees('.attachments', 'The limit is 100 MB.');
+      assert.equal(await ann.page.$('.attachments .link'), null, 'a retry cannot help');
+      await ann.press('Remove large.zip');
       await offer(ann, 'drop', 'cut\u202e.png', small.subarray(0, 40));
       await ann.sees('.attachments', 'may contain its location');
       await ann.press('Remove cut.png');

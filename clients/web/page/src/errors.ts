@@ -27,7 +27,7 @@ const SENTENCES: Partial<Record<ErrorCode, string>> = {
   target_gone: 'This message was deleted.',
   target_unknown: 'This message no longer exists.',
   too_many_requests: BUSY,
-  transfer_failed: 'The file storage cannot be reached. Check your connection, or try again later.',
+  transfer_failed: 'The file storage cannot be reached.',
   unavailable: BUSY,
 };
 

@@ -38,7 +38,7 @@ export function Attachments({ place, isEditing, onAction }: { place: Place; isEd
               {problem && <p role="alert">{problem.text}</p>}
               {!problem && !stored && <progress value={progress ?? 0} aria-label={`Uploading ${name}`} />}
             </div>
-            {problem && (
+            {problem?.resume && (
               <button type="button" className="link" onClick={act(problem.resume)}>
                 {problem.label}
               </button>

@@ -1,8 +1,8 @@
 // The files in the composers. Each is uploaded at once, and a message reaches the outbox only when all of its files are stored.
-import type { Attachment, Client } from '@throng/client';
+import type { Attachment, Client, ThrongError } from '@throng/client';
 import { describeUpload } from '../errors.ts';
 import { AppError, type Place } from '../site.ts';
-import { keyOf } from '../state/session.ts';
+import { isSessionEnding, keyOf } from '../state/session.ts';
 import { Store, useStore } from '../state/store.ts';
 import { showError } from '../ui/Toasts.tsx';
 import { restoreText } from './drafts.ts';
@@ -22,8 +22,8 @@ export interface Upload {
   preview?: Uint8Array;
   /** From 0 to 1. */
   progress?: number;
-  /** Why it waits for the user, and the button that continues it. */
-  problem?: { text: string; label: string; resume: () => void } | undefined;
+  /** Why it waits for the user, and the button that continues it, if any can. */
+  problem?: { text: string; label?: string; resume?: () => void } | undefined;
   stored?: Attachment;
   /** The message that waits for it, once the user has pressed Send. */
   message?: Composed | undefined;
@@ -34,14 +34,14 @@ const uploads = new Store<Upload[]>([]);
 let lastId = 0;
 /** One file is prepared at a time: a decoded photo takes hundreds of megabytes. */
 let preparing: Promise<unknown> = Promise.resolve();
-const lanes: Promise<unknown>[] = [];
+const transfers = new Set<Promise<unknown>>();
 
 const isAttached = (upload: Upload, place: Place): boolean => keyOf(upload.place) === keyOf(place) && !upload.message;
 const update = (id: number, fields: Partial<Upload>): void => uploads.set(uploads.get().map((other) => (other.id === id ? { ...other, ...fields } : other)));
 
 export const useUploads = (place: Place): Upload[] => useStore(uploads).filter((upload) => keyOf(upload.place) === keyOf(place));
 
-addEventListener('beforeunload', (event) => uploads.get().length > 0 && event.preventDefault());
+addEventListener('beforeunload', (event) => uploads.get().length > 0 && !isSessionEnding && event.preventDefault());
 // The files do not survive the page, so their captions become drafts again.
 addEventListener('pagehide', () => {
   for (const { id } of uploads.get()) detach(undefined, id);
@@ -62,13 +62,20 @@ export function attach(client: Client, place: Place, files: File[]): void {
 export const reattach = (place: Place, files: Attachment[]): void =>
   uploads.set([...uploads.get(), ...files.map((stored) => ({ id: ++lastId, place, name: stored.name, stored }))]);
 
+async function inTurn(transfer: () => Promise<void>): Promise<void> {
+  while (transfers.size >= PARALLEL_MAX) await Promise.race(transfers).catch(() => {});
+  const running: Promise<void> = transfer().finally(() => transfers.delete(running));
+  transfers.add(running);
+  return running;
+}
+
 async function run(client: Client, upload: Upload, file: File): Promise<void> {
   const { id, place, name } = upload;
   uploads.set([...uploads.get(), upload]);
   const ready = preparing.then(() => prepare(file));
   preparing = ready.catch(() => {});
   const prepared = await ready.catch(() => undefined);
-  if (!prepared) return update(id, { problem: { text: 'This file cannot be read.', label: 'Leave out', resume: () => detach(client, id) } });
+  if (!prepared) return update(id, { problem: { text: 'This file cannot be read.' } });
   const { blob, facts, thumbnail, preview, mayHaveLocation } = prepared;
   if (preview) update(id, { preview });
   const waitForUser = (text: string, label: string): Promise<void> =>
@@ -84,14 +91,14 @@ async function run(client: Client, upload: Upload, file: File): Promise<void> {
     update(id, { stored: { ...stored, ...facts, thumbnail: small?.id } });
   };
   for (;;) {
-    const attempt = Promise.resolve(lanes[id % PARALLEL_MAX]).then(transfer);
-    lanes[id % PARALLEL_MAX] = attempt.catch(() => {});
     try {
-      return await attempt.then(() => sendReady(client));
+      await inTurn(transfer);
+      return sendReady(client);
     } catch (error) {
       if (upload.abort?.signal.aborted) return;
       // The user may have left the channel.
       if (uploads.get().some((other) => other.id === id && other.message)) showError(new AppError('A message is waiting, because an upload has failed.'));
+      if ((error as ThrongError).code === 'message_too_large') return update(id, { problem: { text: describeUpload(error) } });
       await waitForUser(describeUpload(error), 'Retry');
     }
   }

@@ -52,7 +52,7 @@ export function Files({ attachments, source, onOpen, children }: FilesProps): Re
             disabled={!source}
             onClick={() => onOpen(<LargeView photos={photos} first={index} source={source} />)}
           >
-            <Photo source={source} isVisible={isVisible} id={file.thumbnail ?? file.id} alt="" />
+            <Photo file={file} source={source} isVisible={isVisible} id={file.thumbnail ?? file.id} alt="" />
           </button>
         ))}
       </div>
@@ -62,9 +62,11 @@ export function Files({ attachments, source, onOpen, children }: FilesProps): Re
   );
 }
 
-function Photo({ id, alt, ...shown }: Shown & { id: bigint; alt: string }): ReactNode {
+function Photo({ file, id, alt, ...shown }: Props & { id: bigint; alt: string }): ReactNode {
   const { url, isBroken, onError } = useUrl(shown, id);
-  return isBroken ? <Broken /> : url && <img src={url} alt={alt} decoding="async" onError={onError} />;
+  // The chequerboard for transparency would show while it loads.
+  const style = file.mediaType === 'image/jpeg' ? { background: 'none' } : undefined;
+  return isBroken ? <Broken /> : url && <img src={url} alt={alt} style={style} decoding="async" onError={onError} />;
 }
 
 function LargeView({ photos, first, source }: { photos: Attachment[]; first: number; source: Source | undefined }): ReactElement {
@@ -89,7 +91,7 @@ function LargeView({ photos, first, source }: { photos: Attachment[]; first: num
         <IconButton icon={X} label="Close" onClick={closeOverlay} data-initial-focus />
       </header>
       <div className="stage">
-        <Photo key={index} source={source} isVisible id={file.id} alt={file.name} />
+        <Photo key={index} file={file} source={source} isVisible id={file.id} alt={file.name} />
       </div>
     </Modal>
   );
@@ -109,14 +111,16 @@ function Other({ file, ...shown }: Props): ReactElement {
     if (url && player.current && playback.time) player.current.currentTime = playback.time;
     if (url && playback.isPlaying) player.current?.play().catch(() => {});
   }, [url]);
+  // A long name is cut off before its extension.
+  const facts = [/\.(\w{1,8})$/.exec(file.name)?.[1]?.toUpperCase(), fileSizeOf(file.size), file.durationMs && countdownOf(file.durationMs)];
   return (
-    <>
+    <div className="attachment">
       {Player && (
         <Player
           ref={player}
           src={url}
           poster={poster}
-          style={kind === 'video' ? boxOf(sizeOf(file)) : undefined}
+          style={kind === 'video' ? { ...boxOf(sizeOf(file)), width: undefined } : undefined}
           aria-label={file.name}
           controls
           playsInline
@@ -133,11 +137,11 @@ function Other({ file, ...shown }: Props): ReactElement {
         <File size={24} />
         <div>
           <bdi title={file.name}>{file.name}</bdi>
-          <small>{[fileSizeOf(file.size), file.durationMs && countdownOf(file.durationMs), isBroken && 'Cannot be played'].filter(Boolean).join(' · ')}</small>
+          <small>{[...facts, isBroken && 'Cannot be played'].filter(Boolean).join(' · ')}</small>
         </div>
         <Save file={file} source={shown.source} />
       </div>
-    </>
+    </div>
   );
 }
 

@@ -23,8 +23,12 @@ export function signIn(user: string): void {
   signedIn.set(user);
 }
 
+/** Once it is set, nothing may offer to cancel the reload: the page would stay signed in. */
+export let isSessionEnding = false;
+
 /** Drafts and unsent messages stay for the user's next sign-in. The reload discards all state in memory. */
 export function endSession(): void {
+  isSessionEnding = true;
   sessionStorage.removeItem(`${SYSTEM} user`);
   history.replaceState(history.state, '', `#${key}`);
   location.reload();
