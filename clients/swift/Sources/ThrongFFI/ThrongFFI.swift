@@ -2942,6 +2942,11 @@ public func FfiConverterTypeTokens_lower(_ value: Tokens) -> UInt64 {
 public protocol UnsentProtocol: AnyObject, Sendable {
     
     /**
+     * The message's files.
+     */
+    func attachments()  -> [Attachment]
+    
+    /**
      * The message body.
      */
     func body()  -> Data
@@ -3022,6 +3027,17 @@ open class Unsent: UnsentProtocol, @unchecked Sendable {
 
     
 
+    
+    /**
+     * The message's files.
+     */
+open func attachments() -> [Attachment]  {
+    return try!  FfiConverterSequenceTypeAttachment.lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_unsent_attachments(
+            self.uniffiCloneHandle(),$0
+    )
+})
+}
     
     /**
      * The message body.
@@ -3211,6 +3227,87 @@ public func FfiConverterTypeAck_lift(_ buf: RustBuffer) throws -> Ack {
 #endif
 public func FfiConverterTypeAck_lower(_ value: Ack) -> RustBuffer {
     return FfiConverterTypeAck.lower(value)
+}
+
+
+/**
+ * A file of a message.
+ */
+public struct Attachment: Equatable, Hashable {
+    public let id: UInt64
+    public let name: String
+    public let mediaType: String
+    public let size: UInt64
+    public let width: UInt32
+    public let height: UInt32
+    public let durationMs: UInt64
+    public let thumbnail: UInt64?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(id: UInt64, name: String, mediaType: String, size: UInt64, width: UInt32, height: UInt32, durationMs: UInt64, thumbnail: UInt64?) {
+        self.id = id
+        self.name = name
+        self.mediaType = mediaType
+        self.size = size
+        self.width = width
+        self.height = height
+        self.durationMs = durationMs
+        self.thumbnail = thumbnail
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension Attachment: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeAttachment: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Attachment {
+        return
+            try Attachment(
+                id: FfiConverterUInt64.read(from: &buf), 
+                name: FfiConverterString.read(from: &buf), 
+                mediaType: FfiConverterString.read(from: &buf), 
+                size: FfiConverterUInt64.read(from: &buf), 
+                width: FfiConverterUInt32.read(from: &buf), 
+                height: FfiConverterUInt32.read(from: &buf), 
+                durationMs: FfiConverterUInt64.read(from: &buf), 
+                thumbnail: FfiConverterOptionUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Attachment, into buf: inout [UInt8]) {
+        FfiConverterUInt64.write(value.id, into: &buf)
+        FfiConverterString.write(value.name, into: &buf)
+        FfiConverterString.write(value.mediaType, into: &buf)
+        FfiConverterUInt64.write(value.size, into: &buf)
+        FfiConverterUInt32.write(value.width, into: &buf)
+        FfiConverterUInt32.write(value.height, into: &buf)
+        FfiConverterUInt64.write(value.durationMs, into: &buf)
+        FfiConverterOptionUInt64.write(value.thumbnail, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAttachment_lift(_ buf: RustBuffer) throws -> Attachment {
+    return try FfiConverterTypeAttachment.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAttachment_lower(_ value: Attachment) -> RustBuffer {
+    return FfiConverterTypeAttachment.lower(value)
 }
 
 
@@ -5246,6 +5343,10 @@ public struct LogEntry: Equatable, Hashable {
      * For a pinned message: the time of the pin, in Unix milliseconds.
      */
     public let pinnedMs: UInt64?
+    /**
+     * The message's files.
+     */
+    public let attachments: [Attachment]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5330,7 +5431,10 @@ public struct LogEntry: Equatable, Hashable {
          */replies: ThreadSummary? = nil, 
         /**
          * For a pinned message: the time of the pin, in Unix milliseconds.
-         */pinnedMs: UInt64? = nil) {
+         */pinnedMs: UInt64? = nil, 
+        /**
+         * The message's files.
+         */attachments: [Attachment] = []) {
         self.place = place
         self.tsMs = tsMs
         self.kind = kind
@@ -5358,6 +5462,7 @@ public struct LogEntry: Equatable, Hashable {
         self.threadRoot = threadRoot
         self.replies = replies
         self.pinnedMs = pinnedMs
+        self.attachments = attachments
     }
 
     
@@ -5402,7 +5507,8 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
                 shownReactions: FfiConverterSequenceTypeShownReaction.read(from: &buf), 
                 threadRoot: FfiConverterOptionTypePlace.read(from: &buf), 
                 replies: FfiConverterOptionTypeThreadSummary.read(from: &buf), 
-                pinnedMs: FfiConverterOptionUInt64.read(from: &buf)
+                pinnedMs: FfiConverterOptionUInt64.read(from: &buf), 
+                attachments: FfiConverterSequenceTypeAttachment.read(from: &buf)
         )
     }
 
@@ -5434,6 +5540,7 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
         FfiConverterOptionTypePlace.write(value.threadRoot, into: &buf)
         FfiConverterOptionTypeThreadSummary.write(value.replies, into: &buf)
         FfiConverterOptionUInt64.write(value.pinnedMs, into: &buf)
+        FfiConverterSequenceTypeAttachment.write(value.attachments, into: &buf)
     }
 }
 
@@ -6231,6 +6338,10 @@ public struct Outgoing: Equatable, Hashable {
      * Shows a reply in the channel too, where it counts as unread.
      */
     public let alsoInChannel: Bool
+    /**
+     * Stored uploads of this user and channel. The body is their caption.
+     */
+    public let attachments: [Attachment]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -6273,7 +6384,10 @@ public struct Outgoing: Equatable, Hashable {
          */thread: Place? = nil, 
         /**
          * Shows a reply in the channel too, where it counts as unread.
-         */alsoInChannel: Bool = false) {
+         */alsoInChannel: Bool = false, 
+        /**
+         * Stored uploads of this user and channel. The body is their caption.
+         */attachments: [Attachment] = []) {
         self.body = body
         self.id = id
         self.contentType = contentType
@@ -6287,6 +6401,7 @@ public struct Outgoing: Equatable, Hashable {
         self.silent = silent
         self.thread = thread
         self.alsoInChannel = alsoInChannel
+        self.attachments = attachments
     }
 
     
@@ -6317,7 +6432,8 @@ public struct FfiConverterTypeOutgoing: FfiConverterRustBuffer {
                 pushText: FfiConverterString.read(from: &buf), 
                 silent: FfiConverterBool.read(from: &buf), 
                 thread: FfiConverterOptionTypePlace.read(from: &buf), 
-                alsoInChannel: FfiConverterBool.read(from: &buf)
+                alsoInChannel: FfiConverterBool.read(from: &buf), 
+                attachments: FfiConverterSequenceTypeAttachment.read(from: &buf)
         )
     }
 
@@ -6335,6 +6451,7 @@ public struct FfiConverterTypeOutgoing: FfiConverterRustBuffer {
         FfiConverterBool.write(value.silent, into: &buf)
         FfiConverterOptionTypePlace.write(value.thread, into: &buf)
         FfiConverterBool.write(value.alsoInChannel, into: &buf)
+        FfiConverterSequenceTypeAttachment.write(value.attachments, into: &buf)
     }
 }
 
@@ -8393,6 +8510,11 @@ public enum ChannelCommand: Equatable, Hashable {
      * Reads how far the other members have read. Reply: `FoundReceipts`.
      */
     case readReceipts
+    /**
+     * Starts an upload, or completes it after the `PUT`. Reply: `FoundUpload`, or `Done` once the file is stored.
+     */
+    case prepareUpload(id: UInt64, size: UInt64, mediaType: String
+    )
 
 
 
@@ -8480,6 +8602,9 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
         case 24: return .readPins
         
         case 25: return .readReceipts
+        
+        case 26: return .prepareUpload(id: try FfiConverterUInt64.read(from: &buf), size: try FfiConverterUInt64.read(from: &buf), mediaType: try FfiConverterString.read(from: &buf)
+        )
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -8618,6 +8743,13 @@ public struct FfiConverterTypeChannelCommand: FfiConverterRustBuffer {
         case .readReceipts:
             writeInt(&buf, Int32(25))
         
+        
+        case let .prepareUpload(id,size,mediaType):
+            writeInt(&buf, Int32(26))
+            FfiConverterUInt64.write(id, into: &buf)
+            FfiConverterUInt64.write(size, into: &buf)
+            FfiConverterString.write(mediaType, into: &buf)
+            
         }
     }
 }
@@ -9913,6 +10045,10 @@ public enum MessageCommand: Equatable, Hashable {
      */
     case readThread(anchor: UInt64, after: Bool, limit: UInt32
     )
+    /**
+     * Reads download URLs for the attachments and their thumbnails. Reply: `FoundFiles`.
+     */
+    case readFiles
 
 
 
@@ -9975,6 +10111,8 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
         
         case 16: return .readThread(anchor: try FfiConverterUInt64.read(from: &buf), after: try FfiConverterBool.read(from: &buf), limit: try FfiConverterUInt32.read(from: &buf)
         )
+        
+        case 17: return .readFiles
         
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -10063,6 +10201,10 @@ public struct FfiConverterTypeMessageCommand: FfiConverterRustBuffer {
             FfiConverterBool.write(after, into: &buf)
             FfiConverterUInt32.write(limit, into: &buf)
             
+        
+        case .readFiles:
+            writeInt(&buf, Int32(17))
+        
         }
     }
 }
@@ -10430,6 +10572,10 @@ public enum Reply: Equatable, Hashable {
     )
     case foundSharing(enabled: Bool, sharing: Bool
     )
+    case foundUpload(url: String, headers: [String: String], expiresInMs: UInt32
+    )
+    case foundFiles(urls: [UInt64: String], expiresInMs: UInt32
+    )
 
 
 
@@ -10544,6 +10690,12 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 32: return .foundSharing(enabled: try FfiConverterBool.read(from: &buf), sharing: try FfiConverterBool.read(from: &buf)
+        )
+        
+        case 33: return .foundUpload(url: try FfiConverterString.read(from: &buf), headers: try FfiConverterDictionaryStringString.read(from: &buf), expiresInMs: try FfiConverterUInt32.read(from: &buf)
+        )
+        
+        case 34: return .foundFiles(urls: try FfiConverterDictionaryUInt64String.read(from: &buf), expiresInMs: try FfiConverterUInt32.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -10718,6 +10870,19 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             writeInt(&buf, Int32(32))
             FfiConverterBool.write(enabled, into: &buf)
             FfiConverterBool.write(sharing, into: &buf)
+            
+        
+        case let .foundUpload(url,headers,expiresInMs):
+            writeInt(&buf, Int32(33))
+            FfiConverterString.write(url, into: &buf)
+            FfiConverterDictionaryStringString.write(headers, into: &buf)
+            FfiConverterUInt32.write(expiresInMs, into: &buf)
+            
+        
+        case let .foundFiles(urls,expiresInMs):
+            writeInt(&buf, Int32(34))
+            FfiConverterDictionaryUInt64String.write(urls, into: &buf)
+            FfiConverterUInt32.write(expiresInMs, into: &buf)
             
         }
     }
@@ -12506,6 +12671,31 @@ fileprivate struct FfiConverterSequenceTypeUnsent: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeAttachment: FfiConverterRustBuffer {
+    typealias SwiftType = [Attachment]
+
+    public static func write(_ value: [Attachment], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeAttachment.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [Attachment] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [Attachment]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeAttachment.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeBannedUser: FfiConverterRustBuffer {
     typealias SwiftType = [BannedUser]
 
@@ -13081,6 +13271,32 @@ fileprivate struct FfiConverterSequenceTypeRow: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterDictionaryUInt64String: FfiConverterRustBuffer {
+    public static func write(_ value: [UInt64: String], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for (key, value) in value {
+            FfiConverterUInt64.write(key, into: &buf)
+            FfiConverterString.write(value, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [UInt64: String] {
+        let len: Int32 = try readInt(&buf)
+        var dict = [UInt64: String]()
+        dict.reserveCapacity(Int(len))
+        for _ in 0..<len {
+            let key = try FfiConverterUInt64.read(from: &buf)
+            let value = try FfiConverterString.read(from: &buf)
+            dict[key] = value
+        }
+        return dict
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterDictionaryUInt64SequenceString: FfiConverterRustBuffer {
     public static func write(_ value: [UInt64: [String]], into buf: inout [UInt8]) {
         let len = Int32(value.count)
@@ -13405,6 +13621,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_subscriber_take() != 61743) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_unsent_attachments() != 48893) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_unsent_body() != 29631) {

@@ -659,6 +659,11 @@ uint64_t uniffi_throng_ffi_fn_clone_unsent(uint64_t handle, RustCallStatus *_Non
 void uniffi_throng_ffi_fn_free_unsent(uint64_t handle, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_ATTACHMENTS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_ATTACHMENTS
+RustBuffer uniffi_throng_ffi_fn_method_unsent_attachments(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_BODY
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_UNSENT_BODY
 RustBuffer uniffi_throng_ffi_fn_method_unsent_body(uint64_t ptr, RustCallStatus *_Nonnull out_status
@@ -1288,6 +1293,12 @@ uint16_t uniffi_throng_ffi_checksum_method_subscriber_open_after_time(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_TAKE
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_TAKE
 uint16_t uniffi_throng_ffi_checksum_method_subscriber_take(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_ATTACHMENTS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_ATTACHMENTS
+uint16_t uniffi_throng_ffi_checksum_method_unsent_attachments(void
     
 );
 #endif
