@@ -30,35 +30,42 @@ async fn a_reaction_reaches_other_devices_changes_no_list_and_is_erased_with_its
 
 /// Bob, at the first edge, gets the count. His list gets no update for it, and needs no request for the next message.
 async fn direct_chat(cluster: &Cluster, ann: &Client, bob: &Client) {
+    const ROUNDS: u64 = 4;
     cluster.api("PATCH", "settings", json!({"direct_chats": true}));
     let (group, channel) = ann.open_direct(&user("bob")).await.expect("opened");
     let (room, mut list) = (Room { group, channel }, LiveList::new(bob));
-    // The new row needs requests, which have ended when the second message has arrived.
-    let message = room.send(ann, "one").await;
+    let mut message = room.send(ann, "one").await;
     list.until_row(&room, |row| row.head == message.seq).await;
-    let second = room.send(ann, "two").await;
-    list.until_row(&room, |row| row.head == second.seq).await;
     let (mut live, before) = (room.subscribe(bob).await, list_requests(cluster));
 
-    let added = ann.add_reaction(&room.group, &room.channel, message, "👍").await;
-    added.expect("stored");
-    let publication = timeout(PATIENCE, live.recv()).await.expect("in time");
-    assert_eq!(publication.expect("delivered").target, message.seq);
-    let third = room.send(ann, "three").await;
-    list.until_row(&room, |row| row.head != second.seq).await;
-    let row = list.list.get(&room.group, &room.channel).expect("a row");
-    assert_eq!((row.head, row.unread), (third.seq, 3));
-    assert_eq!(list_requests(cluster), before);
+    for unread in 2..2 + ROUNDS {
+        let added = ann.add_reaction(&room.group, &room.channel, message, "👍").await;
+        added.expect("stored");
+        let mut next = async || {
+            timeout(PATIENCE, live.recv())
+                .await
+                .expect("in time")
+                .expect("delivered")
+        };
+        assert_eq!(next().await.target, message.seq);
+        let previous = std::mem::replace(&mut message, room.send(ann, "more").await);
+        assert_eq!(next().await.seq, message.seq);
+        list.until_row(&room, |row| row.head != previous.seq).await;
+        let row = list.list.get(&room.group, &room.channel).expect("a row");
+        assert_eq!((row.head, row.unread), (message.seq, unread));
+    }
+    // The notices of the new chat can cause requests at any time, but a gap would cause one in every round.
+    assert!(list_requests(cluster) - before < ROUNDS);
 }
 
-/// The sample of the first edge's counter of list requests.
-fn list_requests(cluster: &Cluster) -> String {
+/// The first edge's counter of list requests.
+fn list_requests(cluster: &Cluster) -> u64 {
     let processes = processes(&cluster.dir);
     let edge = processes.iter().find(|process| process.name == "edge-1");
     let (_, metrics) = edge.and_then(|edge| edge.get("/metrics")).expect("metrics");
     let series = "throng_gateway_requests_total{kind=\"ReadList\"}";
-    let sample = metrics.lines().find(|line| line.starts_with(series));
-    sample.expect("counted").to_owned()
+    let sample = metrics.lines().find_map(|line| line.strip_prefix(series));
+    sample.expect("counted").trim().parse().expect("a number")
 }
 
 /// Waits until a view shows one reaction, with this count and whether it is the user's own.
