@@ -210,7 +210,7 @@ fn a_file_is_attached_and_saved_without_overwriting(town: Town<'_>) {
     .ok();
     let save = format!("/save 1 {at}\n");
     let shown = chat(town, "bob", "hall", &save).ok();
-    assert_eq!(shown.trim(), "1  ann [file \"my plan.txt\" of 5 bytes]: look");
+    assert_eq!(shown.trim(), "1  ann [file my plan.txt of 5 bytes]: look");
     let saved = std::fs::read(directory.path().join("1-1-my plan.txt"));
     assert_eq!(saved.expect("saved"), b"north");
     chat(town, "bob", "hall", &save).prints(3, "already exists");
