@@ -323,6 +323,7 @@ impl System {
             &files.origin,
         )
         .await?;
+        files::limit_memory();
         self.announce(&held.dir, push);
         let raising = raise_level(&admin, &held.layout.app_id);
         tokio::pin!(raising);

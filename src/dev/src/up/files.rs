@@ -70,3 +70,10 @@ pub async fn start(
     }
     Ok((Files { settings, origin }, server))
 }
+
+/// Turns huge pages off, in which the buffers of one transfer would occupy 20 MB. Children inherit the setting, so call it once they run.
+pub fn limit_memory() {
+    // A failure costs only memory.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+}
