@@ -254,12 +254,7 @@ class Client(
         expansion: Map<String, String> = emptyMap(),
         pushText: String = "",
         silent: Boolean = false,
-    ): Ack {
-        val key = id?.toULong()
-        val outgoing =
-            Outgoing(body, key, contentType, quote?.native(), mentions.native(), targets, uncounted, lowPriority, expansion, pushText, silent)
-        return (request(group, channel, ChannelCommand.Send(outgoing)) as Reply.Stored).ack.translated()
-    }
+    ): Ack = send(group, channel, listOf(), body, id, contentType, quote, mentions, targets, uncounted, lowPriority, expansion, pushText, silent)
 
     /** Sends a text message, with the same options as a binary one. */
     suspend fun send(
