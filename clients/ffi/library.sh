@@ -34,6 +34,9 @@ x86_64-unknown-linux-gnu) [ -x "$(rustc --print sysroot)/lib/rustlib/x86_64-unkn
 esac
 kind=cdylib
 case $target in *-apple-*) kind=staticlib ;; esac
+# Only the server needs full-text search, and the blob interface on which it is built.
+LIBSQLITE3_FLAGS="$(sed -n 's/^LIBSQLITE3_FLAGS = "\(.*\)"$/\1/p' ../../.cargo/config.toml) -USQLITE_ENABLE_FTS5 -DSQLITE_OMIT_INCRBLOB"
+export LIBSQLITE3_FLAGS
 cargo rustc --locked --profile sdk --lib --crate-type "$kind" ${target:+--target "$target"} -- $fold >&2
 
 built="$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/${target:+$target/}sdk"

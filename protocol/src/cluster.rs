@@ -61,6 +61,8 @@ mod reply;
 #[doc(hidden)]
 pub mod reports;
 mod request;
+#[doc(hidden)]
+pub mod search;
 mod settings;
 mod shards;
 mod signal;

@@ -108,6 +108,9 @@ pub struct AppSettings {
     /// Whether members of direct chats and capped groups see read receipts.
     #[serde(with = "Since::<4>")]
     pub read_receipts: bool,
+    /// Whether the app's messages are indexed and can be searched.
+    #[serde(with = "Since::<4>")]
+    pub search: bool,
 }
 
 /// A partial update of [`AppSettings`]: `None` keeps a setting.
@@ -126,6 +129,9 @@ pub struct AppSettingsUpdate {
     /// See [`AppSettings::read_receipts`].
     #[serde(with = "Since::<4>")]
     pub read_receipts: Option<bool>,
+    /// See [`AppSettings::search`].
+    #[serde(with = "Since::<4>")]
+    pub search: Option<bool>,
 }
 
 impl AppSettingsUpdate {
@@ -138,6 +144,7 @@ impl AppSettingsUpdate {
             direct_chats: self.direct_chats.unwrap_or(old.direct_chats),
             events: self.events.unwrap_or(old.events),
             read_receipts: self.read_receipts.unwrap_or(old.read_receipts),
+            search: self.search.unwrap_or(old.search),
         }
     }
 }

@@ -342,4 +342,7 @@ pub enum Reply {
     /// Reply to `Files`.
     #[doc(hidden)]
     Files(Box<super::files::FilesReply>),
+    /// Reply to `Search`.
+    #[doc(hidden)]
+    Search(Box<super::search::SearchReply>),
 }

@@ -78,6 +78,9 @@ pub enum Request {
     /// About the files of attachments.
     #[doc(hidden)]
     Files(Box<super::files::FilesRequest>),
+    /// About search and its indexes.
+    #[doc(hidden)]
+    Search(Box<super::search::SearchRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

@@ -51,6 +51,8 @@ mod receipt;
 #[macro_use]
 mod rights;
 #[macro_use]
+mod search;
+#[macro_use]
 mod service;
 #[macro_use]
 mod session;
@@ -102,6 +104,7 @@ pub use profile::*;
 pub use reaction::*;
 pub use receipt::*;
 pub use rights::*;
+pub use search::*;
 pub use service::*;
 pub use session::*;
 pub use signal::*;

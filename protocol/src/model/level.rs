@@ -147,6 +147,8 @@ gates! {
     shares_receipts: FOURTH;
     /// Whether message shards store uploads and attachments, and the meta shard limits on uploads.
     stores_files: FOURTH;
+    /// Whether apps can turn search on.
+    supports_search: FOURTH;
 }
 
 impl fmt::Display for Level {

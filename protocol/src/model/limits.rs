@@ -271,6 +271,30 @@ pub const FILE_URL_BYTES_MAX: usize = 8 * 1024;
 /// Maximum number of headers of an upload.
 pub const UPLOAD_HEADERS_MAX: usize = 8;
 
+/// Longest search query in bytes: a sentence.
+pub const SEARCH_QUERY_BYTES_MAX: usize = 256;
+
+/// Maximum number of words in a search query. Each costs the engine a posting list.
+pub const SEARCH_WORDS_MAX: usize = 16;
+
+/// Minimum number of characters of a prefix in a search query. A shorter one matches most messages.
+pub const SEARCH_PREFIX_CHARS_MIN: usize = 3;
+
+/// Maximum number of channels that a search can name: as many as one access check covers.
+pub const SEARCH_FILTER_CHANNELS_MAX: usize = MENTIONS_PAGE_MAX as usize;
+
+/// Maximum number of channels that one search covers. A user with more must name some.
+pub const SEARCH_CHANNELS_MAX: usize = 1_000;
+
+/// Maximum number of hits in a page of a search.
+pub const SEARCH_HITS_MAX: usize = 50;
+
+/// The number of hits in a page of a search by default: a screenful.
+pub const SEARCH_HITS_DEFAULT: usize = 20;
+
+/// Longest cursor of a search in bytes, with room for later formats.
+pub const SEARCH_CURSOR_BYTES_MAX: usize = 128;
+
 /// FlatBuffers verifier: maximum nesting depth of tables. The schema's deepest nesting is 5.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 

@@ -18,6 +18,7 @@ use crate::cluster::reactions::{ReactionOperation, ReactionsRequest};
 use crate::cluster::receipts::{Purpose, ReceiptsRequest};
 use crate::cluster::recovery::RecoveryRequest;
 use crate::cluster::reports::{ReportChange, ReportQueue, ReportsRequest};
+use crate::cluster::search::SearchRequest;
 use crate::cluster::threads::{ThreadOperation, ThreadsRequest};
 use crate::cluster::{
     AppsRequest, By, CappedRequest, Change, ChannelRequest, DeviceOperation, DeviceRequest, ErasureRequest,
@@ -51,6 +52,7 @@ impl Feature {
     pub const REACTIONS: Self = Self::new(Level::stores_annotations, "reactions need");
     pub const RECEIPTS: Self = Self::new(Level::shares_receipts, "read receipts need");
     pub const REPORTS: Self = Self::new(Level::stores_reports, "reports need");
+    pub const SEARCH: Self = Self::new(Level::supports_search, "search needs");
     pub const THREADS: Self = Self::new(Level::indexes_threads, "threads and pins need");
 }
 
@@ -83,6 +85,7 @@ impl Request {
             Self::Threads(request) => request.spec(),
             Self::Receipts(request) => request.spec(),
             Self::Files(request) => request.spec(),
+            Self::Search(request) => request.spec(),
         }
     }
 }
@@ -317,6 +320,9 @@ impl ProfileRequest {
             Self::SetSettings { update, .. } if update.read_receipts == Some(true) => {
                 row(12, NOT_EDGE).needs(Feature::RECEIPTS).to(META)
             }
+            Self::SetSettings { update, .. } if update.search == Some(true) => {
+                row(12, NOT_EDGE).needs(Feature::SEARCH).to(META)
+            }
             Self::SetSettings { .. } => row(11, NOT_EDGE).to(META),
         }
     }
@@ -479,6 +485,21 @@ impl FilesRequest {
             Self::Erasing { shard, .. } => Spec::new(12, CORE).to(Route::Shard(*shard)),
             Self::Probe { .. } => row(ADMIN),
             Self::Ownership { .. } => row(NOT_EDGE).to(Route::Shard(META_SHARD)),
+        }
+    }
+}
+
+impl SearchRequest {
+    fn spec(&self) -> Spec<'_> {
+        let row = |peers| Spec::new(12, peers).needs(Feature::SEARCH).harmless();
+        match self {
+            Self::Group {
+                app, group, reader, ..
+            } => row(edge_if(reader.is_some()))
+                .at(Group(app, group))
+                .by(reader.as_ref().map(|(_, number)| *number)),
+            Self::Shard { shard, .. } => row(CORE).to(Route::Shard(*shard)).leaf(),
+            Self::Status | Self::Rebuild { .. } => row(ADMIN),
         }
     }
 }

@@ -44,6 +44,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Threads(_)
         | Request::Receipts(_)
         | Request::Files(_)
+        | Request::Search(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

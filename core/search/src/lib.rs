@@ -1,0 +1,10 @@
+//! The tokenizer and the query language of search, and the interface of its engines. The crate is pure.
+//!
+//! An index only proposes positions. The shard rereads each message and matches it again, so a stale index can miss a message, but cannot
+//! show a removed one.
+
+mod engine;
+mod query;
+
+pub use engine::{Batch, Call, Candidate, Document, Engine, EngineError, Lookup, Selection, Update, Usage};
+pub use query::Query;
