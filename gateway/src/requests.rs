@@ -26,6 +26,7 @@ mod reactions;
 mod read_batches;
 mod receipts;
 mod reports;
+mod search;
 mod send;
 mod signal;
 mod subscribe;

@@ -215,6 +215,7 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
         ServerRequest::ReadReactors(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadOwnReactions(m) => read(&m.group, Some(&m.channel)),
         ServerRequest::ReadMentions(m) => read(&m.group, None),
+        ServerRequest::Search(m) => read(&m.group, None),
         _ => None,
     }
 }

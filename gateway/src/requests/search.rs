@@ -1,0 +1,86 @@
+//! The handler of searches. The leader of the group's management shard authorizes a search and queries the shards.
+
+use throng_fanout::annotated_entry;
+use throng_protocol::cluster::search::{Criteria, Cursor, FoundPage, SearchReply, SearchRequest};
+use throng_protocol::cluster::spec::Feature;
+use throng_protocol::cluster::{Reply, Request};
+use throng_protocol::code::Code;
+use throng_protocol::ids::UserNumber;
+use throng_protocol::message::{AnnotationMap, ChannelHits, Found, Message, RequestId, Search};
+
+use super::{Answer, Requests, carry_out};
+use crate::limits::{ENTRY_OVERHEAD, PAGE_FRAME_BYTES};
+use crate::live::page;
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+carry_out! {
+    Search by search,
+}
+
+impl Requests {
+    async fn search(&self, search: Search) -> Result<Answer, Refused> {
+        let who = &self.member.who;
+        let before = Cursor::decode(&search.cursor)
+            .map_err(|error| Refused::new(Code::InvalidField, format!("cursor: {error}")))?;
+        let request = Request::from(SearchRequest::Group {
+            app: who.app.clone(),
+            group: search.group.clone(),
+            reader: Some((who.user.clone(), who.number)),
+            channels: search.channels,
+            sender: search.sender,
+            criteria: Criteria {
+                query: search.query,
+                since_ms: search.since_ms,
+                until_ms: search.until_ms,
+                has_attachment: search.has_attachment,
+                before,
+                limit: search.limit,
+            },
+        });
+        let reply = self.call_group(&search.group, &request, Deadline::fence()).await;
+        // The reply holds messages, so an unexpected one is not logged.
+        if let Reply::Search(reply) = reply.map_err(|refused| refused.needing(Feature::SEARCH))?
+            && let SearchReply::Found(page) = *reply
+        {
+            return Ok(Message::from(found(search.request, page, who.number)).into());
+        }
+        Err(Refused::new(Code::Internal, "unexpected reply to a search"))
+    }
+}
+
+/// Cuts a page to fit a frame, and groups its hits by channel.
+fn found(request: RequestId, mut page: FoundPage, reader: UserNumber) -> Found {
+    let mut bytes = 0;
+    let fitting = page.hits.iter().take_while(|hit| {
+        bytes += page::weight(&hit.entry, reader) + hit.channel.as_str().len() + ENTRY_OVERHEAD;
+        bytes <= PAGE_FRAME_BYTES
+    });
+    let kept = fitting.count().max(1);
+    page.more |= kept < page.hits.len();
+    page.hits.truncate(kept);
+    let (next, mut channels) = (page.next(), Vec::<ChannelHits>::new());
+    for hit in page.hits.into_iter().rev() {
+        let index = channels.iter().position(|hits| hits.number == hit.number);
+        let index = index.unwrap_or_else(|| {
+            channels.push(ChannelHits {
+                channel: hit.channel,
+                number: hit.number,
+                epoch: hit.epoch,
+                entries: Vec::new(),
+                annotations: AnnotationMap::default(),
+            });
+            channels.len() - 1
+        });
+        let hits = &mut channels[index];
+        let entry = annotated_entry(&hit.entry, reader, &mut hits.annotations);
+        hits.entries.push(entry);
+    }
+    Found {
+        request,
+        channels,
+        next: next.unwrap_or_default(),
+        missing: page.missing,
+        unindexed: page.unindexed,
+    }
+}
