@@ -53,6 +53,7 @@ mod refresh;
 mod removals;
 mod resume;
 mod rights;
+mod search;
 mod session;
 mod signals;
 mod store;
@@ -88,6 +89,7 @@ pub use reacting::{OwnReactions, ReactionChange, ReactionChanges, ReactionState,
 pub use reactions::{Reaction, Reactions};
 pub use receipts::{LiveReceipts, ReceiptSharing, Receipts};
 pub use rights::Rights;
+pub use search::{SearchHit, SearchPage, SearchQuery};
 pub use session::{State, Trouble};
 pub use signals::Signals;
 pub use store::{LocalStore, MemoryStore, StoreError, Stored, StoredSend};

@@ -1,12 +1,15 @@
 //! Client-side validation: a request over a protocol limit fails before it is sent.
 
 use super::CommandError;
-use crate::frames::message::{Ban, KeepChannel, Request, Send, SetNotifications, SetQuietHours, Signal};
+use crate::frames::message::{
+    Ban, KeepChannel, Request, Search, Send, SetNotifications, SetQuietHours, Signal,
+};
 use crate::model::limits::{
     BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, DELETE_MESSAGES_S_MAX, DRAFT_BYTES_MAX,
     FRAME_BYTES_MAX, HIDDEN_SEQS_MAX, INBOX_CURSOR_BYTES_MAX, LIST_NAMED_MAX, LIST_NEWS_SHARDS_MAX,
     LIST_VERSION_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX, MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX,
     ONLINE_USERS_MAX, PAGE_ENTRIES_MAX, PROFILES_MAX, REACTORS_LISTED_MAX, REPORTS_CURSOR_BYTES_MAX,
+    SEARCH_CURSOR_BYTES_MAX, SEARCH_FILTER_CHANNELS_MAX, SEARCH_HITS_MAX, SEARCH_QUERY_BYTES_MAX,
     SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TEXT_BYTES_MAX,
 };
 use crate::model::push::PUSH_TEXT_BYTES_MAX;
@@ -34,6 +37,7 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
             check_upload(upload.id, upload.size, &upload.media_type)
                 .map_err(|(field, problem)| invalid(field, problem))?;
         }
+        Request::Search(search) => check_search(search)?,
         Request::Ban(ban) => check_ban(ban)?,
         Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
         Request::ReadReactors(read) => at_most("limit", read.limit as usize, REACTORS_LISTED_MAX)?,
@@ -92,6 +96,15 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
 
 fn invalid(field: &'static str, problem: &'static str) -> CommandError {
     CommandError::Field { field, problem }
+}
+
+fn check_search(search: &Search) -> Result<(), CommandError> {
+    if search.cursor.len() > SEARCH_CURSOR_BYTES_MAX {
+        return Err(invalid("cursor", "is not the `next` of an earlier page"));
+    }
+    at_most("query", search.query.len(), SEARCH_QUERY_BYTES_MAX)?;
+    at_most("channels", search.channels.len(), SEARCH_FILTER_CHANNELS_MAX)?;
+    at_most("limit", search.limit as usize, SEARCH_HITS_MAX)
 }
 
 /// Validates a notification setting. Whether its expiry is in the future is left to the cluster: the device's clock may be wrong.
