@@ -13,6 +13,7 @@ mod notifications;
 mod open_channel;
 mod presence;
 mod render;
+mod search;
 mod skips;
 mod waiting;
 

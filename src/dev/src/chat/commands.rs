@@ -80,6 +80,15 @@ const COMMANDS: &[Command] = &[
         &["N"],
         "show the 20 messages before N, including skipped ones",
     ),
+    command(
+        "search",
+        &[
+            "WORDS",
+            "[WORDS] [in:CHANNEL] [from:USER] [has:file] [after:DATE] [before:DATE]",
+            "",
+        ],
+        "search the group for words, \"phrases\" and prefixes*; alone, the next page",
+    ),
     command("mentions", &[""], "list your mentions"),
     command("channels", &[""], "list the group's channels"),
     command("groups", &[""], "list your groups"),

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use throng_client::{
     AnnotatedEntry, Client, CloseReason, Code, Draft, Epoch, Event, OutgoingMessage, Position, RequestError,
-    Seq, Signal, Skip, SkipReason, State, Subscription, Update, UserId,
+    SearchQuery, Seq, Signal, Skip, SkipReason, State, Subscription, Update, UserId,
 };
 use throng_output::failure::Failure;
 use throng_output::signals::Signals;
@@ -31,7 +31,7 @@ use super::presence::Printed;
 use super::render::{Renderer, plain};
 use super::skips::{self, Outdated};
 use super::waiting::{Waiting, probe_periodically};
-use super::{Room, TYPING, commands, is_interactive, note, say};
+use super::{Room, TYPING, commands, is_interactive, note, say, search};
 use crate::sdk;
 
 /// Capacity of the line queue. While it is full, stdin is not read, which applies backpressure to a file or pipe.
@@ -82,6 +82,8 @@ pub(super) struct EventLoop {
     /// The line in flight, and the future that executes it.
     in_flight: Option<(String, BoxFuture<'static, Done>)>,
     not_done: usize,
+    /// The query for the next page of the last search.
+    next_results: Option<SearchQuery>,
     /// The seq of the user's last acked entry while its delivery is outstanding, and the deadline for that delivery.
     awaited: Option<(Seq, Instant)>,
 }
@@ -111,6 +113,7 @@ impl EventLoop {
             lines: VecDeque::new(),
             in_flight: None,
             not_done: 0,
+            next_results: None,
             awaited: None,
             place,
             live,
@@ -455,6 +458,11 @@ impl EventLoop {
                 self.hidden.remove(&seq);
                 self.hide(self.epoch, &[seq]);
             }
+            Done::Found(mut query, page) => {
+                note(search::lines(&page, &mut self.shown).join("\n"));
+                query.cursor = page.next;
+                self.next_results = query.cursor.is_some().then_some(query);
+            }
             Done::Text(what) => note(what),
             Done::Nothing => {}
             Done::NotDone(NotDone {
@@ -547,6 +555,11 @@ impl EventLoop {
             Line::Unread => Request::Unread,
             Line::Read => Request::Read,
             Line::Notifications(command) => Request::Notifications(command),
+            Line::Search(query) => Request::Search(query),
+            Line::NextResults => {
+                let query = self.next_results.clone();
+                Request::Search(query.ok_or("there are no further results; /search WORDS starts a search")?)
+            }
             Line::Wrong(why) => return Err(why),
             Line::History(_) | Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {
                 return Err("this command is not queued".to_owned());

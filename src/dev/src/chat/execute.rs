@@ -8,7 +8,7 @@ use throng_admin::when;
 use throng_client::{
     Anchor, AnnotatedEntry, BanOptions, Change, ChannelId, ChannelList, Class, Client, Code, Direction,
     Draft, Epoch, Fenced, GroupId, GroupTotal, Mention, OutgoingMessage, Position, Quote, ReadUpTo,
-    ReportReason, RequestError, Seq, Signal, UnreadChannel, UserId,
+    ReportReason, RequestError, SearchPage, SearchQuery, Seq, Signal, UnreadChannel, UserId,
 };
 use throng_output::collect::CollectTree as _;
 
@@ -50,6 +50,7 @@ pub(super) enum Request {
     Signal(Signal),
     Hide(Position),
     Online(Vec<UserId>),
+    Search(SearchQuery),
     /// Shows the user's channel list.
     List,
     /// Shows unread counts.
@@ -69,6 +70,7 @@ pub(super) enum Done {
     /// A change was acked. It is printed when it is delivered.
     Changed(Seq),
     Hidden(Seq),
+    Found(SearchQuery, SearchPage),
     /// Text to print, for a command that causes no delivery.
     Text(String),
     Nothing,
@@ -98,11 +100,11 @@ impl From<RequestError> for NotDone {
 
 /// Executes one queued command.
 pub(super) async fn execute_request(client: Client, place: Room, asked: Request) -> Done {
-    let is_signal = matches!(asked, Request::Signal(_));
+    let fails_alone = matches!(asked, Request::Signal(_) | Request::Search(_));
     try_execute(&client, &place, asked).await.unwrap_or_else(|error| {
         let mut not_done = NotDone::from(error);
-        // A signal gets only one short attempt, so its failure does not indicate an outage.
-        not_done.is_outage &= !is_signal;
+        // A signal gets only one short attempt, and a search has limits of its own, so their failures do not indicate an outage.
+        not_done.is_outage &= !fails_alone;
         Done::NotDone(not_done)
     })
 }
@@ -118,6 +120,10 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
         }
         Request::Change(target, change) => {
             Done::Changed(client.change(group, channel, target, change).await?.position.seq)
+        }
+        Request::Search(query) => {
+            let page = client.search(group, &query).await?;
+            Done::Found(query, page)
         }
         Request::Attach(path, caption) => files::attach(client, place, &path, caption).await?,
         Request::Save(target, directory) => files::save(client, place, target, &directory).await?,

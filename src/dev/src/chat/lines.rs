@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use throng_client::{Change, ChannelId, Mentions, NameError, ReportReason, RoleId, Seq, UserGroupId, UserId};
+use throng_client::{
+    Change, ChannelId, Mentions, NameError, ReportReason, RoleId, SearchQuery, Seq, UserGroupId, UserId,
+};
 
-use super::TYPING;
 use super::commands::{unknown, usage};
 use super::names::read_piece;
 use super::notifications::{self, read_notify, read_quiet};
+use super::{TYPING, search};
 
 /// A parsed input line.
 #[derive(Debug, PartialEq, Eq)]
@@ -72,6 +74,9 @@ pub(super) enum Line {
     Online(Vec<UserId>),
     /// Lists the user's mentions.
     Mentions,
+    Search(SearchQuery),
+    /// The next page of the last search.
+    NextResults,
     /// The messages before a position.
     History(Seq),
     /// Hides a message from the user.
@@ -128,6 +133,8 @@ fn read_command(command: &str) -> Read {
             Ok(before) => Ok(Line::History(Seq(before))),
             Err(_) => Err(usage(name)),
         },
+        "search" if rest.trim().is_empty() => Ok(Line::NextResults),
+        "search" => search::read(rest).map(Line::Search),
         "mentions" => alone(Line::Mentions),
         "channels" => alone(Line::Channels),
         "groups" => alone(Line::Groups),
@@ -191,7 +198,7 @@ fn plain_text(name: &str, rest: &str) -> Result<String, String> {
 }
 
 /// Splits off a name, which is either bare or quoted as chat prints unusual names.
-fn name(text: &str, ends: impl Fn(char) -> bool) -> (String, &str) {
+pub(super) fn name(text: &str, ends: impl Fn(char) -> bool) -> (String, &str) {
     let text = text.trim_start();
     if let Some((name, rest)) = read_piece(text)
         && rest.chars().next().is_none_or(&ends)
@@ -229,7 +236,7 @@ fn names(rest: &str) -> (Vec<String>, &str) {
 }
 
 /// Turns the error of an invalid name into a message. `of` is the kind of name, such as `user`.
-fn valid_name<T>(name: Result<T, NameError>, of: &str) -> Result<T, String> {
+pub(super) fn valid_name<T>(name: Result<T, NameError>, of: &str) -> Result<T, String> {
     name.map_err(|error| format!("invalid {of} name: {error}"))
 }
 

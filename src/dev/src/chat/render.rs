@@ -60,6 +60,17 @@ impl Renderer {
         }
     }
 
+    /// A message as a line, without the state that is kept for the open channel's seqs.
+    pub(super) fn line_in_any_channel(&mut self, annotated: &AnnotatedEntry) -> String {
+        let mut other = Self {
+            names: std::mem::take(&mut self.names),
+            ..Self::default()
+        };
+        let line = other.line_of(annotated);
+        self.names = other.names;
+        line
+    }
+
     /// An entry as a line.
     pub(super) fn line_of(&mut self, annotated: &AnnotatedEntry) -> String {
         let (entry, annotations) = (&annotated.entry, &annotated.annotations);
