@@ -298,6 +298,16 @@ groups:
         annotations:
           summary: "the webhook {{ $labels.webhook }} of {{ $labels.app }} is {{ $value | humanizeDuration }} behind"
           description: "Run throng ctl events status for that app: it shows the last error. Undelivered events expire after events.retention_seconds, 72 hours by default."
+      - alert: ThrongSearchesFailing
+        expr: |-
+          sum by (job) (rate(throng_core_searches_total{outcome=~"partial|failed"}[5m]))
+            / sum by (job) (rate(throng_core_searches_total{outcome!="refused"}[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the searches fail or lack a shard"
+          description: "Run throng ctl search: it shows the error of each index. If there is none, searches exceed search.deadline_ms or a shard has no leader."
       - alert: ThrongFileDeletionsOverdue
         expr: |-
           sum by (job) (throng_core_file_deletions_overdue) > 0

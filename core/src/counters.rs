@@ -1,11 +1,15 @@
 //! The counters and gauges that the layers of a node update as they work. `node::metrics` names and exports them.
 
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use throng_protocol::cluster::search::FoundPage;
 use throng_protocol::cluster::{Answer, Entry, Page, Refusal};
+use throng_protocol::code::Code;
 
 /// The labels of one time series.
 pub(crate) type Labels = Vec<(String, String)>;
@@ -96,6 +100,7 @@ pub(crate) struct Counters {
     /// The same in milliseconds, for the deprecated metric name.
     pub clock_ahead_ms: Gauge,
     pub rate_limits: RateLimitCounters,
+    pub search: SearchCounters,
     pub moderation: ModerationCounters,
     pub files: FileCounters,
 }
@@ -126,6 +131,55 @@ pub(crate) struct RateLimitCounters {
     pub evictions: Counter,
 }
 
+/// The counters of searches.
+#[derive(Debug, Clone)]
+pub(crate) struct SearchCounters {
+    pub outcomes: Family<Labels, Counter>,
+    pub durations: Histogram,
+    pub missing_shards: Counter,
+    pub stale_candidates: Counter,
+}
+
+impl Default for SearchCounters {
+    fn default() -> Self {
+        let counters = Self {
+            outcomes: Family::default(),
+            durations: Histogram::new(exponential_buckets(0.002, 2.0, 12)),
+            missing_shards: Counter::default(),
+            stale_candidates: Counter::default(),
+        };
+        // `rate()` would miss the first increment of a new series.
+        for outcome in ["complete", "partial", "refused", "failed"] {
+            counters.add(outcome, 0);
+        }
+        counters
+    }
+}
+
+impl SearchCounters {
+    pub fn count(&self, found: &Result<FoundPage, Refusal>, duration: Duration) {
+        let outcome = match found {
+            Ok(page) => {
+                self.durations.observe(duration.as_secs_f64());
+                self.missing_shards.inc_by(page.missing.into());
+                if page.missing == 0 { "complete" } else { "partial" }
+            }
+            Err(Refusal::NotLeader { .. }) => return,
+            Err(Refusal::Code {
+                code: Code::Unavailable | Code::Overloaded | Code::Internal | Code::StoreFailed,
+                ..
+            }) => "failed",
+            Err(_) => "refused",
+        };
+        self.add(outcome, 1);
+    }
+
+    fn add(&self, outcome: &str, count: u64) {
+        let labels = vec![("outcome".to_owned(), outcome.to_owned())];
+        self.outcomes.get_or_create(&labels).inc_by(count);
+    }
+}
+
 /// The counters of word lists and pre-send hooks.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ModerationCounters {
@@ -152,7 +206,7 @@ fn code(answer: &Answer) -> Labels {
         Err(Refusal::Code { code, .. }) => code.name(),
         Err(Refusal::GrantStale) => "grant_stale",
         Err(Refusal::NoAccess) => "no_access",
-        Err(Refusal::RateLimited(_)) => throng_protocol::code::Code::RateLimited.name(),
+        Err(Refusal::RateLimited(_)) => Code::RateLimited.name(),
     };
     vec![("code".to_owned(), code.to_owned())]
 }

@@ -55,6 +55,7 @@ mod reactions;
 mod receipts;
 pub(crate) mod recovery;
 mod reports;
+mod search;
 mod signal;
 mod threads;
 mod typing;
@@ -152,6 +153,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Reactions(request) => reactions::execute(ctx, peer, *request).await,
         Request::Threads(request) => threads::execute(ctx, *request).await,
         Request::Files(request) => files::execute(ctx, *request).await,
+        Request::Search(request) => search::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

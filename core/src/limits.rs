@@ -38,6 +38,32 @@ pub const READ_QUEUE: Bounds = Bounds {
     backlog: 4 * REQUESTS_IN_FLIGHT_PER_LANE,
 };
 
+/// The searches that a node coordinates at once. They mostly wait, each with about a page of hits per shard in memory.
+pub(crate) const SEARCH_GROUP_QUEUE: Bounds = Bounds {
+    capacity: 64,
+    reserve: 32,
+    backlog: 1_024,
+};
+
+/// The searches of a node's indexes at once: enough to keep an engine busy, while the rest waits fairly.
+pub(crate) const SEARCH_SHARD_QUEUE: Bounds = Bounds {
+    capacity: 16,
+    reserve: 16,
+    backlog: 4_096,
+};
+
+/// The burst of `search.user_rate`, in seconds of that rate: typing a query, and a few pages.
+pub(crate) const SEARCH_BURST_SECONDS: u32 = 4;
+
+/// The maximum number of token buckets of searching users: about 2 MB.
+pub(crate) const SEARCH_BUCKETS_MAX: usize = 16_384;
+
+/// The candidates of a further lookup after stale ones, which come in runs: after retention or a ban.
+pub(crate) const SEARCH_REFILL_CANDIDATES: usize = 200;
+
+/// The candidates that a search verifies before it yields. Each may have 16 KiB to tokenize.
+pub(crate) const SEARCH_CANDIDATES_AT_ONCE: usize = 8;
+
 /// The maximum wait in the commit queue or the read queue. The refusal must reach an edge before the edge abandons the attempt, after
 /// 900 ms, and repeats it.
 pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);

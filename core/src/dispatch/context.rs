@@ -37,6 +37,7 @@ pub(crate) struct Context {
     pub counter_pacing: tokio::sync::Mutex<()>,
     pub uploads: super::recovery::Uploads,
     pub files: super::files::Files,
+    pub searches: super::search::Admission,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,
     /// The backups being gathered, which keep erasure jobs from finishing.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use throng_protocol::cluster::{Answer, Grant, GrantClaims, Refusal, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Epoch, Seq};
+use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
 use throng_protocol::limits::HIDDEN_SEQS_MAX;
 use throng_protocol::placement::PlacementKey;
 use throng_state::command::{Command, SessionCommand};
@@ -57,6 +57,25 @@ pub(super) async fn read(
     let (seqs, more) =
         replica.read(|view| query::hidden(view, &app, &user, channel, epoch, after, HIDDEN_SEQS_MAX))?;
     Ok(Reply::Hidden { seqs, more })
+}
+
+/// Whether the grant's holder has hidden each of some messages.
+pub(super) async fn among(
+    ctx: &Context,
+    grant: &Grant,
+    messages: &[(ChannelNumber, Position)],
+) -> Result<Vec<bool>, Refusal> {
+    let (replica, GrantClaims { app, user, .. }) = session_of(ctx, grant)?;
+    replica.linearize().await?;
+    replica.read(|view| {
+        let mut hidden = Vec::new();
+        for &(channel, Position { epoch, seq }) in messages.iter().take(HIDDEN_SEQS_MAX) {
+            let after = Seq(seq.0.saturating_sub(1));
+            let (next, _) = query::hidden(view, &app, &user, channel, epoch, after, 1)?;
+            hidden.push(next.first() == Some(&seq));
+        }
+        Ok(hidden)
+    })
 }
 
 /// This node's replica of the session shard of the grant's holder, and the verified claims. Refuses an erased user. A session shard

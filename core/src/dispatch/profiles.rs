@@ -70,6 +70,9 @@ async fn leader(ctx: &Context, request: &ProfileRequest) -> Result<Arc<Replica>,
     if matches!(request, ProfileRequest::SetSettings { update, .. } if update.read_receipts == Some(true)) {
         upgrade::require(ctx, &replica, Feature::RECEIPTS)?;
     }
+    if matches!(request, ProfileRequest::SetSettings { update, .. } if update.search == Some(true)) {
+        upgrade::require(ctx, &replica, Feature::SEARCH)?;
+    }
     Ok(replica)
 }
 

@@ -193,6 +193,7 @@ impl Metrics {
         self.register_rate_limits(&mut registry);
         self.register_reports(&mut registry);
         self.register_reactions(&mut registry);
+        self.register_searches(&mut registry);
         self.register_moderation(&mut registry);
         self.register_files(&mut registry);
         self.register_diffusion(&mut registry);
@@ -330,6 +331,30 @@ impl Metrics {
             "throng_core_publications",
             "Publications of reaction counts and thread summaries appended as leader",
             self.counters.publications.clone(),
+        );
+    }
+
+    fn register_searches(&self, r: &mut Registry) {
+        let search = &self.counters.search;
+        r.register(
+            "throng_core_searches",
+            "Searches coordinated as leader, by outcome",
+            search.outcomes.clone(),
+        );
+        r.register(
+            "throng_core_search_duration_seconds",
+            "Duration of those that returned a page",
+            search.durations.clone(),
+        );
+        r.register(
+            "throng_core_search_missing_shards",
+            "Shards whose hits those pages lacked",
+            search.missing_shards.clone(),
+        );
+        r.register(
+            "throng_core_search_stale_candidates",
+            "Positions that an index proposed and that no longer matched",
+            search.stale_candidates.clone(),
         );
     }
 

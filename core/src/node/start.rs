@@ -134,6 +134,7 @@ fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context 
         counter_pacing: tokio::sync::Mutex::default(),
         uploads: Default::default(),
         files: Default::default(),
+        searches: Default::default(),
         cluster,
         feeds,
         presence: Presence::default(),

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::{Entry, Grant, Request};
-use crate::model::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId, ShardId, Ts, UserId, UserNumber};
+use crate::model::ids::{
+    AppId, ChannelId, ChannelNumber, Epoch, GroupId, Position, ShardId, Ts, UserId, UserNumber,
+};
 use crate::util::hex;
 
 /// The maximum sum of [`Entry::size`] in a [`FoundPage`], unless it has one hit.
@@ -39,6 +41,12 @@ pub enum SearchRequest {
     Status,
     /// Deletes the index of one shard or of all that the receiving node writes, and indexes them again. Answered with `Status`.
     Rebuild { shard: Option<ShardId> },
+    /// Which of some messages the grant's holder has hidden, on that user's session shard. Answered with `Hidden`.
+    Hidden {
+        shard: ShardId,
+        grant: Grant,
+        messages: Vec<(ChannelNumber, Position)>,
+    },
 }
 
 /// The conditions that are the same on every shard.
@@ -61,6 +69,8 @@ pub struct Criteria {
 pub enum SearchReply {
     Found(FoundPage),
     Status(Vec<IndexStatus>),
+    /// In the order of the request.
+    Hidden(Vec<bool>),
 }
 
 /// A page of hits.

@@ -247,7 +247,7 @@ impl UserRequest {
                 let route = Route::Directories(app, users);
                 read(11, NOT_EDGE).to(route).paid(Payer::App(app))
             }
-            Self::KnownNumber { app, user } => read(1, ALL).at(Directory(app, user)),
+            Self::KnownNumber { app, user } => read(1, ALL).at(Directory(app, user)).leaf(),
             Self::Hide { grant, .. } => row(1, ALL).paid(Payer::Grant(grant)),
             Self::Hidden { grant, .. } => read(1, ALL).paid(Payer::Grant(grant)),
             Self::Online { app, .. } => read(9, ADMIN).paid(Payer::App(app)),
@@ -498,7 +498,9 @@ impl SearchRequest {
             } => row(edge_if(reader.is_some()))
                 .at(Group(app, group))
                 .by(reader.as_ref().map(|(_, number)| *number)),
-            Self::Shard { shard, .. } => row(CORE).to(Route::Shard(*shard)).leaf(),
+            Self::Shard { shard, .. } | Self::Hidden { shard, .. } => {
+                row(CORE).to(Route::Shard(*shard)).leaf()
+            }
             Self::Status | Self::Rebuild { .. } => row(ADMIN),
         }
     }

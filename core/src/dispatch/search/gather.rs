@@ -1,0 +1,193 @@
+//! Collects the hits of a group's shards, without the reader's hidden messages, and merges them into a page.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use throng_protocol::cluster::search::{
+    Criteria, FOUND_BYTES_MAX, FoundPage, Hit, SearchReply, SearchRequest,
+};
+use throng_protocol::cluster::{Grant, Refusal, Reply};
+use throng_protocol::ids::{ChannelNumber, Position, ShardId, UserNumber};
+use tokio::time::Instant;
+
+use super::{Context, call, unanswered, unexpected_reply};
+
+/// An authorized search.
+pub(super) struct Gather<'a> {
+    pub grant: Option<Grant>,
+    /// The shard with the reader's hidden messages.
+    pub session: Option<ShardId>,
+    pub sender: Option<UserNumber>,
+    pub criteria: &'a Criteria,
+    pub limit: usize,
+    pub deadline: Instant,
+}
+
+impl Gather<'_> {
+    /// The page, and whether a shard is missing because it found the grant stale.
+    pub async fn run(
+        &self,
+        ctx: &Context,
+        shards: &BTreeMap<ShardId, BTreeSet<ChannelNumber>>,
+    ) -> (FoundPage, bool) {
+        let mut calls = Vec::new();
+        for (shard, channels) in shards {
+            calls.push(self.of_shard(ctx, *shard, channels));
+        }
+        let parts = join_all(calls).await;
+        let is_grant_stale = parts.contains(&Err(Refusal::GrantStale));
+        (merge(parts, self.limit), is_grant_stale)
+    }
+
+    /// A shard's first visible hits: all of them, or more than fit into a page. Anything between would leave a gap in the merge.
+    async fn of_shard(
+        &self,
+        ctx: &Context,
+        shard: ShardId,
+        channels: &BTreeSet<ChannelNumber>,
+    ) -> Result<FoundPage, Refusal> {
+        let (mut part, mut criteria) = (FoundPage::default(), self.criteria.clone());
+        criteria.limit = self.limit as u32 + 1;
+        loop {
+            let request = SearchRequest::Shard {
+                shard,
+                channels: channels.iter().copied().collect(),
+                grant: self.grant.clone(),
+                sender: self.sender,
+                criteria: criteria.clone(),
+            };
+            let page = match self.ask(ctx, request).await? {
+                SearchReply::Found(page) if page.missing == 0 => page,
+                _ => return Err(unanswered()),
+            };
+            criteria.before = page.hits.last().map(Hit::cursor);
+            // Refills are larger, so that a long run of hidden messages takes few round trips.
+            criteria.limit = u32::MAX;
+            (part.more, part.unindexed) = (page.more, page.unindexed);
+            part.hits.extend(self.visible(ctx, page.hits).await?);
+            if !part.more || fitting(&part.hits, self.limit) < part.hits.len() {
+                return Ok(part);
+            }
+        }
+    }
+
+    async fn visible(&self, ctx: &Context, mut hits: Vec<Hit>) -> Result<Vec<Hit>, Refusal> {
+        let (Some(shard), Some(grant), false) = (self.session, self.grant.clone(), hits.is_empty()) else {
+            return Ok(hits);
+        };
+        let mut messages = Vec::new();
+        for hit in &hits {
+            let (epoch, seq) = (hit.epoch, hit.entry.seq);
+            messages.push((hit.number, Position { epoch, seq }));
+        }
+        let request = SearchRequest::Hidden {
+            shard,
+            grant,
+            messages,
+        };
+        let SearchReply::Hidden(hidden) = self.ask(ctx, request).await? else {
+            return Err(unexpected_reply());
+        };
+        let mut hidden = hidden.into_iter();
+        hits.retain(|_| hidden.next() == Some(false));
+        Ok(hits)
+    }
+
+    async fn ask(&self, ctx: &Context, request: SearchRequest) -> Result<SearchReply, Refusal> {
+        match call(ctx, request.into(), self.deadline).await? {
+            Reply::Search(reply) => Ok(*reply),
+            _ => Err(unexpected_reply()),
+        }
+    }
+}
+
+/// How many of the first hits fit into a page. The first always does, so that a reader makes progress.
+pub(super) fn fitting(hits: &[Hit], limit: usize) -> usize {
+    let mut bytes = 0;
+    let excess = hits.iter().position(|hit| {
+        bytes += hit.entry.size();
+        bytes > FOUND_BYTES_MAX
+    });
+    excess.map_or(hits.len(), |at| at.max(1)).min(limit)
+}
+
+/// Merges the shards' hits. A part that has more exceeds a page by itself, so the page ends before that part's last hit.
+fn merge(parts: Vec<Result<FoundPage, Refusal>>, limit: usize) -> FoundPage {
+    let mut page = FoundPage::default();
+    for part in parts {
+        match part {
+            Ok(part) => {
+                page.hits.extend(part.hits);
+                page.unindexed += part.unindexed;
+            }
+            Err(_) => page.missing += 1,
+        }
+    }
+    page.hits.sort_unstable_by_key(|hit| Reverse(hit.cursor()));
+    let shown = fitting(&page.hits, limit);
+    page.more = shown < page.hits.len();
+    page.hits.truncate(shown);
+    page
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::{Entry, Hole};
+    use throng_protocol::ids::{ChannelId, ClientMessageId, Epoch, Seq, Ts, UserId};
+    use throng_protocol::model::EntryKind;
+
+    use super::*;
+
+    fn part(channel: u64, times: &[u64], bytes: usize) -> FoundPage {
+        let hit = |&ts: &u64| Hit {
+            channel: ChannelId::new("hall").unwrap(),
+            number: ChannelNumber(channel),
+            epoch: Epoch(1),
+            entry: Entry {
+                seq: Seq(ts),
+                ts: Ts(ts),
+                kind: EntryKind::Message,
+                sender_number: UserNumber(1),
+                sender: UserId::new("ann").unwrap(),
+                client_message_id: ClientMessageId(0),
+                body: vec![0u8; bytes].into(),
+                target: Seq(0),
+                version: Seq(0),
+                hole: Hole::None,
+                expansion: Vec::new(),
+                removed: Vec::new(),
+                keys_elsewhere: false,
+                counted: 0,
+                qualities: None,
+                annotations: None,
+            },
+        };
+        FoundPage {
+            hits: times.iter().map(hit).collect(),
+            unindexed: 1,
+            ..FoundPage::default()
+        }
+    }
+
+    #[test]
+    fn a_merge_is_newest_first_and_ends_at_the_limit_of_hits_or_bytes() {
+        let all = [(9, 1), (7, 2), (7, 1), (3, 2)];
+        let (half, whole) = (FOUND_BYTES_MAX / 2, FOUND_BYTES_MAX);
+        for (limit, bytes, shown) in [(4, 0, 4), (3, 0, 3), (4, half, 2), (4, whole, 1)] {
+            let parts = vec![
+                Ok(part(1, &[9, 7], bytes)),
+                Err(unanswered()),
+                Ok(part(2, &[7, 3], 0)),
+            ];
+            let page = merge(parts, limit);
+            let keys: Vec<_> = page
+                .hits
+                .iter()
+                .map(|hit| (hit.entry.ts.0, hit.number.0))
+                .collect();
+            assert_eq!(keys, all[..shown]);
+            assert_eq!((page.more, page.missing, page.unindexed), (shown < 4, 1, 2));
+        }
+    }
+}
