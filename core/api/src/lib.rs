@@ -68,6 +68,7 @@ mod reports;
 mod retention;
 mod roles;
 mod routes;
+mod search;
 mod serve;
 mod settings;
 mod signals;

@@ -214,6 +214,7 @@ pub const ALL: &[Routes] = &[
     crate::reactions::ROUTES,
     crate::threads::ROUTES,
     crate::receipts::ROUTES,
+    crate::search::ROUTES,
     crate::reports::ROUTES,
     events::ROUTES,
     webhooks::ROUTES,

@@ -31,6 +31,8 @@ pub struct Settings {
     events: bool,
     /// Whether members of direct chats and capped groups see read receipts.
     read_receipts: bool,
+    /// Whether the app's messages are indexed and can be searched.
+    search: bool,
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
@@ -56,6 +58,10 @@ pub struct SettingsPatch {
     /// Whether members of direct chats and capped groups see read receipts; default `false`. `true` needs cluster version 4.
     #[serde(default, deserialize_with = "clearable")]
     read_receipts: Option<bool>,
+    /// Whether the app's messages are indexed and can be searched; default `false`. `true` needs cluster version 4, and also indexes
+    /// existing messages.
+    #[serde(default, deserialize_with = "clearable")]
+    search: Option<bool>,
 }
 
 /// Get the settings of the app
@@ -89,6 +95,7 @@ pub async fn update_settings(
         direct_chats: patch.direct_chats,
         events: patch.events,
         read_receipts: patch.read_receipts,
+        search: patch.search,
     };
     let reader = Reader::new(api.cluster.clone(), app.clone());
     let settings = settings(&api, ProfileRequest::SetSettings { app, update }).await?;
@@ -107,6 +114,7 @@ async fn settings(api: &Api, request: ProfileRequest) -> Result<Json<Settings>, 
             direct_chats: settings.direct_chats,
             events: settings.events,
             read_receipts: settings.read_receipts,
+            search: settings.search,
         })),
         other => Err(unexpected(&Reply::Profile(other))),
     }

@@ -33,6 +33,7 @@ use crate::{call_limit, routes, webhooks};
         (name = "reactions", description = "Reactions to messages"),
         (name = "threads and pins", description = "Replies in threads, and pinned messages"),
         (name = "receipts", description = "Read receipts of direct chats and capped groups"),
+        (name = "search", description = "Full-text search of messages"),
         (name = "reports", description = "Reports of messages, and their queues"),
         (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
         (name = "notifications", description = "Notification levels of users, groups and channels; quiet hours"),

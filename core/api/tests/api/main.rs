@@ -25,6 +25,7 @@ mod rate_limits;
 mod reactions;
 mod removals;
 mod reports;
+mod search;
 mod support;
 mod threads;
 mod users;

@@ -1,0 +1,158 @@
+//! Search, with the embedded engine.
+
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use throng_core::CoreSettings;
+use throng_protocol::cluster::{GroupRequest, Reply, Request, UserRequest};
+use throng_protocol::ids::{AppId, ChannelId, Epoch, GroupId, Seq, UserId};
+use throng_search_engines::Sqlite;
+
+use crate::support::World;
+
+const SEARCH: &str = "/v1/groups/town/search";
+
+fn configure(world: &World, user_rate: u32, paused: bool) {
+    let mut settings = CoreSettings::default();
+    settings.search.deadline_ms = 60_000;
+    (settings.search.user_rate, settings.search.paused) = (user_rate, paused);
+    world.node.reload(&settings, &[]).unwrap();
+}
+
+/// `town` with the private channel `vault`, and with search on.
+async fn searchable(user_rate: u32) -> World {
+    let world = World::with_town().await;
+    world.node.host_search(Arc::new(Sqlite::in_memory()));
+    configure(&world, user_rate, false);
+    world
+        .put("/v1/groups/town/channels/vault?private=true", Value::Null)
+        .await;
+    let while_off = format!("{SEARCH}?query=tea");
+    assert_eq!(world.refused("GET", &while_off, Value::Null).await.0, 403);
+    world.patch("/v1/settings", json!({"search": true})).await;
+    world
+}
+
+/// The texts of each page of a search.
+async fn pages(world: &World, parameters: &str) -> Value {
+    let (mut pages, mut cursor) = (Vec::<Value>::new(), String::new());
+    loop {
+        let page = world.get(&format!("{SEARCH}?{parameters}&cursor={cursor}")).await;
+        assert_eq!(page["missing"], 0);
+        let hits = page["hits"].as_array().unwrap().iter();
+        pages.push(hits.map(|hit| hit["message"]["text"].clone()).collect());
+        match page["next"].as_str() {
+            Some(next) => cursor = next.to_owned(),
+            None => return pages.into(),
+        }
+    }
+}
+
+/// Hides messages of `hall` for bob, as his edge would.
+async fn hide(world: &World, seqs: &[u64]) {
+    let (app, group) = (AppId::new("first").unwrap(), GroupId::new("town").unwrap());
+    let (user, channel) = (UserId::new("bob").unwrap(), ChannelId::new("hall").unwrap());
+    let known = Request::User(UserRequest::Number {
+        app: app.clone(),
+        user: user.clone(),
+    });
+    let Ok(Reply::User(number)) = world.as_admin(known).await else {
+        panic!("no user")
+    };
+    let grant = world
+        .as_admin(GroupRequest::Grant { user, number }.of(&app, &group))
+        .await;
+    let channel = world
+        .as_admin(GroupRequest::Channel { channel }.of(&app, &group))
+        .await;
+    let (Ok(Reply::Grant(grant)), Ok(Reply::Channel { info, .. })) = (grant, channel) else {
+        panic!("no grant or channel")
+    };
+    let hide = UserRequest::Hide {
+        grant,
+        channel: info.number,
+        epoch: Epoch(1),
+        seqs: seqs.iter().copied().map(Seq).collect(),
+    };
+    assert_eq!(world.as_admin(Request::User(hide)).await, Ok(Reply::Done));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_are_full_and_show_nothing_private_removed_or_hidden() {
+    let world = searchable(0).await;
+    let hall = "/v1/groups/town/channels/hall/messages";
+    for seq in 1..=9 {
+        let sender = if seq == 3 { "eve" } else { "ann" };
+        world
+            .post(hall, json!({"sender": sender, "text": format!("tea {seq}")}))
+            .await;
+    }
+    let targeted = json!({"sender": "ann", "text": "tea for bob", "qualities": {"targets": ["bob"]}});
+    world.post(hall, targeted).await;
+    world
+        .post_message("vault", json!({"text": "secret tea"}), "1")
+        .await;
+    let is_indexed = |page: &Value| page["hits"].as_array().is_some_and(|hits| hits.len() == 10);
+    world.until(&format!("{SEARCH}?query=tea"), is_indexed).await;
+
+    // The index keeps proposing what is removed from here on.
+    configure(&world, 0, true);
+    world.put(&format!("{hall}/1-9"), json!({"text": "coffee"})).await;
+    world.post(&format!("{hall}/1-8/recall"), json!({})).await;
+    world.delete(&format!("{hall}/1-7")).await;
+    hide(&world, &[1, 5, 6]).await;
+    for (parameters, expected) in [
+        (
+            "query=TEA&user=bob&limit=1",
+            json!([["tea 4"], ["tea 3"], ["tea 2"]]),
+        ),
+        (
+            "query=tea&user=eve&limit=3",
+            json!([["tea 6", "tea 5", "tea 4"], ["tea 3", "tea 2", "tea 1"]]),
+        ),
+        ("query=secret&user=bob", json!([[]])),
+        ("channels=vault,vault", json!([["secret tea"]])),
+        ("sender=eve", json!([["tea 3"]])),
+        ("sender=nobody", json!([[]])),
+        ("query=tea&until_ms=1", json!([[]])),
+        ("query=tea&since_ms=99999999999999", json!([[]])),
+        ("query=tea&has_attachment=true", json!([[]])),
+    ] {
+        assert_eq!(pages(&world, parameters).await, expected, "{parameters}");
+    }
+    world.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invalid_unauthorized_and_excessive_searches_are_refused() {
+    let world = searchable(1).await;
+    let search = async |rest: &str| world.ask("GET", &format!("{SEARCH}?{rest}"), Value::Null).await;
+    let many = format!("channels={}", "hall,".repeat(51));
+    for invalid in [
+        "query=+",
+        "query=a*",
+        "since_ms=2&until_ms=2",
+        "query=a&cursor=1",
+        &many,
+    ] {
+        assert_eq!(
+            search(invalid).await.1["error"]["name"],
+            "invalid_field",
+            "{invalid}"
+        );
+    }
+    let private = search("user=bob&channels=hall,vault").await;
+    assert_eq!(private.1["error"]["name"], "channel_unknown");
+    let missing = search("user=bob&channels=hall,attic").await;
+    assert_eq!(private.1["error"], missing.1["error"]);
+    world.delete("/v1/groups/town/members/eve").await;
+    assert_eq!(search("user=eve&query=a*").await.1["error"]["name"], "not_member");
+
+    let flood = join_all((0..200).map(|_| search("user=ann&query=tea"))).await;
+    let count = |status: StatusCode| flood.iter().filter(|answer| answer.0 == status).count();
+    assert!(count(StatusCode::OK) >= 4 && count(StatusCode::TOO_MANY_REQUESTS) > 0);
+    assert_eq!(search("user=bob&query=tea").await.0, StatusCode::OK);
+    world.node.stop().await;
+}
