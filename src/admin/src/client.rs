@@ -10,6 +10,7 @@ mod limits;
 mod nodes;
 mod push;
 mod recovery;
+mod search;
 mod shards;
 mod upgrade;
 

@@ -21,6 +21,7 @@ mod pools;
 mod push;
 mod roles;
 mod s3;
+mod search;
 mod shards;
 mod status;
 mod upgrade;
@@ -67,6 +68,8 @@ pub enum CtlCommand {
     /// Check the store of attachments, or let a restored cluster delete from it
     #[command(subcommand)]
     Files(files::FilesCommand),
+    /// Show the progress of the search indexes, or rebuild them
+    Search(search::SearchArgs),
     /// Remove a member from a group, which ends their sending and receiving
     Kick(members::MemberArgs),
     /// Temporarily stop a member from sending in a group
@@ -125,6 +128,7 @@ async fn dispatch(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Verify(args) => verify::run(&args).await,
         CtlCommand::Recover(args) => nodes::recover::run(args).await,
         CtlCommand::Files(command) => files::run(command).await,
+        CtlCommand::Search(args) => search::run(args).await,
         CtlCommand::ApiKey(command) => api_key::run(command).await,
         CtlCommand::App(command) => app::run(command).await,
         CtlCommand::Limits(command) => limits::run(command).await,
