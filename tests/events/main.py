@@ -13,14 +13,14 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 sys.path.append(str(TESTS / "push"))
 
+import gap  # noqa: E402
 import receivers  # noqa: E402
-import search  # noqa: E402
 import signatures  # noqa: E402
 from harness import Show  # noqa: E402
 from support import up  # noqa: E402
 
-# Each entry has its own cluster, because `search` shortens the retention. They mostly wait, so they run concurrently.
-CHECKS = {"webhooks": [signatures.run, receivers.run], "search": [search.run]}
+# Each entry has its own cluster, because `gap` shortens the retention. They mostly wait, so they run concurrently.
+CHECKS = {"webhooks": [signatures.run, receivers.run], "gap": [gap.run]}
 
 
 def arguments() -> argparse.Namespace:

@@ -18,7 +18,7 @@ pub fn interpreter() -> Option<PathBuf> {
 }
 
 #[test]
-fn webhooks_are_signed_and_survive_bad_receivers_and_the_search_follows_changes() {
+fn webhooks_are_signed_and_survive_bad_receivers_and_gaps() {
     let Some(python) = interpreter() else { return };
     let mut checks = Command::new(python);
     checks.arg(format!("{CHECKS}/main.py"));

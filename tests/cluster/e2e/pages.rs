@@ -99,10 +99,6 @@ const FILLED_IN: &[(&str, &str)] = &[
     ("--cluster DIR ", "--cluster throng-data "),
     ("http://127.0.0.1:9000/push", "$(example_relay)"),
     ("http://127.0.0.1:9000/events", "$(example_receiver)"),
-    (
-        "python3 docs/events-search.py",
-        r#""$EVENTS_PYTHON" docs/events-search.py"#,
-    ),
 ];
 
 /// Examples that are skipped here: the page, a text that identifies the block, and where it runs instead, if anywhere.

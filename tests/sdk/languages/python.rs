@@ -73,19 +73,10 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
     let events = [
         "tests/events",
         "docs/events-receiver.py",
-        "docs/events-search.py",
         "docs/moderation-hook.py",
     ];
     let events = events.map(|path| format!("{PROJECT}/../../{path}"));
-    let sources = [
-        PROJECT,
-        &relay,
-        &push_tests,
-        &events[0],
-        &events[1],
-        &events[2],
-        &events[3],
-    ];
+    let sources = [PROJECT, &relay, &push_tests, &events[0], &events[1], &events[2]];
     stdout_of(tool("ruff").args(["check", "--no-cache"]).args(sources));
     stdout_of(
         tool("ruff")

@@ -93,10 +93,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests cache expiry and late callers; the clock is paused",
     ),
     (
-        "docs/events-search.py",
-        "pauses before it retries a failed request",
-    ),
-    (
         "tests/cluster/e2e/balancer.rs",
         "polls a health check before a deadline, as a load balancer does",
     ),
