@@ -25,6 +25,7 @@ mod replies;
 mod reports;
 mod requests;
 mod sample;
+mod search;
 mod shards;
 mod specs;
 mod threads;
@@ -77,6 +78,7 @@ fn samples(version: u16) -> Samples {
     receipts::add(&mut samples);
     threads::add(&mut samples);
     files::add(&mut samples);
+    search::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

@@ -29,6 +29,7 @@ mod reactions;
 mod receiving;
 mod rights;
 mod samples;
+mod search;
 mod server;
 mod service;
 mod signals;

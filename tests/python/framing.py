@@ -52,6 +52,9 @@ RECEIPTS_MAX = 500
 ATTACHMENTS_MAX = 10
 # The limits of the lists and texts of §5.20, in items or bytes.
 FILE_LIMITS = {"attachments": ATTACHMENTS_MAX, "files": 2 * ATTACHMENTS_MAX, "headers": 8, "media_type": 127, "url": 8_192, "value": 8_192}
+# The same for §5.21.
+SEARCH_LIMITS = {"query": 256, "channels": 50, "cursor": 128, "next": 128}
+SEARCH_HITS_MAX = 50
 PAGE_ENTRIES_MAX = 300
 TEXTS = {"since": CURSOR_BYTES_MAX, "next": CURSOR_BYTES_MAX, "client": TEXT_BYTES_MAX, "edge": TEXT_BYTES_MAX, "reason": TEXT_BYTES_MAX, "message": TEXT_BYTES_MAX}
 REQUESTS = {
@@ -63,7 +66,7 @@ REQUESTS = {
     "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
     "ReadOnline", "ReadInbox", "OpenDirect", "SetBlock", "ReadBlocks",
     "Ban", "Unban", "ReadBans", "Report", "ReadReports", "CloseReport", "React", "ReadReactors", "ReadOwnReactions",
-    "PinMessage", "ReadIndexed", "ReadReceipts", "ShareReceipts", "PrepareUpload", "ReadFiles",
+    "PinMessage", "ReadIndexed", "ReadReceipts", "ShareReceipts", "PrepareUpload", "ReadFiles", "Search",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -145,7 +148,7 @@ def check(schema, name: str, fields: dict):
         return
     to_group = name in ("Signal", "Signalled", "ReadMembers", "SetGroupProfile") and fields["channel"] == ""
     for field, kind in schema.tables[name]:
-        if not (to_group and field == "channel"):
+        if not (to_group and field == "channel") and (name, field, fields[field]) != ("Search", "sender", ""):
             _check_field(schema, field, kind, fields[field], refuse)
     if name in profile_fields.COUNTS_MAX and (invalid := profile_fields.invalid_field(name, fields, _is_name)):
         refuse("invalid_field", invalid)
@@ -186,6 +189,8 @@ def check(schema, name: str, fields: dict):
     _check_threads(name, fields, refuse)
     if name in ("Send", "PrepareUpload", "Upload", "Files"):
         _check_files(name, fields, refuse)
+    if name in ("Search", "Found"):
+        _check_search(name, fields, refuse)
     if name == "Change":
         _check_change(fields, refuse)
     if name == "Changes" and not 0 <= int(fields["to"]) - int(fields["from"]) < CHANGES_RANGE_MAX:
@@ -286,7 +291,7 @@ def check(schema, name: str, fields: dict):
             refuse("invalid_field", "permissions")
         for role in fields["roles"]:
             _check_name("roles", role, refuse)
-    for batch in [fields] if name in ("Deliver", "Page") else fields.get("items", []):
+    for batch in [fields] if name in ("Deliver", "Page") else fields.get("channels" if name == "Found" else "items", []):
         for entry in batch["entries"]:
             _check_reactions("Entry", entry, refuse)
             _check_files("Entry", entry, refuse)
@@ -405,6 +410,15 @@ def _check_files(name: str, fields: dict, refuse: Callable[[str, str], None]) ->
     ids = [id for one in uploads for id in (one["id"], one.get("thumbnail", "0")) if id != "0"]
     if len(set(ids)) != len(ids):
         refuse("invalid_field", "an upload twice")
+
+
+def _check_search(name: str, fields: dict, refuse: Callable[[str, str], None]) -> None:
+    """The limits of the frames for search (§5.21)."""
+    for field, value in fields.items():
+        if field in SEARCH_LIMITS and len(value.encode() if isinstance(value, str) else value) > SEARCH_LIMITS[field]:
+            refuse("invalid_field", field)
+    if name == "Search" and (fields["limit"] > SEARCH_HITS_MAX or not all(map(_is_name, fields["channels"]))):
+        refuse("invalid_field", "limit or channels")
 
 
 def _check_change(fields, refuse):

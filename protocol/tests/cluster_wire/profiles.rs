@@ -13,6 +13,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     direct_chats: Some(true),
     events: Some(true),
     read_receipts: Some(false),
+    search: Some(false),
 };
 
 pub fn add(samples: &mut Samples) {
@@ -74,6 +75,13 @@ fn requests() -> Vec<ProfileRequest> {
             app: app(),
             update: AppSettingsUpdate {
                 read_receipts: Some(true),
+                ..SETTINGS
+            },
+        },
+        ProfileRequest::SetSettings {
+            app: app(),
+            update: AppSettingsUpdate {
+                search: Some(true),
                 ..SETTINGS
             },
         },

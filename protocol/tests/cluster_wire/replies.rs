@@ -54,6 +54,7 @@ pub fn add(samples: &mut Samples) {
             receipts::ReceiptsReply::Blocks(Vec::new()),
         )],
         vec![Reply::Files(Box::new(files::FilesReply::Upload(None)))],
+        vec![Reply::Search(Box::new(search::SearchReply::Status(Vec::new())))],
         vec![Reply::Reactions(super::reactions::changed())],
         vec![Reply::Indexed(Box::new(threads::IndexedPage {
             page: page(),

@@ -70,6 +70,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("reactions", super::reactions::malformed()),
         ("threads", super::threads::malformed()),
         ("files", super::files::malformed()),
+        ("search", super::search::malformed()),
         ("unread", super::unread::malformed()),
         ("listing", super::listing::malformed()),
         (

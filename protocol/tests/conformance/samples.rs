@@ -102,6 +102,7 @@ pub fn all() -> Vec<Sample> {
         super::reactions::samples(),
         super::threads::samples(),
         super::files::samples(),
+        super::search::samples(),
         rest(),
     ]
     .concat()
