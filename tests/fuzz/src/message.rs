@@ -1,12 +1,14 @@
 //! Payloads of the client wire: a decoded message must survive a round trip, an error must have a protocol code, and decoding must be fast.
 //!
-//! The input is `[frame type][payload]`.
+//! The input is `[frame type][payload]`. The query and the cursor of a `Search` are parsed too.
 
 use bytes::{Bytes, BytesMut};
 use rustix::time::{ClockId, clock_gettime};
+use throng_protocol::cluster::search::Cursor;
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::limits::FRAME_BYTES_MAX;
-use throng_protocol::message::{Annotated, Deliver, Message, Page};
+use throng_protocol::message::{Annotated, Deliver, Message, Page, Search};
+use throng_search::Query;
 
 /// The CPU time limit for decoding one frame: a thousand times that of a large frame, to allow for sanitizers. A payload that makes the
 /// FlatBuffers verifier traverse the same bytes repeatedly takes far longer.
@@ -41,6 +43,9 @@ pub fn run(data: &[u8]) {
     if let Ok(page) = page {
         assert_eq!(Annotated::<Page>::decode(&framed(&page.encode())), Ok(page));
     }
+    if let Ok(Some(Message::Search(search))) = &decoded {
+        check_search(search);
+    }
     match decoded {
         Ok(Some(message)) => round_trip(&message),
         Ok(None) => assert!(
@@ -56,6 +61,19 @@ pub fn run(data: &[u8]) {
                 Some(error.code())
             );
         }
+    }
+}
+
+fn check_search(search: &Search) {
+    if let Ok(Some(cursor)) = Cursor::decode(&search.cursor) {
+        assert_eq!(cursor.encode(), search.cursor, "a cursor has one text");
+    }
+    if let Ok(query) = Query::parse(&search.query) {
+        let texts = std::slice::from_ref(&search.query);
+        assert!(query.matches(texts), "a query finds its own text");
+        let terms = query.phrases.concat().concat() + &query.prefixes.concat();
+        let is_plain = |c: char| !c.is_ascii() || c.is_ascii_lowercase() || c.is_ascii_digit();
+        assert!(terms.chars().all(is_plain), "no operator reaches an engine");
     }
 }
 

@@ -170,6 +170,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         "throng-fuzz",
         &[
             "throng-protocol",
+            "throng-search",
             "throng-state",
             "throng-raft-store",
             "throng-gateway",
