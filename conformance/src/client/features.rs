@@ -12,6 +12,7 @@ mod lists;
 mod notifications;
 mod older_edges;
 mod reactions;
+mod search;
 mod signals;
 mod view;
 
@@ -26,6 +27,7 @@ pub fn cases(cases: &mut Cases) {
     notifications::cases(cases);
     older_edges::cases(cases);
     reactions::cases(cases);
+    search::cases(cases);
     signals::cases(cases);
 }
 

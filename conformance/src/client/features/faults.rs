@@ -59,6 +59,9 @@ pub const FAULTS: &[Rewrite] = &[
     Rewrite::fault("FL-5.20-M9/", "drops the attachments", |frame, _| {
         set(frame, "Send", "attachments", Value::Null)
     }),
+    Rewrite::fault("SR-5.21-M6/", "breaks ties the wrong way", |frame, _| {
+        set(frame, "Found", "channels.1.number", 1)
+    }),
     Rewrite::fault(
         "CH-5.3-M7/continues-after-through",
         "ignores through",

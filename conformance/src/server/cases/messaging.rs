@@ -25,6 +25,7 @@ mod precedence;
 mod quotes;
 pub mod reactions;
 mod retention;
+pub mod search;
 mod sending;
 mod signals;
 mod skipping;
@@ -62,6 +63,7 @@ pub fn cases(cases: &mut Cases) {
     quotes::cases(cases);
     reactions::cases(cases);
     retention::cases(cases);
+    search::cases(cases);
     sending::cases(cases);
     signals::cases(cases);
     skipping::cases(cases);

@@ -71,7 +71,7 @@ fn upload(t: &Scene, session: &Session, request: Frame) -> Check<Value> {
     Ok(file)
 }
 
-fn stored(t: &Scene) -> Check<Value> {
+pub(super) fn stored(t: &Scene) -> Check<Value> {
     upload(t, &t.owner, t.room.at(prepare(OCTETS)))
 }
 
