@@ -18,7 +18,7 @@ T = TypeVar("T")
 Json: TypeAlias = dict[str, Any]
 Key: TypeAlias = tuple[str, str]
 
-FEATURES = "history changes drafts members chat list mentions inbox signals review threads files"
+FEATURES = "history changes drafts members chat list mentions inbox signals review threads files search"
 
 
 class App:
@@ -66,6 +66,9 @@ class App:
             case "mentions":
                 page = await client.mentions(c["group"], **given(c, "cursor"))
                 return {"seqs": [one.place.seq for one in page.mentions], "next": page.next, "more": page.more}
+            case "search":
+                found = await client.search(c["group"], c["text"], **given(c, "cursor"))
+                return {"seqs": [hit.message.place.seq for hit in found.hits], "next": found.next}
             case "inbox":
                 inbox = await client.inbox(after=c.get("cursor"), beginning=c.get("from_beginning", False))
                 self.follow(inbox, report_inbox)

@@ -129,6 +129,10 @@ const OPERATIONS: Record<string, (c: Command, print: Print) => unknown> = {
     const { mentions, next, more } = await client.mentions(group, { cursor });
     return { seqs: mentions.map(({ position }) => position.seq), next, more };
   },
+  async search({ group, text, cursor }) {
+    const { hits, next } = await client.search(group, { text, cursor });
+    return { seqs: hits.map(({ message }) => message.position.seq), next };
+  },
   async inbox(c, print) {
     const events = await inbox(client, { from: c.cursor ?? (c.from_beginning ? 'beginning' : 'now') });
     void follow(events, (event) => print({ event: `inbox_${event.type}`, ...inboxFields(event) }));

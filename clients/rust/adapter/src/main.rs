@@ -26,8 +26,7 @@ macro_rules! emit {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let features =
-        "history changes drafts members chat list mentions inbox signals review reactions threads files";
+    let features = "history changes drafts members chat list mentions inbox signals review reactions threads files search";
     let features: Value = features.split(' ').collect();
     let transports = ["quic", "websocket"];
     let hello = json!({"adapter": 1, "name": "throng-rust", "transports": transports, "features": features});
@@ -104,6 +103,13 @@ async fn execute(app: &Rc<App>, c: &Value) -> Result<Value> {
             let page = client.mentions(&group, cursor.unwrap_or(""), 0).await?;
             let seqs: Vec<_> = page.mentions.iter().map(|mention| mention.position.seq).collect();
             json!({"seqs": seqs, "next": page.next, "more": page.more})
+        }
+        "search" => {
+            let mut query = SearchQuery::new(get::<String>(c, "text")?);
+            query.cursor = get(c, "cursor")?;
+            let page = client.search(&get(c, "group")?, &query).await?;
+            let seqs: Vec<_> = page.hits.iter().map(|hit| hit.position.seq).collect();
+            json!({"seqs": seqs, "next": page.next})
         }
         "inbox" => {
             let start = match cursor {

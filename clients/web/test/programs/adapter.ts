@@ -9,7 +9,7 @@ import { build } from 'esbuild';
 import '../../src/node.ts';
 import { type Command, execute } from '../adapter.ts';
 
-const features = ['history', 'changes', 'drafts', 'members', 'chat', 'list', 'mentions', 'inbox', 'signals', 'push', 'review', 'reactions', 'threads', 'files'];
+const features = 'history changes drafts members chat list mentions inbox signals push review reactions threads files search'.split(' ');
 const print = (line: object): void => console.log(JSON.stringify(line));
 
 async function serve(name: string, transport: string, start: (command: Command) => unknown): Promise<void> {

@@ -73,6 +73,9 @@ final class App {
         case "mentions":
             let page = try await client.mentions(group: c.group, cursor: c["cursor"])
             return ["seqs": page.mentions.map(\.place.seq), "next": page.next, "more": page.more] as Object
+        case "search":
+            let page = try await client.search(c.text, group: c.group, cursor: c["cursor"])
+            return ["seqs": page.hits.map(\.message.place.seq), "next": page.next] as Object
         case "inbox":
             let start: Inbox.Start = c["from_beginning"] == true ? .beginning : .now
             let inbox = try await client.inbox(from: c["cursor"].map(Inbox.Start.after) ?? start)
@@ -214,7 +217,7 @@ func emit(_ line: Object) {
 
 let features = [
     "history", "changes", "drafts", "members", "chat", "list", "mentions", "inbox", "signals", "push", "review",
-    "threads", "files",
+    "threads", "files", "search",
 ]
 emit(["adapter": 1, "name": "throng-swift", "transports": ["quic", "websocket"], "features": features])
 

@@ -39,7 +39,7 @@ import throng.Subscription
 import throng.ThrongException
 import java.nio.file.Path
 
-private val FEATURES = "history changes drafts members chat list mentions inbox signals push review threads files".split(" ")
+private val FEATURES = "history changes drafts members chat list mentions inbox signals push review threads files search".split(" ")
 
 private val input = System.`in`.bufferedReader()
 
@@ -110,6 +110,7 @@ private class App(
             "mark_all_read" -> client.markAllRead()
             "badge" -> client.badge()
             "mentions" -> client.mentions(group, cursor).run { mapOf("seqs" to mentions.map { it.place.seq }, "next" to next, "more" to more) }
+            "search" -> client.search(group, text, cursor = cursor).run { mapOf("seqs" to hits.map { it.message.place.seq }, "next" to next) }
             "inbox" -> inbox(inboxStart)
             "signal" -> client.signal(group, channel, text, contentType)
             "parse_push" -> Push.parse(text)?.run { mapOf("id" to id, "seq" to message?.place?.seq?.toString(), "withdrawal" to withdrawal) }
