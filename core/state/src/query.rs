@@ -11,6 +11,7 @@ mod feed;
 mod forecast;
 mod hidden;
 mod inbox;
+mod indexing;
 mod list_update;
 mod management;
 mod member_index;
@@ -72,6 +73,8 @@ pub use feed::{FeedPosition, FeedStep, feed_step, fence_table, fence_table_since
 pub use forecast::{Forecast, forecast};
 pub use hidden::hidden;
 pub use inbox::{inbox_expiry_ms, inbox_page, inbox_version, inbox_watermarks};
+#[doc(hidden)]
+pub use indexing::{IndexPlan, SearchWatermark, SearchedApps, logs_after, searched_apps, unindexed};
 pub use list_update::{UpdateRange, channel_update, is_fenced_since, losses_since};
 pub use management::{
     Extent, NumberStock, Standing, channel_by_name, channels, channels_on, extent, group_info, groups,

@@ -29,6 +29,7 @@ mod group_deletion;
 mod hidden;
 mod history_cache;
 mod inbox;
+mod indexing;
 mod limits;
 mod list_changes;
 mod list_updates;

@@ -249,3 +249,18 @@ fn settings_change_one_by_one_and_not_while_the_app_is_deleted() {
     meta.reply(&Command::Meta(MetaCommand::ChangeApp { app: app(), change }));
     refused(&mut meta, &set(Some(false), None), Code::AppUnknown);
 }
+
+#[test]
+fn a_deleted_app_is_not_searched() {
+    let mut meta = shard_at(Plane::Meta, 4);
+    meta.reply(&put_app(vec![app_key("1", 32)]));
+    let update = AppSettingsUpdate {
+        search: Some(true),
+        ..AppSettingsUpdate::default()
+    };
+    meta.reply(&Command::Meta(MetaCommand::SetAppSettings { app: app(), update }));
+    assert!(query::searched_apps(&meta).expect("readable").contains(&app()));
+    let change = AppChange::Delete;
+    meta.reply(&Command::Meta(MetaCommand::ChangeApp { app: app(), change }));
+    assert!(query::searched_apps(&meta).expect("readable").is_empty());
+}

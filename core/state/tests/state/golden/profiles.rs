@@ -18,6 +18,7 @@ const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     direct_chats: Some(true),
     events: Some(true),
     read_receipts: Some(true),
+    search: Some(true),
 };
 
 fn profile() -> UserProfileUpdate {

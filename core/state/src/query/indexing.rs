@@ -1,0 +1,240 @@
+//! What a search index must do to follow a channel's log, as a function of the log and the index's watermark.
+//!
+//! Text changes only with an entry that names its message, also in a ban scan or an erasure. What an erasure rewrites in place are names,
+//! which no index has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::Entry;
+use throng_protocol::ids::{AppId, ChannelNumber, Epoch, Seq, Ts};
+use throng_protocol::model::EntryKind;
+
+use super::{ChannelHead, app_keys, channel, channel_head};
+use crate::message::changes::shown;
+use crate::message::page::before;
+use crate::message::search::last_where;
+use crate::record::{AppSettingsRecord, ChangedRecord, EntryRecord, EntryStamp, Record, read, read_present};
+use crate::{ApplyError, View, keys};
+
+/// Above every seq, and within the signed integers of the engines.
+const END: Seq = Seq(u64::MAX >> 1);
+
+/// The apps that have search on, according to a replica of the meta shard.
+#[derive(Debug, Clone, Default)]
+pub struct SearchedApps {
+    pub apps: BTreeSet<AppId>,
+    /// The applied index of that replica.
+    pub meta_index: u64,
+}
+
+/// An index's progress in one channel. The default marks a channel that is being cleared: no log has epoch 0.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchWatermark {
+    epoch: Epoch,
+    /// The index has no message below this one.
+    oldest: Seq,
+    /// The last entry that was read.
+    seq: Seq,
+    /// Its timestamp, which identifies the history.
+    ts: Ts,
+    /// An index of the meta shard at which the app had search on. A replica below it cannot know that search is off.
+    meta_index: u64,
+}
+
+impl SearchWatermark {
+    /// The number of retained entries that the index covers.
+    pub fn entries(self) -> u64 {
+        self.seq.0.saturating_sub(before(self.oldest).0)
+    }
+
+    /// The same log, with no entry read.
+    pub fn rewound(mut self) -> Self {
+        (self.seq, self.ts) = (before(self.oldest), Ts(0));
+        self
+    }
+
+    /// Whether the watermark can be from this log. It may be ahead of a replica that is not current, as after a restart.
+    fn fits(
+        self,
+        view: &dyn View,
+        channel: ChannelNumber,
+        log: &ChannelHead,
+        is_current: bool,
+    ) -> Result<bool, ApplyError> {
+        if self.epoch != log.epoch || is_current && (self.seq > log.head || self.oldest > log.oldest) {
+            return Ok(false);
+        }
+        if self.seq > log.head {
+            return Ok(log.last_ts < self.ts);
+        }
+        Ok(self.seq < log.oldest || EntryStamp::read(view, &keys::entry(channel, self.seq))?.ts == self.ts)
+    }
+}
+
+/// The next update of one channel in an index: first `trim`, then the messages, and last the watermark.
+#[derive(Debug, Default)]
+pub struct IndexPlan {
+    pub channel: ChannelNumber,
+    /// The watermark before the update.
+    pub stored: Option<SearchWatermark>,
+    pub watermark: Option<SearchWatermark>,
+    /// The messages below this seq must be removed. Call [`Self::trimmed`] if none remains.
+    pub trim: Option<Seq>,
+    /// New messages in their current state, which may be holes or targeted.
+    pub added: BTreeMap<Seq, Entry>,
+    /// The same for messages that were edited or removed. None of them is in `added`.
+    pub changed: BTreeMap<Seq, Entry>,
+    /// The number of entries that were read.
+    pub entries: usize,
+    /// The size of the messages that were read.
+    pub bytes: usize,
+    /// The number of entries that remain after the update.
+    pub pending: u64,
+    is_clearing: bool,
+}
+
+impl IndexPlan {
+    pub fn new(channel: ChannelNumber, stored: Option<SearchWatermark>) -> Self {
+        Self {
+            channel,
+            stored,
+            watermark: stored,
+            ..Self::default()
+        }
+    }
+
+    /// Extends the plan by at most `limit` entries. Returns whether it may be extended again, also from a later view. `is_current` says
+    /// that the view has all that the index was built from.
+    pub fn extend(
+        &mut self,
+        view: &dyn View,
+        searched: &SearchedApps,
+        is_current: bool,
+        limit: u64,
+    ) -> Result<bool, ApplyError> {
+        let known_on = self.watermark.map_or(0, |mark| mark.meta_index);
+        let is_on = channel(view, self.channel)?
+            .is_some_and(|info| searched.apps.contains(&info.app) || searched.meta_index < known_on);
+        let Some(log) = channel_head(view, self.channel)?.filter(|_| is_on) else {
+            self.clear(0);
+            return Ok(false);
+        };
+        let start = before(log.oldest);
+        let mut mark = self.watermark.unwrap_or(SearchWatermark {
+            epoch: log.epoch,
+            oldest: log.oldest,
+            seq: start,
+            ..SearchWatermark::default()
+        });
+        if !mark.fits(view, self.channel, &log, is_current)? {
+            self.clear(log.head.0.saturating_sub(start.0));
+            return Ok(false);
+        }
+        // A trim precedes the messages, so it must not come from a later view than they do.
+        if mark.oldest < log.oldest && self.entries == 0 {
+            self.trim = Some(log.oldest);
+        }
+        // A replica that lags may still have entries that the index has trimmed.
+        let oldest = log.oldest.max(mark.oldest);
+        let from = mark.seq.max(before(oldest));
+        let through = log.head.min(Seq(from.0.saturating_add(limit)));
+        for seq in (from.0..through.0).map(|previous| Seq(previous).next()) {
+            (mark.seq, mark.ts) = (seq, self.read_entry(view, seq, oldest)?);
+            mark.meta_index = known_on.max(searched.meta_index);
+            self.watermark = Some(mark);
+        }
+        self.pending = log.head.0.saturating_sub(through.0);
+        Ok(self.pending > 0)
+    }
+
+    /// Records that the trim is complete.
+    pub fn trimmed(&mut self) {
+        match (self.trim.take(), &mut self.watermark) {
+            (Some(END), watermark) => *watermark = None,
+            (Some(oldest), Some(mark)) => mark.oldest = oldest,
+            _ => {}
+        }
+    }
+
+    /// Whether the channel needs no further update after this one.
+    pub fn is_last(&self) -> bool {
+        self.pending == 0 && self.trim.is_none() && !self.is_clearing
+    }
+
+    /// Stores the mark before it removes anything, so that no crash leaves a valid watermark without its messages.
+    fn clear(&mut self, pending: u64) {
+        let clearing = Some(SearchWatermark::default());
+        (self.pending, self.is_clearing) = (pending, self.watermark.is_some());
+        self.trim = (self.stored == clearing).then_some(END);
+        self.watermark = self.watermark.and(clearing);
+    }
+
+    /// Returns the entry's timestamp.
+    fn read_entry(&mut self, view: &dyn View, seq: Seq, oldest: Seq) -> Result<Ts, ApplyError> {
+        let channel = self.channel;
+        let record: EntryRecord = read_present(view, &keys::entry(channel, seq))?;
+        let ts = record.ts;
+        self.entries += 1;
+        let (seq, record, messages) = match record.kind {
+            EntryKind::Message => (seq, record, &mut self.added),
+            EntryKind::Modify | EntryKind::Recall | EntryKind::Delete if record.target >= oldest => {
+                self.added.remove(&record.target);
+                let target = read_present(view, &keys::entry(channel, record.target))?;
+                (record.target, target, &mut self.changed)
+            }
+            _ => return Ok(ts),
+        };
+        let changed = read::<ChangedRecord>(view, &keys::changed(channel, seq))?;
+        let message = shown(view, channel, seq, record, changed.as_ref())?;
+        self.bytes += message.size();
+        messages.insert(seq, message);
+        Ok(ts)
+    }
+}
+
+/// The apps that have search on and are not deleted.
+pub fn searched_apps(view: &dyn View) -> Result<BTreeSet<AppId>, ApplyError> {
+    let (from, to) = keys::all_app_settings();
+    let mut apps = BTreeSet::new();
+    for (key, value) in view.scan(&from, &to, usize::MAX)? {
+        if AppSettingsRecord::decode(&key, &value)?.settings.search
+            && let Some(app) = keys::first_app(&key)
+            && app_keys(view, &app)?.is_some()
+        {
+            apps.insert(app);
+        }
+    }
+    Ok(apps)
+}
+
+/// The first `limit` channels of a message shard with a greater number.
+pub fn logs_after(
+    view: &dyn View,
+    after: ChannelNumber,
+    limit: usize,
+) -> Result<Vec<ChannelNumber>, ApplyError> {
+    let (from, to) = keys::tails_after(after);
+    let tails = view.scan(&from, &to, limit)?;
+    Ok(tails
+        .iter()
+        .filter_map(|(key, _)| keys::tail_channel(key))
+        .collect())
+}
+
+/// The number of a channel's entries from before `until` that an index lacks.
+pub fn unindexed(
+    view: &dyn View,
+    channel: ChannelNumber,
+    watermark: Option<SearchWatermark>,
+    until: Ts,
+) -> Result<u64, ApplyError> {
+    let Some(log) = channel_head(view, channel)? else {
+        return Ok(0);
+    };
+    let from = match watermark {
+        Some(mark) if mark.fits(view, channel, &log, false)? => mark.seq.max(before(log.oldest)),
+        _ => before(log.oldest),
+    };
+    Ok(last_where(view, channel, from, log.head, |entry| entry.ts < until)?.0 - from.0)
+}
