@@ -308,6 +308,15 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the searches fail or lack a shard"
           description: "Run throng ctl search: it shows the error of each index. If there is none, searches exceed search.deadline_ms or a shard has no leader."
+      - alert: ThrongSearchIndexBehind
+        expr: |-
+          throng_core_search_lag_seconds > 300 unless delta(throng_core_search_pending_entries[10m]) < 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a search index of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind, and is not catching up"
+          description: "Run throng ctl search: it shows the last error. Check search.paused, the free disk space, and OpenSearch if it is the engine."
       - alert: ThrongFileDeletionsOverdue
         expr: |-
           sum by (job) (throng_core_file_deletions_overdue) > 0

@@ -102,6 +102,7 @@ pub(crate) struct Counters {
     pub rate_limits: RateLimitCounters,
     pub search: SearchCounters,
     pub moderation: ModerationCounters,
+    pub indexer: IndexerCounters,
     pub files: FileCounters,
 }
 
@@ -114,6 +115,16 @@ pub(crate) struct FileCounters {
     pub deletions: Counter,
     pub store_errors: Counter,
     pub overdue: Gauge,
+}
+
+/// The counters of the search indexes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct IndexerCounters {
+    pub messages: Counter,
+    pub engine_errors: Counter,
+    pub pending: Gauge,
+    pub lag: Gauge<f64, AtomicU64>,
+    pub bytes: Gauge,
 }
 
 /// The counters of rate limits.

@@ -23,7 +23,7 @@
 //! | `presence/` | the edges at which users are online | `feed`, `cluster` and below |
 //! | `feed/` | streams applied entries and signals to edges | `cluster` and below |
 //! | `cluster/` | the map, membership, peers, heartbeats, leader placement, cluster versions, clock skew | `shard`, `raft` |
-//! | `shard/` | `ShardHost`, replicas, and their outbox, retention and purge tasks | `raft` |
+//! | `shard/` | `ShardHost`, replicas, and their outbox, retention, purge and indexer tasks | `raft` |
 //! | `raft/` | Raft groups behind a facade, group commit, replication; the only user of openraft | no other directory |
 //!
 //! Any layer may import the modules beside these directories: `safety`, `settings`, `counters`, `refusal`, `text`, `limits` and `clock`.
@@ -69,7 +69,7 @@ pub use node::starting::Starting;
 pub use node::{BackEnds, CoreNode, CoreParts, STORE_FOLDER};
 pub use settings::{
     CoreSettings, EventSettings, FileSettings, GroupLimitSettings, InitialShards, LeaderSettings, Preferred,
-    StorageSettings, Timings,
+    SearchEngine, SearchSettings, StorageSettings, Timings,
 };
 pub use shard::replica::Progress;
 pub use throng_raft_store::rebuild::{RecoverOptions, ShardBackup};

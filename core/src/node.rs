@@ -29,6 +29,7 @@ use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
 use throng_protocol::placement::META_SHARD;
 use throng_protocol::rate_limit::Kind;
 use throng_raft_store::NodeStore;
+use throng_search::Engine;
 use throng_transport::{CertificatesInUse, ClusterEndpoint};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -221,6 +222,12 @@ impl CoreNode {
     #[doc(hidden)]
     pub fn host_files(&self, store: Arc<dyn FileStore>) {
         self.ctx.files.store.get_or_init(|| store);
+    }
+
+    /// Gives the node its search engine, and starts the indexers. Only the first engine counts.
+    #[doc(hidden)]
+    pub fn host_search(&self, engine: Arc<dyn Engine>) {
+        self.cluster.shards.context().indexing.host(engine);
     }
 
     /// The Raft progress of each replica, ascending by shard.

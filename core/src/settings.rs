@@ -86,6 +86,8 @@ settings! {
         events: EventSettings = EventSettings::default();
         /// The object store for attachments. Without `url` or `directory`, uploads are refused. Use the same values on all nodes.
         files: FileSettings = FileSettings::default();
+        /// Search of messages. Use the same values on all nodes.
+        search: SearchSettings = SearchSettings::default();
     }
 }
 
@@ -113,6 +115,29 @@ settings! {
         ///
         /// The repeat removes an upload that arrived after the first deletion, so also allow for the duration of the slowest upload.
         second_deletion_after_s: u32 = 3_600 => Live;
+    }
+}
+
+settings! {
+    /// Search of messages.
+    #[non_exhaustive]
+    pub struct SearchSettings {
+        /// "sqlite" for an embedded index per replica in the data directory, "opensearch", or "none", which refuses searches.
+        engine: SearchEngine = SearchEngine::Sqlite => Restart;
+        /// The address of OpenSearch. Credentials come from `THRONG_OPENSEARCH_USER` and `THRONG_OPENSEARCH_PASSWORD`.
+        url: Option<String> = None => Restart, commented("\"https://search.example.com:9200\"");
+        /// A PEM file with the certificate authorities of OpenSearch, if they are private.
+        ca_file: Option<PathBuf> = None => Restart, commented("\"opensearch-ca.pem\"");
+        /// The beginning of the index names in OpenSearch, which no other cluster may use.
+        index_prefix: String = "throng".to_owned() => Restart;
+        /// How long a search waits for a shard, in milliseconds, at most 60,000.
+        deadline_ms: u64 = 500 => Live;
+        /// Searches per second by one user in one group, with bursts of four seconds. 0: no limit.
+        user_rate: u32 = 5 => Live;
+        /// Time from a removal until the index is rewritten without the removed terms, in seconds.
+        purge_after_s: u64 = 86_400 => Live;
+        /// Whether indexing, purges and rebuilds wait. Searches go on, and miss newer messages.
+        paused: bool = false => Live;
     }
 }
 
@@ -221,6 +246,25 @@ settings! {
     }
 }
 
+/// The value of `search.engine`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SearchEngine {
+    Sqlite,
+    OpenSearch,
+    None,
+}
+
+impl Value for SearchEngine {
+    fn kind() -> Kind {
+        Kind::Text
+    }
+
+    fn to_toml(&self) -> Option<String> {
+        format!("{self:?}").to_lowercase().to_toml()
+    }
+}
+
 /// An element of `leaders.prefer`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, expecting = "a region, as \"eu\", or the id of a core node, as 2")]
@@ -307,6 +351,7 @@ impl CoreSettings {
         self.storage.check_sizes()?;
         self.events.check()?;
         self.files.check().map_err(|error| format!("files.{error}"))?;
+        self.search.check()?;
         for (plane, count) in [
             ("management", shards.management),
             ("message", shards.message),
@@ -389,6 +434,24 @@ impl FileSettings {
             true => Ok(()),
             false => Err(format!(
                 "second_deletion_after_s is {second_s}, but must exceed files.url_lifetime_s ({lifetime_s})"
+            )),
+        }
+    }
+}
+
+impl SearchSettings {
+    fn check(&self) -> Result<(), String> {
+        let is_valid = |c: char| matches!(c, 'a'..='z' | '0'..='9' | '-' | '_');
+        if !self.index_prefix.starts_with(char::is_alphanumeric) || !self.index_prefix.chars().all(is_valid) {
+            return Err(
+                "search.index_prefix must be a-z, 0-9, - and _, and begin with neither - nor _".to_owned(),
+            );
+        }
+        let ms = self.deadline_ms;
+        match (1..=TIMING_MS_MAX).contains(&ms) {
+            true => Ok(()),
+            false => Err(format!(
+                "search.deadline_ms is {ms}, but must be 1 to {TIMING_MS_MAX}"
             )),
         }
     }

@@ -12,6 +12,7 @@ mod drafts;
 mod events;
 mod host;
 pub(crate) mod inbox_updates;
+pub(crate) mod indexer;
 mod leader_task;
 mod observer;
 mod outbox;
@@ -52,6 +53,7 @@ pub(crate) struct ShardContext {
     pub sweep_every: Duration,
     pub counters: Counters,
     pub events: EventRecorder,
+    pub indexing: indexer::Indexing,
     pub writers: Arc<writers::Writers>,
     /// The current settings of the node: `borrow()` reads them, and `subscribe()` follows reloads.
     pub settings: watch::Sender<CoreSettings>,

@@ -22,6 +22,7 @@ use crate::dispatch::files::deletion::overdue;
 use crate::dispatch::push::workers::unserved_shards;
 use crate::node::metrics::{self, Metrics};
 use crate::node::readiness::Readiness;
+use crate::shard::indexer;
 
 /// The sources of the HTTP endpoints.
 pub(super) struct Monitored {
@@ -97,6 +98,7 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
     metrics.webhooks.observe(&led_webhooks(ctx), cluster.now_ms());
     let late = i64::try_from(overdue(ctx)).unwrap_or(i64::MAX);
     cluster.counters().files.overdue.set(late);
+    metrics.observe_indexes(&indexer::status(&cluster.shards));
     metrics.observe_level(cluster.level());
     metrics.observe_readiness(&Readiness::of(cluster));
     match metrics::render(registry, &push_metrics(ctx).await) {

@@ -16,6 +16,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use throng_protocol::cluster::search::IndexStatus;
 use throng_protocol::cluster::{BUILD, NEWEST_VERSION, PeerId};
 use throng_protocol::ids::{NodeId, Region, ShardId};
 use throng_protocol::model::Level;
@@ -167,6 +168,17 @@ impl Metrics {
         self.traffic.observe(paths);
     }
 
+    pub fn observe_indexes(&self, indexes: &[IndexStatus]) {
+        let sum = |of: fn(&IndexStatus) -> u64| {
+            i64::try_from(indexes.iter().map(of).sum::<u64>()).unwrap_or(i64::MAX)
+        };
+        let lag_ms = indexes.iter().map(|index| index.lag_ms).max().unwrap_or(0);
+        let indexer = &self.counters.indexer;
+        indexer.pending.set(sum(|index| index.pending));
+        indexer.bytes.set(sum(|index| index.bytes));
+        indexer.lag.set(Duration::from_millis(lag_ms).as_secs_f64());
+    }
+
     pub fn observe_level(&self, level: Level) {
         self.level.set(level.number().into());
     }
@@ -195,6 +207,7 @@ impl Metrics {
         self.register_reactions(&mut registry);
         self.register_searches(&mut registry);
         self.register_moderation(&mut registry);
+        self.register_indexer(&mut registry);
         self.register_files(&mut registry);
         self.register_diffusion(&mut registry);
         self.register_pages(&mut registry);
@@ -374,6 +387,35 @@ impl Metrics {
             "throng_core_hook_reviews",
             "Reviews by pre-send hooks, by their verdict or the cause of their failure",
             moderation.hook_reviews.clone(),
+        );
+    }
+
+    fn register_indexer(&self, r: &mut Registry) {
+        let indexer = &self.counters.indexer;
+        r.register(
+            "throng_core_search_indexed_messages",
+            "Messages added to the search indexes that this node writes",
+            indexer.messages.clone(),
+        );
+        r.register(
+            "throng_core_search_engine_errors",
+            "Calls to the search engine that failed",
+            indexer.engine_errors.clone(),
+        );
+        r.register(
+            "throng_core_search_pending_entries",
+            "Entries that wait to be indexed",
+            indexer.pending.clone(),
+        );
+        r.register(
+            "throng_core_search_lag_seconds",
+            "Age of the oldest unfinished work of the indexers; 0 if there is none",
+            indexer.lag.clone(),
+        );
+        r.register(
+            "throng_core_search_index_bytes",
+            "Size of the search indexes that this node writes",
+            indexer.bytes.clone(),
         );
     }
 

@@ -45,7 +45,7 @@ use crate::feed::{FeedRegistry, audience};
 use crate::presence::Presence;
 use crate::raft::leaderless_timeout;
 use crate::settings::CoreSettings;
-use crate::shard::{Loaded, Opened, ShardContext, ShardHost, StartError, until_cancelled};
+use crate::shard::{Loaded, Opened, ShardContext, ShardHost, StartError, indexer, until_cancelled};
 use crate::text::{NAMED_MAX, list};
 
 /// Starts a node on its clock, store and endpoint.
@@ -74,6 +74,7 @@ pub(super) async fn start(
         sweep_every: parts.sweep_every,
         counters: Counters::default(),
         writers: Arc::default(),
+        indexing: Default::default(),
         settings: watch::Sender::new(settings),
     };
     let (store, listener) = (parts.store, feeds.clone());
@@ -182,6 +183,8 @@ impl CoreNode {
             self.spawn(coordinator::run(Arc::clone(&self.ctx), Arc::clone(&meta)));
             self.spawn(membership::complete_changes(cluster(), Arc::clone(&meta)));
             self.spawn(bootstrap::watch(cluster(), Arc::clone(&meta)));
+            let (node, apps) = (cluster(), Arc::clone(&meta));
+            self.spawn(async move { indexer::maintain(&node.shards, &apps).await });
             self.spawn(bootstrap::begin(cluster(), meta, initial));
         }
         self.spawn(rate_limits::run(cluster()));

@@ -20,7 +20,8 @@ use tokio_util::task::TaskTracker;
 use super::observer::{LogListener, Observed, ShardObserver};
 use super::replica::Replica;
 use super::{
-    ShardContext, ShardEnv, ban_scan, compaction, diffusion, drafts, outbox, publications, purge, retention,
+    ShardContext, ShardEnv, ban_scan, compaction, diffusion, drafts, indexer, outbox, publications, purge,
+    retention,
 };
 use crate::raft::{GroupParts, LogHolds, RaftServer, ShardHandle, Transport};
 
@@ -336,6 +337,7 @@ impl ShardHost {
             hosted.spawn(retention::run(context(), replica()));
             hosted.spawn(ban_scan::run(context(), replica()));
             hosted.spawn(publications::run(context(), replica()));
+            hosted.spawn(indexer::task::run(context(), replica()));
             hosted.spawn(diffusion::run(context(), Arc::clone(env), replica()));
         }
         if plane == Plane::Session {

@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 use super::change_log::ChangeLog;
 use super::diffusion::JournalSignals;
 use super::inbox_updates::InboxUpdates;
+use super::indexer::IndexSignals;
 use super::outbox::OutboxSignals;
 use crate::counters::Counters;
 
@@ -33,6 +34,7 @@ pub(super) struct Observed {
     pub journal: Arc<JournalSignals>,
     pub changes: Arc<ChangeLog>,
     pub inboxes: Arc<InboxUpdates>,
+    pub index: Arc<IndexSignals>,
     /// Notified when a message gets unpublished reactions or replies.
     pub unpublished: Arc<Notify>,
     /// The applied index. The channel closes when the state machine is dropped.
@@ -49,6 +51,7 @@ pub(super) struct ShardObserver {
     journal: Arc<JournalSignals>,
     changes: Arc<ChangeLog>,
     inboxes: Arc<InboxUpdates>,
+    index: Arc<IndexSignals>,
     unpublished: Arc<Notify>,
     applied: watch::Sender<u64>,
     installed: Arc<AtomicU64>,
@@ -63,6 +66,7 @@ impl ShardObserver {
             journal: Arc::default(),
             changes: Arc::default(),
             inboxes: Arc::default(),
+            index: Arc::default(),
             unpublished: Arc::default(),
             applied,
             installed: Arc::default(),
@@ -73,6 +77,7 @@ impl ShardObserver {
             journal: Arc::clone(&observed.journal),
             changes: Arc::clone(&observed.changes),
             inboxes: Arc::clone(&observed.inboxes),
+            index: Arc::clone(&observed.index),
             unpublished: Arc::clone(&observed.unpublished),
             applied: sender,
             installed: Arc::clone(&observed.installed),
@@ -88,7 +93,10 @@ impl Observer for ShardObserver {
         self.changes.applied(index, &notices);
         for notice in notices {
             match notice {
-                Notice::Advanced { channel, .. } => self.listener.channel_advanced(shard, channel),
+                Notice::Advanced { channel, .. } => {
+                    self.listener.channel_advanced(shard, channel);
+                    self.index.advanced(channel);
+                }
                 Notice::Fenced { app, group } => {
                     self.counters.fences_applied.inc();
                     self.listener.group_fenced(shard, app, group);
@@ -108,6 +116,7 @@ impl Observer for ShardObserver {
         self.listener.shard_reset(shard);
         self.changes.replaced(index);
         self.inboxes.reset();
+        self.index.request_sweep();
         self.outbox.added();
         self.journal.added();
         self.unpublished.notify_one();

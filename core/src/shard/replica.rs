@@ -22,6 +22,7 @@ use super::crowd::Source;
 use super::diffusion::{JournalSignals, has_journal};
 use super::events::EventRecorder;
 use super::inbox_updates::InboxUpdates;
+use super::indexer::IndexSignals;
 use super::observer::Observed;
 use super::queues::Queues;
 use crate::counters::Counters;
@@ -157,6 +158,10 @@ impl Replica {
     /// The wake-ups and the lag of the senders of inbox references.
     pub(super) fn journal(&self) -> &JournalSignals {
         &self.observed.journal
+    }
+
+    pub(super) fn index_signals(&self) -> &IndexSignals {
+        &self.observed.index
     }
 
     /// Runs a query on a snapshot of the applied state, which may lag the leader's. An error stops the replica.

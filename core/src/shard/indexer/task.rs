@@ -1,0 +1,486 @@
+//! The task that writes one replica's search index.
+//!
+//! A round serves a batch of the channels that have just changed, a batch of the backlog, and a page of the sweep, so that none of them
+//! starves another. The sweep compares all logs with all watermarks, and so finds whatever no notification has named.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use throng_protocol::cluster::Refusal;
+use throng_protocol::ids::ChannelNumber;
+use throng_search::{Batch, Document, Engine, EngineError, Selection, Update, Usage};
+use throng_state::query::{self, IndexPlan, SearchWatermark, SearchedApps};
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{IndexState, WAITING_MAX, watermarks};
+use crate::shard::replica::Replica;
+use crate::shard::{ShardContext, while_leading};
+
+/// How long changes are collected, so that they share a write.
+const COALESCE: Duration = Duration::from_millis(200);
+
+/// The entries per read of the store, which blocks the shard's `apply`.
+const READ_ENTRIES: u64 = 64;
+
+/// The channels per batch, and per page of a sweep.
+const BATCH_CHANNELS: usize = 128;
+
+/// The entries after which a batch ends. A trim counts as one read.
+const BATCH_ENTRIES: usize = 2_048;
+
+/// The size of the messages after which a batch ends.
+const BATCH_BYTES: usize = 2 * 1024 * 1024;
+
+/// The interval of sweeps that nothing has requested.
+const SWEEP_EVERY: Duration = Duration::from_secs(3_600);
+
+/// The interval at which the index is measured, and the longest pause after a failure.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+
+/// The pause between the steps of a purge, and after a first failure.
+const STEP_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause between two rounds.
+const ROUND_PAUSE: Duration = Duration::from_millis(1);
+
+/// Writes the index of a message replica, once the node has an engine. Ends when the replica stops.
+pub(in crate::shard) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
+    let Some(engine) = context.indexing.hosted().await else {
+        return;
+    };
+    let work = || {
+        let indexer = Indexer {
+            context: &context,
+            replica: &replica,
+            engine: &*engine,
+            searched: Arc::default(),
+            exists: None,
+            work: Work::default(),
+        };
+        indexer.run()
+    };
+    match engine.is_shared() {
+        true => while_leading(replica.handle().watch_leadership(), work).await,
+        false => work().await,
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    #[error("the shard cannot be read: {0:?}")]
+    Shard(Refusal),
+}
+
+struct Indexer<'a> {
+    context: &'a ShardContext,
+    replica: &'a Replica,
+    engine: &'a dyn Engine,
+    searched: Arc<SearchedApps>,
+    /// Whether there is an index, once the engine has told.
+    exists: Option<bool>,
+    work: Work,
+}
+
+/// All that a rebuild forgets.
+#[derive(Default)]
+struct Work {
+    /// Channels that have just changed.
+    fresh: BTreeSet<ChannelNumber>,
+    fresh_since: Option<Instant>,
+    /// Channels that need further updates, with their pending entries. They are served round-robin.
+    backlog: BTreeMap<ChannelNumber, u64>,
+    backlog_since: Option<Instant>,
+    served: ChannelNumber,
+    /// The last channel that the running sweep has compared.
+    sweep: Option<ChannelNumber>,
+    swept_at: Option<Instant>,
+    /// The entries that the watermarks of the compared channels cover.
+    indexed: u64,
+    usage: Usage,
+    /// When to measure the index; `None` for at once.
+    check_at: Option<Instant>,
+}
+
+impl Indexer<'_> {
+    async fn run(mut self) {
+        let signals = self.replica.index_signals();
+        let mut searched = self.context.indexing.searched.subscribe();
+        let mut settings = self.context.settings.subscribe();
+        let (mut pause, mut failing_since) = (STEP_PAUSE, None);
+        while self.replica.failure().is_none() {
+            let now = Arc::clone(&searched.borrow_and_update());
+            if now.apps != self.searched.apps {
+                signals.request_sweep();
+            }
+            self.searched = now;
+            let is_paused = settings.borrow_and_update().search.paused;
+            if let Err(failure) = self.round(is_paused).await {
+                if failing_since.is_none() {
+                    tracing::warn!(shard = %self.replica.shard(), %failure, "indexing for search has failed; retrying");
+                }
+                if let Failure::Engine(error) = &failure {
+                    self.context.counters.indexer.engine_errors.inc();
+                    signals.state.lock().wants_rebuild |= matches!(error, EngineError::Lost(_));
+                }
+                failing_since.get_or_insert_with(Instant::now);
+                self.publish(failure.to_string(), failing_since);
+                sleep(pause).await;
+                pause = CHECK_EVERY.min(pause * 2);
+                continue;
+            }
+            (pause, failing_since) = (STEP_PAUSE, None);
+            self.publish(String::new(), None);
+            sleep(ROUND_PAUSE).await;
+            let next_round = self.next_round(is_paused);
+            tokio::select! {
+                biased;
+                () = sleep_until(next_round) => {}
+                () = signals.wake.notified() => {}
+                _ = searched.changed() => {}
+                _ = settings.changed() => {}
+            }
+        }
+    }
+
+    fn next_round(&self, is_paused: bool) -> Instant {
+        let (work, now) = (&self.work, Instant::now());
+        let state = self.replica.index_signals().state.lock();
+        let sweeps = (work.sweep.is_some() || state.wants_sweep) && work.has_room();
+        if sweeps || !work.fresh.is_empty() || !is_paused && !work.backlog.is_empty() {
+            return now;
+        }
+        let check_at = work.check_at.unwrap_or(now);
+        state
+            .dirty_since
+            .map_or(check_at, |since| check_at.min(since + COALESCE))
+    }
+
+    /// While indexing is paused, a round only counts.
+    async fn round(&mut self, is_paused: bool) -> Result<(), Failure> {
+        let (shard, signals) = (self.replica.shard(), self.replica.index_signals());
+        if signals.state.lock().wants_rebuild && !is_paused {
+            self.destroy().await?;
+        }
+        if self.exists.is_none() {
+            self.set_exists(self.engine.open(shard, false).await?);
+        }
+        self.take_signals();
+        // A failure of one part does not stop the others: on a full disk, removals still succeed.
+        let fresh = self.serve_fresh(is_paused).await;
+        let backlog = match is_paused {
+            true => Ok(()),
+            false => self.serve_backlog().await,
+        };
+        let swept = self.sweep().await;
+        let checked = self.check(is_paused).await;
+        fresh.and(backlog).and(swept).and(checked)
+    }
+
+    fn take_signals(&mut self) {
+        let (signals, work) = (self.replica.index_signals(), &mut self.work);
+        // Set before a sweep reads, so that no change falls between the two.
+        let is_active = self.exists == Some(true) || !self.searched.apps.is_empty();
+        signals.is_active.store(is_active, Ordering::SeqCst);
+        let mut state = signals.state.lock();
+        if work.fresh.is_empty() && state.dirty_since.is_some_and(|since| since.elapsed() >= COALESCE) {
+            (work.fresh, work.fresh_since) = (take(&mut state.dirty), state.dirty_since.take());
+            state.behind_since = state.behind_since.or(work.fresh_since);
+        }
+        let is_due = work.swept_at.is_none_or(|at| at.elapsed() >= SWEEP_EVERY);
+        if work.sweep.is_none() && (take(&mut state.wants_sweep) || is_due) {
+            (work.sweep, work.indexed) = (is_active.then_some(ChannelNumber(0)), 0);
+            (work.swept_at, state.status.is_counted) = (Some(Instant::now()), false);
+        }
+    }
+
+    async fn serve_fresh(&mut self, is_paused: bool) -> Result<(), Failure> {
+        let channels = self.work.fresh.iter().copied().take(BATCH_CHANNELS).collect();
+        for channel in self.serve(channels, !is_paused).await? {
+            self.work.fresh.remove(&channel);
+        }
+        Ok(())
+    }
+
+    async fn serve_backlog(&mut self) -> Result<(), Failure> {
+        let (backlog, last) = (&self.work.backlog, self.work.served);
+        let later = backlog.range(last..).filter(|(channel, _)| **channel != last);
+        let turn = later.chain(backlog.range(..=last)).take(BATCH_CHANNELS);
+        let channels: Vec<ChannelNumber> = turn.map(|(channel, _)| *channel).collect();
+        let Some(&first) = channels.first() else {
+            return Ok(());
+        };
+        // After a failure, another channel leads the batch.
+        self.work.served = first;
+        self.work.served = self.serve(channels, true).await?.pop().unwrap_or(first);
+        if self.work.backlog.is_empty() {
+            self.work.check_at = None;
+        }
+        Ok(())
+    }
+
+    /// Compares a page of the logs and of the watermarks.
+    async fn sweep(&mut self) -> Result<(), Failure> {
+        let Some(after) = self.work.sweep.filter(|_| self.work.has_room()) else {
+            return Ok(());
+        };
+        let limit = BATCH_CHANNELS;
+        let stored = self
+            .watermarks(Selection::After {
+                channel: after,
+                limit,
+            })
+            .await?;
+        let logs = self.replica.read(|view| query::logs_after(view, after, limit));
+        let mut channels: BTreeSet<_> = logs.map_err(Failure::Shard)?.into_iter().collect();
+        channels.extend(stored.keys().copied());
+        // Both lists are complete up to the end of the first `limit` of their union.
+        let channels: Vec<ChannelNumber> = channels.into_iter().take(limit).collect();
+        for plan in self.plan(&channels, &stored, false).await? {
+            self.work.indexed += plan.stored.map_or(0, SearchWatermark::entries);
+            self.requeue(&plan);
+        }
+        self.work.sweep = channels.get(limit - 1).copied();
+        Ok(())
+    }
+
+    /// Updates as many of the channels as fit into a batch, or only counts their entries. Returns those channels.
+    async fn serve(
+        &mut self,
+        mut channels: Vec<ChannelNumber>,
+        writes: bool,
+    ) -> Result<Vec<ChannelNumber>, Failure> {
+        if channels.is_empty() {
+            return Ok(channels);
+        }
+        let stored = self.watermarks(Selection::Listed(channels.clone())).await?;
+        let read_ms = self.context.clock.now_ms();
+        if writes && self.engine.is_shared() {
+            // After the watermarks and the time: a deposed leader must not take its successor's progress for a mismatch.
+            self.replica.linearize().await.map_err(Failure::Shard)?;
+        }
+        let mut plans = self.plan(&channels, &stored, writes).await?;
+        if writes {
+            self.write(read_ms, &mut plans).await?;
+        }
+        for plan in &plans {
+            if self.work.sweep.is_none_or(|after| plan.channel <= after) {
+                let [old, new] =
+                    [plan.stored, plan.watermark].map(|mark| mark.map_or(0, SearchWatermark::entries));
+                self.work.indexed = (self.work.indexed + if writes { new } else { old }).saturating_sub(old);
+            }
+            self.requeue(plan);
+        }
+        channels.truncate(plans.len());
+        Ok(channels)
+    }
+
+    async fn plan(
+        &self,
+        channels: &[ChannelNumber],
+        stored: &BTreeMap<ChannelNumber, SearchWatermark>,
+        writes: bool,
+    ) -> Result<Vec<IndexPlan>, Failure> {
+        let (leads, raft) = (
+            self.replica.handle().leadership().leads,
+            self.replica.handle().status(),
+        );
+        let is_current = self.engine.is_shared() || leads && raft.applied >= raft.last_log;
+        let limit = if writes { READ_ENTRIES } else { 0 };
+        let (mut plans, mut entries, mut bytes) = (Vec::new(), 0, 0);
+        for channel in channels {
+            let mut plan = IndexPlan::new(*channel, stored.get(channel).copied());
+            let has_room =
+                |plan: &IndexPlan| entries + plan.entries < BATCH_ENTRIES && bytes + plan.bytes < BATCH_BYTES;
+            if !has_room(&plan) {
+                break;
+            }
+            loop {
+                let extended = self
+                    .replica
+                    .read(|view| plan.extend(view, &self.searched, is_current, limit));
+                let has_more = extended.map_err(Failure::Shard)?;
+                yield_now().await;
+                if !(writes && has_more && has_room(&plan)) {
+                    break;
+                }
+            }
+            entries += plan.entries + plan.trim.map_or(0, |_| limit as usize);
+            bytes += plan.bytes;
+            plans.push(plan);
+        }
+        Ok(plans)
+    }
+
+    async fn write(&mut self, read_ms: u64, plans: &mut [IndexPlan]) -> Result<(), EngineError> {
+        let shard = self.replica.shard();
+        // The updates without documents come first, and in a batch of their own, which a full disk still accepts.
+        let (mut first, mut second) = (Vec::new(), Vec::new());
+        for plan in plans {
+            if let Some(before) = plan.trim
+                && self.engine.trim(shard, plan.channel, before, read_ms).await?
+            {
+                plan.trimmed();
+            }
+            if plan.watermark == plan.stored {
+                continue;
+            }
+            let mut update = update_of(plan.channel, plan.watermark);
+            update.added = plan.added.values().filter_map(Document::of).collect();
+            for message in plan.changed.values() {
+                match Document::of(message) {
+                    Some(document) => update.replaced.push(document),
+                    None => update.removed.push(message.seq),
+                }
+            }
+            if update.added.is_empty() && update.replaced.is_empty() {
+                first.push(update);
+                continue;
+            }
+            if plan.stored.is_none() {
+                // A write may stop halfway, and no sweep would find documents without a watermark.
+                first.push(update_of(
+                    plan.channel,
+                    plan.watermark.map(SearchWatermark::rewound),
+                ));
+            }
+            second.push(update);
+        }
+        for updates in [first, second] {
+            if updates.is_empty() {
+                continue;
+            }
+            if self.exists != Some(true) {
+                self.set_exists(self.engine.open(shard, true).await?);
+            }
+            let added: usize = updates.iter().map(|update| update.added.len()).sum();
+            self.engine.write(shard, Batch { read_ms, updates }).await?;
+            self.context.counters.indexer.messages.inc_by(added as u64);
+        }
+        Ok(())
+    }
+
+    fn requeue(&mut self, plan: &IndexPlan) {
+        let backlog = &mut self.work.backlog;
+        backlog.remove(&plan.channel);
+        if plan.is_last() {
+            return;
+        }
+        if backlog.len() < WAITING_MAX {
+            backlog.insert(plan.channel, plan.pending);
+        } else {
+            self.replica.index_signals().request_sweep();
+        }
+    }
+
+    /// Measures the index, purges it when that is due, and deletes it when no app needs it.
+    async fn check(&mut self, is_paused: bool) -> Result<(), Failure> {
+        let shard = self.replica.shard();
+        if self.work.check_at.is_some_and(|at| at > Instant::now()) {
+            return Ok(());
+        }
+        let mut pause = CHECK_EVERY;
+        if self.exists == Some(true) {
+            self.work.usage = self.engine.usage(shard).await?;
+            let after_ms = self
+                .context
+                .settings
+                .borrow()
+                .search
+                .purge_after_s
+                .saturating_mul(1_000);
+            let due_ms = self
+                .work
+                .usage
+                .unpurged_since_ms
+                .map(|ms| ms.saturating_add(after_ms));
+            let any = Selection::After {
+                channel: ChannelNumber(0),
+                limit: 1,
+            };
+            if self.searched.apps.is_empty() && self.watermarks(any).await?.is_empty() {
+                self.destroy().await?;
+                return Ok(());
+            }
+            if !is_paused && due_ms.is_some_and(|ms| ms <= self.context.clock.now_ms()) {
+                self.engine.purge(shard).await?;
+                pause = STEP_PAUSE;
+            }
+        }
+        self.work.check_at = Some(Instant::now() + pause);
+        Ok(())
+    }
+
+    async fn destroy(&mut self) -> Result<(), EngineError> {
+        let signals = self.replica.index_signals();
+        self.set_exists(false);
+        // Stays set after a failure, so that no write goes to the remains.
+        signals.state.lock().wants_rebuild = true;
+        self.engine.destroy(self.replica.shard()).await?;
+        self.work = Work::default();
+        let mut state = signals.state.lock();
+        (state.wants_rebuild, state.wants_sweep) = (false, true);
+        Ok(())
+    }
+
+    async fn watermarks(
+        &self,
+        selection: Selection,
+    ) -> Result<BTreeMap<ChannelNumber, SearchWatermark>, EngineError> {
+        match self.exists {
+            Some(true) => watermarks(self.engine, self.replica.shard(), selection).await,
+            _ => Ok(BTreeMap::new()),
+        }
+    }
+
+    fn set_exists(&mut self, exists: bool) {
+        self.exists = Some(exists);
+        self.replica.index_signals().state.lock().is_open = exists;
+    }
+
+    fn publish(&mut self, error: String, failing_since: Option<Instant>) {
+        let work = &mut self.work;
+        work.fresh_since = work.fresh_since.filter(|_| !work.fresh.is_empty());
+        work.backlog_since =
+            (!work.backlog.is_empty()).then(|| work.backlog_since.unwrap_or_else(Instant::now));
+        let mut state = self.replica.index_signals().state.lock();
+        state.behind_since = [work.fresh_since, work.backlog_since, failing_since]
+            .into_iter()
+            .flatten()
+            .min();
+        let status = &mut state.status;
+        status.is_counted = work.swept_at.is_some() && work.sweep.is_none();
+        status.pending = work.backlog.values().sum();
+        (status.entries, status.bytes) = (work.indexed + status.pending, work.usage.bytes);
+        (status.unpurged_since_ms, status.error) = (work.usage.unpurged_since_ms.unwrap_or(0), error);
+    }
+}
+
+impl Drop for Indexer<'_> {
+    fn drop(&mut self) {
+        let signals = self.replica.index_signals();
+        signals.is_active.store(false, Ordering::SeqCst);
+        *signals.state.lock() = IndexState::default();
+    }
+}
+
+impl Work {
+    /// Whether a sweep may go on. It leaves half of the backlog to channels that have just changed.
+    fn has_room(&self) -> bool {
+        self.backlog.len() < WAITING_MAX / 2
+    }
+}
+
+fn update_of(channel: ChannelNumber, watermark: Option<SearchWatermark>) -> Update {
+    let encode = |mark| postcard::to_stdvec(&mark).expect("invariant: numbers can be encoded");
+    Update {
+        channel,
+        watermark: watermark.map(encode),
+        ..Update::default()
+    }
+}
