@@ -47,6 +47,8 @@ impl Cluster {
             .arg(dir.path().join("data"))
             .args(options)
             .env_remove("THRONG_CONFORMANCE_BINARY")
+            // A search on a busy machine must not miss its deadline.
+            .env("THRONG_CORE_SEARCH_DEADLINE_MS", "20000")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(fs::File::create(&log)?)

@@ -7,21 +7,18 @@ use std::process::{Command, Output};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use throng_cluster::clock::Clock;
-use throng_cluster::process::Running;
+use throng_cluster::process::{Running, serve};
 
 use crate::back_end::BackEnd;
-use crate::{SERVES, START, throng};
+use crate::{START, throng};
 
 const THREE_DAYS_S: i64 = 3 * 24 * 3_600;
 
 /// Starts `throng up` with a clock offset, and waits until it serves.
 fn up_at(clock: &Clock, ahead_s: i64, dir: &Path) -> Running {
-    let mut command = Command::new(throng().path());
-    command.arg("up").arg("--dir").arg(dir);
+    let mut command = throng().up_command(dir, &[]);
     clock.set(&mut command, ahead_s);
-    let mut up = Running::start(&mut command).expect("up starts");
-    up.wait_for_line(SERVES, START).expect("up serves");
-    up
+    serve(&mut command).expect("up serves")
 }
 
 /// Sends lines with `throng chat`, under the same clock offset.

@@ -138,6 +138,13 @@ fn up_for_failover(dir: &Path, edges: u8) -> Running {
     up_with(dir, edges, &[])
 }
 
+/// A new cluster like that of [`up`], which indexes its messages.
+fn up_with_search(dir: &Path) -> Running {
+    let election = format!("--election-min-ms={STEADY_ELECTION_MS}");
+    let flags = ["--edges=1", "--session-shards=2", &election];
+    throng().up_with_search(dir, &flags).expect("up serves")
+}
+
 fn up_with(dir: &Path, edges: u8, flags: &[&str]) -> Running {
     // Few session shards save CPU time.
     let size = ["--edges", &edges.to_string(), "--session-shards", "2"];

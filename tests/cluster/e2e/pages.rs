@@ -16,7 +16,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::python::present;
-use crate::up;
+use crate::up_with_search;
 use page::Page;
 
 /// The prefixes of commands that are skipped, each with the reason.
@@ -208,7 +208,7 @@ fn run_examples(chosen: impl Fn(&str) -> bool) {
     assert!(!pages.is_empty(), "there are no such pages");
     let shared = pages.iter().any(shell::needs_a_cluster).then(|| {
         let dir = tempfile::tempdir().expect("a directory");
-        let system = up(dir.path(), 1);
+        let system = up_with_search(dir.path());
         (system, dir)
     });
     let data = shared.as_ref().map(|(_, dir)| dir.path());

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::up;
+use crate::up_with_search;
 
 pub use throng_tools::present;
 
@@ -33,7 +33,7 @@ fn conformance(args: &[&str]) {
 #[test]
 fn the_independent_client_reads_every_vector_and_works_with_a_cluster() {
     let dir = tempfile::tempdir().expect("a directory");
-    let _system = up(dir.path(), 1);
+    let _system = up_with_search(dir.path());
     let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/protocol/vectors");
     conformance(&[
         "--vectors",

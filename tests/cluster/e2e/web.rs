@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 use std::sync::LazyLock;
 
 use parking_lot::Mutex;
-use throng_cluster::process::Running;
+use throng_cluster::process::{Running, keep_search};
 
 use crate::{START, STEADY_ELECTION_MS, throng};
 
@@ -53,7 +53,7 @@ fn in_a_browser_with(file: &str, test: &str, flags: &[&str], variables: &[(&str,
     command.arg(format!("--election-min-ms={STEADY_ELECTION_MS}"));
     // Browsers should meet an edge with several workers, even on a small machine.
     command.env("TOKIO_WORKER_THREADS", "2");
-    let mut up = Running::start(&mut command).expect("up starts");
+    let mut up = Running::start(keep_search(&mut command)).expect("up starts");
     let edge = up.wait_for_line("edge-1", START).expect("a table of nodes");
     let pid = edge.split_whitespace().nth(2).expect("a pid").to_owned();
     let link = up.wait_for_line("  http://localhost:", START).expect("a link");

@@ -54,17 +54,21 @@ impl Binary {
         Running::start(Command::new(&self.0).args(args))
     }
 
-    /// Starts `throng up` on a directory, and waits until it serves.
+    /// Starts `throng up` on a directory, and waits until it serves. It has no search, whose indexing would only add load.
     pub fn up(&self, dir: &Path, flags: &[&str]) -> Result<Running> {
-        let mut up = Running::start(&mut self.up_command(dir, flags))?;
-        up.wait_for_line(SERVES, UP_PATIENCE).context("`throng up`")?;
-        Ok(up)
+        serve(&mut self.up_command(dir, flags))
+    }
+
+    /// Like [`Self::up`], with [`keep_search`].
+    pub fn up_with_search(&self, dir: &Path, flags: &[&str]) -> Result<Running> {
+        serve(keep_search(&mut self.up_command(dir, flags)))
     }
 
     /// The command of [`Self::up`].
     pub fn up_command(&self, dir: &Path, flags: &[&str]) -> Command {
         let mut command = Command::new(&self.0);
         command.args(["up", "--dir"]).arg(dir).args(flags);
+        command.env(search_variable("ENGINE"), "none");
         command
     }
 
@@ -217,6 +221,24 @@ impl Drop for Running {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Starts a `throng up`, and waits until it serves.
+pub fn serve(command: &mut Command) -> Result<Running> {
+    let mut up = Running::start(command)?;
+    up.wait_for_line(SERVES, UP_PATIENCE).context("`throng up`")?;
+    Ok(up)
+}
+
+/// The variable for a key of `[search]`, which `throng up` passes to its core nodes. Releases without search ignore it.
+pub fn search_variable(key: &str) -> String {
+    format!("THRONG_CORE_SEARCH_{key}")
+}
+
+/// Gives a `throng up` its default engine, and a deadline that a busy machine meets.
+pub fn keep_search(command: &mut Command) -> &mut Command {
+    command.env_remove(search_variable("ENGINE"));
+    command.env(search_variable("DEADLINE_MS"), "20000")
 }
 
 /// Runs a command to completion, and captures its output.

@@ -62,7 +62,13 @@ class Cluster:
             # With `--supervised` it exits when stdin closes, so it cannot outlive this process.
             command = [str(binary), "up", "--supervised", "--dir", str(self.dir), *flags]
             self._up = subprocess.Popen(
-                command, cwd=home, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True
+                command,
+                cwd=home,
+                env=os.environ | {"THRONG_CORE_SEARCH_ENGINE": "none"},
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
             )
 
     def wait_until_serving(self) -> None:

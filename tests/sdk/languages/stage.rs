@@ -89,7 +89,7 @@ impl Stage {
         // An edge serves TLS unless its address is a loopback address, and the IPv4-mapped form does not count as one.
         *address = format!("[::ffff:{}]:{}", plain.ip(), plain.port()).into();
         fs::write(path, layout.to_string()).expect("written");
-        let restarted = Binary::new(built("throng")).up(&stage.ctl.cluster, &[]);
+        let restarted = Binary::new(built("throng")).up_with_search(&stage.ctl.cluster, &[]);
         stage.system = restarted.expect("up serves");
 
         stage.drivers_file = stage.dir().join("drivers.json");
@@ -103,7 +103,7 @@ impl Stage {
         let ctl = Ctl::new(binary, &dir.path().join("cluster"));
         let store = std::env::var("THRONG_FILES").ok();
         let flags: Vec<&str> = store.iter().flat_map(|url| ["--files", url.as_str()]).collect();
-        let system = binary.up(&ctl.cluster, &flags).expect("up serves");
+        let system = binary.up_with_search(&ctl.cluster, &flags).expect("up serves");
         let file = ClusterFile::read(&ctl.cluster).expect("a cluster");
         Self {
             edge: file.edges[0].clone(),
