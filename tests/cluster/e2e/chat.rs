@@ -57,7 +57,7 @@ fn chat(town: Town<'_>, user: &str, channel: &str, lines: &str) -> Finished {
     with_input(chat_command(town, user, channel), lines)
 }
 
-fn with_input(mut command: Command, lines: &str) -> Finished {
+pub fn with_input(mut command: Command, lines: &str) -> Finished {
     let mut file = tempfile::tempfile().expect("a file");
     file.write_all(lines.as_bytes()).expect("written");
     std::io::Seek::rewind(&mut file).expect("rewound");

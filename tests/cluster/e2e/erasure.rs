@@ -5,6 +5,8 @@
 
 mod stage;
 
+use std::path::Path;
+
 use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 use throng_client::{
@@ -19,7 +21,10 @@ use crate::throng;
 
 /// The user who is erased together with their messages. Those messages have the text [`TEXT`].
 const NAME: &str = "zebedee-quux";
-const TEXT: &str = "words of the first erased user";
+const TEXT: &str = "words of the first erased user, a xylophonist";
+
+/// The end of a word that only [`TEXT`] has. An index may store the beginning of a term as a reference to the previous one.
+const TERM: &str = "lophonist";
 
 /// The user who is erased, but whose messages are kept.
 const KEPT_NAME: &str = "yolanda-quux";
@@ -45,6 +50,13 @@ fn in_backup<const N: usize>(system: &Stage, texts: [&str; N]) -> [bool; N] {
             .status();
         grep.expect("grep runs").success()
     })
+}
+
+/// Whether any file of any node's search indexes contains [`TERM`].
+fn in_indexes(dir: &Path) -> bool {
+    let mut grep = std::process::Command::new("grep");
+    grep.args(["-rasqF", "--include=*.sqlite*", TERM]).arg(dir);
+    grep.status().expect("grep runs").success()
 }
 
 async fn history(client: &Client, group: &GroupId, channel: &ChannelId) -> Vec<Entry> {
@@ -164,10 +176,15 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
     for _ in 0..3 {
         history(&ann, &group, &channels[0]).await;
     }
-    cluster.api("PATCH", "settings", json!({"clients_set_profiles": true}));
+    cluster.api(
+        "PATCH",
+        "settings",
+        json!({"clients_set_profiles": true, "search": true}),
+    );
     let profile = ProfileUpdate::default().data(TEXT);
     gone.set_profile(profile).await.expect("stored");
     assert_eq!(in_backup(&system, [NAME, KEPT_NAME, TEXT]), [true; 3]);
+    until(|| in_indexes(dir.path()), |is_found| *is_found);
     let old_number = gone.user().expect("a user").1;
 
     let erase = |user| cluster.request("DELETE", &format!("users/{user}"), json!({}));
@@ -181,6 +198,7 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
     // A follower may not have applied the last steps yet.
     let found = || in_backup(&system, [NAME, KEPT_NAME, TEXT, "words that stay"]);
     until(found, |found| *found == [false, false, false, true]);
+    until(|| in_indexes(dir.path()), |is_found| !is_found);
 
     let successor = login(NAME).await;
     assert_ne!(successor.user().expect("a user").1, old_number);

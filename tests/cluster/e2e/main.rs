@@ -69,6 +69,7 @@ mod restarts;
 mod roles;
 mod row_requests;
 mod screen;
+mod search;
 mod server_api;
 mod shard_loss;
 mod shards;

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use throng_cluster::process::Running;
-use throng_cluster::system::{Shape, System, blocking};
+use throng_cluster::process::{Running, keep_search, search_variable, serve};
+use throng_cluster::system::{Shape, System};
 use throng_cluster::{shards, status};
 
-use crate::{SERVES, START, throng};
+use crate::{START, throng};
 
 const SHAPE: Shape = Shape {
     edges: 1,
@@ -17,7 +17,7 @@ const SHAPE: Shape = Shape {
     message: 2,
     snapshot_every: 20_000,
     log_keep: 2_000,
-    settings: "",
+    settings: "[search]\npurge_after_s = 1\n",
 };
 
 /// The shard that is added to the six of `throng up`.
@@ -43,15 +43,9 @@ impl Stage {
             system.finish_upgrade().expect("the newest level");
             return Self::Plain(Box::new(system));
         }
-        let args = [
-            "up",
-            "--core-nodes=6",
-            "--replicas=3",
-            "--dir",
-            &dir.display().to_string(),
-        ];
-        let mut up = throng().start(args).expect("up starts");
-        blocking(|| up.wait_for_line(SERVES, START)).expect("up serves");
+        let mut command = throng().up_command(dir, &["--core-nodes=6", "--replicas=3"]);
+        let up =
+            serve(keep_search(&mut command).env(search_variable("PURGE_AFTER_S"), "1")).expect("up serves");
         Self::ScaledOut {
             dir: dir.to_owned(),
             _up: up,
