@@ -152,6 +152,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-core",
             "throng-server-api",
             "throng-push",
+            "throng-search-engines",
             "throng-gateway",
             "throng-client",
             "throng-lin",

@@ -2,9 +2,11 @@
 //! erases a user. A round ends with a leader kill between an ack and its publication.
 //!
 //! Acks carry the message's revision, which orders them. The reactors must be those of the last acked calls, and the counts in every
-//! view and page must equal the reactors. The same messages get replies and pins, which [`threads`] audits. Other messages have [`files`].
+//! view and page must equal the reactors. The same messages get replies and pins, which [`threads`] audits. Other messages have [`files`],
+//! or are notes for [`search`].
 
 mod files;
+mod search;
 mod threads;
 
 use std::collections::BTreeMap;
@@ -82,6 +84,8 @@ struct World {
     store: Store,
     /// The acked messages with a file, until their recall begins.
     attached: Mutex<Vec<(Position, FileId)>>,
+    /// The acked notes, until their edit or recall begins.
+    notes: Mutex<Vec<Position>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -91,6 +95,8 @@ enum Operation {
     ChangeReply,
     Attach,
     Detach,
+    Note,
+    WithdrawNote,
 }
 
 extend!(World, env: Env);
@@ -170,6 +176,8 @@ impl Operations for World {
             Operation::ChangeReply => return self.change_reply(random).await,
             Operation::Attach => return self.attach(random).await,
             Operation::Detach => return self.detach(random).await,
+            Operation::Note => return self.note(random).await,
+            Operation::WithdrawNote => return self.withdraw_note(random).await,
         };
         let mut devices = self.devices.lock().clone();
         devices.retain(|device| action != Clear || device.user == CREATOR);
@@ -188,6 +196,7 @@ impl World {
         let owner = Sdk::connect(config).await?;
         owner.create_group(&group).await?;
         owner.create_channel(&group, &channel).await?;
+        search::set_up(&env, &group).await?;
         let mut devices = Vec::new();
         for user in (0..USERS).map(User) {
             for &edge in ANY_EDGE {
@@ -217,6 +226,7 @@ impl World {
             replies: Mutex::default(),
             store,
             attached: Mutex::default(),
+            notes: Mutex::default(),
         }))
     }
 
@@ -228,6 +238,7 @@ impl World {
         kinds.extend([Operation::Reply; 3]);
         kinds.extend([Operation::ChangeReply; 2]);
         kinds.extend([Operation::Attach, Operation::Attach, Operation::Detach]);
+        kinds.extend([Operation::Note, Operation::Note, Operation::WithdrawNote]);
         let traffic = Traffic::<Self> {
             kinds,
             channels: messages.clone(),
@@ -314,7 +325,7 @@ impl World {
         self.check("calls, indexes and annotations agree", audit.is_ok(), seen);
     }
 
-    /// Fails at the first difference between the calls, the reactors and the counts, and then audits the threads and the files.
+    /// Fails at the first difference between the calls, the reactors and the counts, and then audits threads, files and search.
     async fn audit(&self) -> Result<()> {
         let (group, channel, mut due) = (&self.group, &self.channel, Vec::new());
         for &message in &self.messages {
@@ -341,7 +352,8 @@ impl World {
             }
         }
         self.audit_threads().await?;
-        self.audit_files().await
+        self.audit_files().await?;
+        self.audit_search().await
     }
 
     async fn reactors(&self, message: Position, reaction: &str) -> Result<Vec<UserId>> {

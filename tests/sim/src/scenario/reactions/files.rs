@@ -11,6 +11,7 @@ use rand::seq::IndexedRandom as _;
 use throng_client::{Ack, Attachment, FileId, OutgoingMessage, Position};
 use throng_core::CoreNode;
 use throng_protocol::cluster::files::{FileStore, SignedUpload, StoreCall};
+use throng_search_engines::Sqlite;
 
 use super::World;
 use crate::cluster::Guest;
@@ -83,6 +84,8 @@ impl Store {
 impl Guest for Store {
     fn start(&self, node: &CoreNode) {
         node.host_files(Arc::new(self.clone()));
+        // A node has only one guest. Its indexes are lost in a crash, and so rebuilt.
+        node.host_search(Arc::new(Sqlite::in_memory()));
     }
 }
 
