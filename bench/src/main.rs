@@ -29,6 +29,7 @@ mod readers;
 mod receipts;
 mod report;
 mod scale;
+mod search;
 mod trace;
 mod unread;
 
@@ -98,6 +99,8 @@ enum Command {
     Receipts(receipts::ReceiptsArgs),
     /// The cost of a message, and the busiest node's share of it, as core nodes are added
     Scale(scale::ScaleArgs),
+    /// Searches of a long history compared with a naive scan, their latency, and the cost of indexing
+    Search(search::SearchArgs),
     /// Memory per idle connection, as the slope between two connection counts
     Idle(crowd::idle::IdleArgs),
     /// Very many concurrent connections, each with one message per minute
@@ -147,6 +150,7 @@ fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Readers(args) => on_tokio(readers::run(args)),
         Command::Receipts(args) => on_tokio(receipts::run(args)),
         Command::Scale(args) => scale::run(&args),
+        Command::Search(args) => on_tokio(search::run(args)),
         Command::Idle(args) => on_tokio(crowd::idle::run(args)),
         Command::Hold(args) => on_tokio(crowd::hold::run(args)),
         Command::Fanout(args) => fanout::run(&args),
