@@ -36,6 +36,7 @@ import * as reacting from './reacting.ts';
 import { reactionChange } from './reactions.ts';
 import { type LiveReceipts, type Receipt, type ReceiptSharing, ReceiptWatches } from './receipts.ts';
 import type { Told } from './receiving.ts';
+import { type SearchPage, type SearchQuery, search } from './search.ts';
 import type { Session } from './session.ts';
 import { Settings } from './settings.ts';
 import { type Signal, type SignalOptions, signalOf, TYPING } from './signals.ts';
@@ -539,6 +540,11 @@ export class Client {
   /** Like {@link mentions}, but skips the older mentions that `cursor` has not reached and returns only new ones. */
   newMentions(group: string, options: groups.CursorOptions = {}): Promise<groups.MentionPage> {
     return groups.mentions(this, group, true, options);
+  }
+
+  /** Searches a group or a direct chat, without the user's hidden messages. Rejects with `not_supported` unless the app has turned search on. */
+  search(group: string, query: SearchQuery): Promise<SearchPage> {
+    return search(this, group, query);
   }
 
   // ---- live

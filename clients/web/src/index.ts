@@ -48,6 +48,7 @@ export { canonicalReaction, type ReactorOptions, type ReactorPage, type ShownRea
 export { type Reaction, reactionKey, reactions } from './reactions.ts';
 export type { LiveReceipts, Receipt, ReceiptSharing } from './receipts.ts';
 export type { Skip, Told } from './receiving.ts';
+export type { SearchHit, SearchPage, SearchQuery } from './search.ts';
 export type { Audience, Signal, SignalOptions } from './signals.ts';
 export { indexedStore, memoryStore, type Outgoing, type Store } from './store.ts';
 export type { Stream } from './stream.ts';

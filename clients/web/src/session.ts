@@ -47,7 +47,7 @@ export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
 const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
 const LARGE_RESPONSES =
-  /^(History|Sync|Changes|ReadMessages|ReadIndexed|ReadFiles|ReadReceipts|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
+  /^(History|Sync|Changes|ReadMessages|ReadIndexed|ReadFiles|ReadReceipts|ReadExpansion|ReadList|ReadInbox|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile|Search)$/;
 /** How long a session sends one request at a time, after the edge has closed the previous one for a malformed frame. */
 const ISOLATE_MS = 10_000;
 /** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */

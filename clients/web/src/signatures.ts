@@ -29,7 +29,7 @@ import type { Listed } from './list.ts';
 import type { Mentions } from './model.ts';
 import { REPORT_REASONS } from './moderation.ts';
 import type { Outgoing } from './store.ts';
-import { ATTACHMENTS_MAX, FILE_NAME_BYTES_MAX, isMediaType, isReaction } from './wire/checks.ts';
+import { ATTACHMENTS_MAX, FILE_NAME_BYTES_MAX, isMediaType, isReaction, SEARCH_CURSOR_BYTES_MAX, SEARCH_HITS_MAX } from './wire/checks.ts';
 import { isBytes } from './wire/encoding.ts';
 import { fieldsOf } from './wire/flat.ts';
 import { REQUESTS } from './wire/schema.ts';
@@ -45,7 +45,7 @@ const KEYS_MAX = 20;
 const KEY_BYTES_MAX = 32;
 const VALUE_BYTES_MAX = 4_096;
 const DELETE_MESSAGES_S_MAX = 86_400;
-const READS = /^(Read|Find|Query|History|Sync|Changes)/;
+const READS = /^(Read|Find|Query|History|Sync|Changes|Search)/;
 const EVENTS = ['state', 'rateLimits', 'list', 'signal', 'outgoing', 'dropped', 'profiles', 'warning'];
 
 // The SDK's own types are assignable to those of some arguments. Their other keys are ignored there.
@@ -172,6 +172,10 @@ const pagingWith = (checks: Checks): Check =>
 const historyOptions = pagingWith({ before: orDate(seqOrZero), after: orDate(seqOrZero), limit, skipPublications: flag, skipReplies: flag });
 const indexOptions = pagingWith({ before: seqOrZero, after: seqOrZero, limit });
 const mentionOptions = optionsWith({ cursor: text(16_384), limit: integer(0, 50) });
+const searchQuery = record({
+  ...{ text: text(256), channels: array(name, 50), sender: name, since: date, until: date, hasAttachment: flag },
+  ...{ cursor: text(SEARCH_CURSOR_BYTES_MAX), limit: integer(0, SEARCH_HITS_MAX), signal },
+});
 const listOptions = optionsWith({ limit: integer(0) });
 const loadOptions = optionsWith({ gap: must('one of gaps', ({ from, to }) => isInteger(from, 1) && isInteger(to, 1)) });
 const start: Check = (value, field) => (typeof value === 'string' ? oneOf(['head', 'first', 'stored']) : orDate(position))(value, field);
@@ -342,6 +346,7 @@ export const CLIENT_REJECTING: Signatures<Exclude<AsyncMethod<Client>, 'askInOrd
   hidden: { ...PLACE, options: readOptions },
   mentions: { ...GROUP, options: mentionOptions },
   newMentions: { ...GROUP, options: mentionOptions },
+  search: { ...GROUP, query: searchQuery },
   subscribe: (args) => (args[4] ? {} : { ...PLACE, options: optionsWith({ from: start, allowSkip: flag }) }),
   signal: {
     ...GROUP,

@@ -357,3 +357,27 @@ test('a send on a closed client leaves nothing for the next one to send', async 
   await assert.rejects(client.send('g', 'c', 'late'), { code: 'closed' });
   assert.deepEqual([client.outbox.all, await client.store.outgoing()], [[], []]);
 });
+
+test('a search sends its filters and merges the hits of channels, and an older edge is not asked', async (t) => {
+  const asked: unknown[] = [];
+  const part = (channel: string, number: bigint, times: bigint[]) => ({
+    channel,
+    number,
+    epoch: 1,
+    entries: times.map((ts, at) => message(at + 1, '', { ts })),
+  });
+  const search = (capabilities: number[]) => {
+    edge(({ name, fields }, say) => {
+      if (name !== 'Search') return;
+      asked.push([fields.query, fields.channels, fields.since_ms, fields.until_ms, fields.has_attachment]);
+      say('Found', { request: fields.request, channels: [part('a', 1n, [5n, 7n]), part('b', 2n, [5n, 6n])], missing: 1, unindexed: 9n });
+    }, capabilities);
+    const client = connect();
+    t.after(() => client.close());
+    return client.search('town', { text: 'hi', channels: ['a', 'b'], until: new Date(0), hasAttachment: true });
+  };
+  const { hits, ...rest } = await search([133]);
+  assert.deepEqual([hits.map(({ channel, position }) => channel + position.seq).join(), rest], ['a2,b2,b1,a1', { next: undefined, missing: 1, unindexed: 9 }]);
+  await assert.rejects(search([]), { code: 'not_supported' });
+  assert.deepEqual(asked, [['hi', ['a', 'b'], 0n, 1n, true]]);
+});

@@ -36,6 +36,8 @@ test('a wrong argument is refused by name, and nothing is sent', LIMIT, async (t
     ['update', client.setGroupProfile('town', wrong('Town'))],
     ['limit', client.members('town', { limit: -1 })],
     ['limit', client.members('town', { limit: 101 })],
+    ['text', client.search('town', { text: '北'.repeat(86) })],
+    ['since', client.search('town', { since: wrong('today') })],
     ['limit', client.mentions('town', { limit: 1.5 })],
     ['limit', client.history('town', 'a', { limit: 65_536 })],
     ['limit', client.sync('town', 'a', at, { limit: -1 })],

@@ -94,6 +94,7 @@ const RULES: Rules = {
     index < 1 || index > 3 || !root_epoch !== !root_seq || (index === 1) === !root_seq || typeof direction === 'number',
   ShareReceipts: ({ change }) => change > 2,
   Ban: ({ delete_messages_s }) => delete_messages_s > 86_400,
+  Search: ({ query, channels, cursor, limit }) => Buffer.byteLength(query) > 256 || !areNames(channels, 50) || Buffer.byteLength(cursor) > 128 || limit > 50,
   ReadReports: ({ cursor }) => Buffer.byteLength(cursor) > REPORTS_CURSOR_BYTES_MAX,
 };
 
@@ -114,7 +115,7 @@ function checkRequest(name: string, fields: Fields): Wrong {
     if (typeof value !== 'string') continue;
     if (Buffer.byteLength(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return field;
     if (OPTIONAL_NAMES.test(field) && value !== '' && !isName(value)) return field;
-    const isOptional = field === 'channel' ? NO_CHANNEL.test(name) : field === 'group' && name.endsWith('Notifications');
+    const isOptional = field === 'channel' ? NO_CHANNEL.test(name) : field === 'sender' || (field === 'group' && name.endsWith('Notifications'));
     if (isOptional && value === '') delete shared[field];
   }
   if (name === 'Authenticate') shared['opens'] = fields['opens'].map(({ group, channel }: Fields) => (channel ? { group, channel } : { group }));

@@ -26,6 +26,8 @@ const RECEIPTS_MAX = 500;
 export const ATTACHMENTS_MAX = 10;
 export const FILE_NAME_BYTES_MAX = 255;
 const URL_BYTES_MAX = 8_192;
+export const SEARCH_HITS_MAX = 50;
+export const SEARCH_CURSOR_BYTES_MAX = 128;
 
 const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender', 'peer'];
 /** The most bytes of a string, or of each string in a vector. */
@@ -147,6 +149,8 @@ const EDGE_RULES: Rules = {
   ReceiptsChanged: ({ receipts }) => receipts.length > 2 * RECEIPTS_MAX,
   Upload: ({ headers }) => headers.length > 8 || headers.some(({ name, value }: Fields) => Math.max(size(name), size(value)) > URL_BYTES_MAX),
   Files: ({ files }) => files.length > 2 * ATTACHMENTS_MAX,
+  Found: ({ channels, next }) =>
+    channels.length > SEARCH_HITS_MAX || size(next) > SEARCH_CURSOR_BYTES_MAX || channels.some(({ entries }: Fields) => !ascends(column(entries, 'seq'))),
   Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 

@@ -1166,6 +1166,34 @@ export interface Files {
   expires_in_ms: number;
 }
 
+export interface Search {
+  request: bigint;
+  group: string;
+  query: string;
+  channels: string[];
+  sender: string;
+  since_ms: bigint;
+  until_ms: bigint;
+  has_attachment: boolean;
+  cursor: string;
+  limit: number;
+}
+
+export interface ChannelHits {
+  channel: string;
+  number: bigint;
+  epoch: number;
+  entries: Entry[];
+}
+
+export interface Found {
+  request: bigint;
+  channels: ChannelHits[];
+  next: string;
+  missing: number;
+  unindexed: bigint;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -1291,6 +1319,8 @@ export interface Messages {
   Upload: Upload;
   ReadFiles: ReadFiles;
   Files: Files;
+  Search: Search;
+  Found: Found;
 }
 
 /** The requests that have one response, with its type. */
@@ -1359,6 +1389,7 @@ export interface Responses {
   ShareReceipts: ReceiptSharing;
   PrepareUpload: Upload;
   ReadFiles: Files;
+  Search: Found;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -1366,7 +1397,7 @@ export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> |
 type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
 /** The frames that a client sends with a request id. */
-export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions PinMessage ReadIndexed ReadReceipts ShareReceipts PrepareUpload ReadFiles'.split(' ');
+export const REQUESTS: string[] = 'CreateGroup CreateChannel Join Leave Send Subscribe Unsubscribe Sync History Resume Kick Mute Change Changes ReadExpansion QuerySend ReadMessages Signal ReadMentions ReadVersions Hide ReadHidden ReadChannels ReadRights ReadGroups MarkRead ReadUnread ReadTotals ReadList KeepChannel ReadDraft MarkAllRead ReadMembers FindMembers ReadProfiles SetProfile ReadGroupProfile SetGroupProfile ReadNotifications SetNotifications SetQuietHours RegisterDevice ReadDevices RemoveDevice SetActivity ReadOnline ReadInbox OpenDirect SetBlock ReadBlocks Ban Unban ReadBans Report ReadReports CloseReport React ReadReactors ReadOwnReactions PinMessage ReadIndexed ReadReceipts ShareReceipts PrepareUpload ReadFiles Search'.split(' ');
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
@@ -1501,7 +1532,9 @@ ReceiptsChanged,group:s,channel:s,epoch:i,receipts:[@Receipt,ended:b;;;;;;\
 PrepareUpload,,group:s,channel:s,id,size,media_type:s;\
 Upload,,stored:b,url:s,headers:[@HttpHeader,expires_in_ms:i;\
 ReadFiles,,group:s,channel:s,epoch:i,seq;\
-Files,,files:[@FileUrl,expires_in_ms:i`,
+Files,,files:[@FileUrl,expires_in_ms:i;\
+Search,,group:s,query:s,channels:[s,sender:s,since_ms,until_ms,has_attachment:b,cursor:s,limit:i;\
+Found,,channels:[@ChannelHits,next:s,missing:i,unindexed`,
 `Intent,group:s,channel:s;\
 Quote,channel:s,number,epoch:i,seq;\
 Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
@@ -1527,5 +1560,6 @@ OwnReactionSet,seq,revision,reactions:[s;\
 Receipt,user:s,seq;\
 Attachment,id,name:s,media_type:s,size,width:i,height:i,duration_ms,thumbnail;\
 HttpHeader,name:s,value:s;\
-FileUrl,id,url:s`,
+FileUrl,id,url:s;\
+ChannelHits,channel:s,number,epoch:i,entries:[@Entry`,
 ];
