@@ -105,7 +105,8 @@ async function tourChannel(user: User, check: Check): Promise<void> {
   await check('reports', '.report');
   await user.press('Close', '.panel');
   await user.press('Search');
-  await fill(user, '.panel input', 'e');
+  await user.press('Sender or date');
+  await user.press('This channel');
   await check('search', '.excerpt');
   await user.press('Close', '.panel');
   await click('button[title=Members]');

@@ -165,17 +165,14 @@ for (const width of WIDTHS) {
     let head = (await viewOf(bob)).last;
 
     await t.test('few elements show many loaded messages', async () => {
-      await bob.press('Search');
-      await standsStill(bob, (await viewOf(bob)).last, async () => {
-        for (let loaded = 60; loaded < head; ) {
-          await bob.press('Search older messages');
-          loaded = Math.min(head, loaded + 600);
-          const holds = (least: number): boolean => Number(document.querySelector('.panel-tools p')?.textContent.replace(/\D/g, '')) >= least;
-          await bob.until(`${loaded} loaded messages`, holds, loaded);
-        }
+      await wheel(bob, -1_000);
+      await bob.until('the start of the channel', () => {
+        document.querySelector('.log')?.scrollTo(0, 0);
+        return document.querySelector('.intro');
       });
       assert.ok(head >= MESSAGES);
-      await bob.press('Close');
+      await bob.click('.jump');
+      await shows(bob, head);
       const busySeconds = async (): Promise<number> => (await bob.page.metrics()).TaskDuration ?? 0;
       const began = await busySeconds();
       for (let count = 0; count < 5; count += 1) {

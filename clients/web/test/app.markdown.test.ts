@@ -1,10 +1,11 @@
-// The web app's rules for Markdown, mentions and emoji, which need no browser.
+// The web app's rules for Markdown, mentions, emoji and search matches, which need no browser.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { type Emoji, searchEmoji, withEmoji } from '../page/src/content/emoji.ts';
 import { parse, plainOf } from '../page/src/content/markdown.ts';
 import { candidatesIn, mentionsAfterEdit, mentionsIn, withUserNames } from '../page/src/content/mentions.ts';
+import { asTyped, matchesIn, patternsOf } from '../page/src/content/terms.ts';
 
 /** The tokens as text, with elements in braces. */
 function outline(source: string): string | undefined {
@@ -112,4 +113,20 @@ test('emoji are found by short code and keyword, and short codes in prose are re
   assert.ok(search('happy').includes('😄'));
   const literal = ' `:smile:` 1:100:5 a::x::b :no_such: https://a.test/:smile:\n```\n:smile:\n```';
   assert.equal(withEmoji(`好:smile: **:+1::heart:**${literal}`, all), `好😄 **👍❤️**${literal}`);
+});
+
+test('matches are found as the cluster finds them', () => {
+  for (const [query, text, expected] of [
+    ['CAFE strasse', 'Cafe\u0301, cafés, Straße', 'Cafe\u0301|Straße'],
+    ['abc ガス', 'ＡＢＣ ｶﾞｽ カス', 'ＡＢＣ|ｶﾞｽ'],
+    ['北京 서울 🎉', '北方的北京 서울에🎉', '北京|서울|🎉'],
+    ['“b c” c ', 'b a b, c', 'b, c'],
+    ['v2.pdf rep', 'report_v2.pdf', 'report|v2.pdf'],
+    ['"rep', 'report rep', 'rep'],
+    ['(OR re', 'or report', 'or'],
+    ['שלום елка', 'שָׁלוֹם Ёл\u00adка', 'שָׁלוֹם|Ёл\u00adка'],
+  ] as const) {
+    const found = matchesIn(text, patternsOf(asTyped(query))).map(({ start, end }) => text.slice(start, end));
+    assert.equal(found.join('|'), expected, query);
+  }
 });

@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, type TestContext, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import type { Browser } from 'puppeteer-core';
 import { Group, PHONE, User, unique, WIDTHS } from './app.ts';
-import { launch } from './browser.ts';
+import { launch, PATIENCE_MS } from './browser.ts';
 import { api, link } from './cluster.ts';
 import { act } from './compose.ts';
+import { seqOf } from './log.ts';
 import { choose, dismiss, fill, forgive, go, has, keys, lacks, notifies, openAccount, recordNotifications, rowOf, submit, textsOf } from './shell.ts';
 
 let browser: Browser;
@@ -501,36 +503,64 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
     await ann.page.$eval('.toast', (toast) => toast.getAnimations()[0]?.finish());
     await lacks(ann, '.toast');
   });
+});
 
-  await context.test('lead from a search result to its message', async () => {
-    const id = await group.say('general', bob, `It **costs** $5 (or so) at the café ${'and so on '.repeat(40)}`);
-    await group.say('general', bob, 'something else');
-    await go(ann, group.url('general'));
-    await ann.sees('.message', 'something else');
+scene('search', async ({ context, width, ann, bob, group }) => {
+  await group.api('PUT', 'channels/secret?private=true');
+  await group.api('POST', 'channels/secret/access/members', { users: [bob] });
+  await group.say('secret', bob, 'A secret needle');
+  const old = await group.say('other', bob, `${'so on '.repeat(80)}<b>Néedle</b> 我们去北京吧`);
+  for (let batch = 0; batch < 4; batch += 1) await Promise.all(Array.from({ length: 40 }, () => group.say('other', bob, 'hay')));
+  const root = await group.say('general', ann.name, 'Any haystack?');
+  const { place: reply } = await group.api<{ place: string }>('POST', 'channels/general/messages', { sender: bob, text: 'Two needles', thread: root });
+  const indexed = async (query: string): Promise<number> => (await group.api<{ hits: unknown[] }>('GET', `search?query=${query}`)).hits.length;
+  // Each channel is indexed in order, and the Server API cannot be subscribed to.
+  await group.say('other', bob, 'needles end');
+  const deadline = Date.now() + PATIENCE_MS;
+  while ((await indexed('needle*')) < 4 && Date.now() < deadline) await setTimeout(100);
+  const finds = (...marks: string[]): Promise<void> =>
+    ann.until(`${marks}`, (all) => `${Array.from(document.querySelectorAll('.search mark'), (one) => one.textContent)}` === all, `${marks}`);
+
+  await context.test('finds a word that is not loaded as it is typed, and nothing of a private channel', async () => {
     await ann.press('Search');
-    await has(ann, '.panel input:focus');
-    await ann.type('CAFE (OR $5');
-    await ann.sees('.panel', '1 result in the 2 loaded messages');
-    await ann.sees('.excerpt', 'It costs $5');
-    assert.match((await textsOf(ann, '.excerpt .summary')).join(), /…$/);
-    assert.equal((await textsOf(ann, '.excerpt mark')).join().normalize(), 'café');
-    await ann.click('.excerpt mark');
-    await ann.page.waitForSelector('.message.target', { visible: true });
-    assert.equal(ann.page.url(), group.url('general', id));
+    await fill(ann, '.search input', 'ne*');
+    await ann.sees('.search [role=status]', 'at least 3 characters');
+    await fill(ann, '.search input', 'NEED');
+    await finds('needles', 'needles', 'Néedle');
+    await ann.sees('.search li:last-child', '<b>Néedle</b>');
+    await fill(ann, '.search input', 'secret');
+    await ann.sees('.search [role=status]', 'No results');
   });
 
-  await context.test('lead to an old message, where search admits a gap and Enter opens the first result', async () => {
-    await group.api('PUT', 'channels/long');
-    const first = await group.say('long', bob, 'needle');
-    for (let batch = 0; batch < 6; batch += 1) await Promise.all(Array.from({ length: 50 }, () => group.say('long', bob, 'hay')));
-    const last = await group.say('long', bob, 'needle');
-    await go(ann, group.url('long', first));
-    await ann.sees('.message.target', 'needle');
-    await ann.press('Search');
-    await fill(ann, '.panel input', 'needle');
-    await Promise.all([ann.sees('.panel', '2 results'), ann.sees('.panel', 'is not loaded yet')]);
+  await context.test('leads to a reply in its thread, and back', async () => {
+    await fill(ann, '.search input', '"two needles"');
+    await finds('Two needles');
     await keys(ann, 'Enter');
-    await ann.until('the newest result', (url) => location.href === url, group.url('long', last));
+    await has(ann, `.thread [data-seq="${seqOf(reply)}"].target`);
+    await ann.press('Back to results');
+    await has(ann, '.search .excerpt:focus');
+  });
+
+  await context.test('leads to a Chinese word far back in another channel, and back', async () => {
+    await fill(ann, '.search input', '北京');
+    await finds('北京');
+    await ann.click('.search mark');
+    await ann.page.waitForSelector('.message.target', { visible: true });
+    assert.equal(ann.page.url(), group.url('other', old));
+    if (width === PHONE) await ann.press('Back to results');
+    await has(ann, '.search .excerpt:focus');
+  });
+
+  await context.test('has pages and filters', async () => {
+    await fill(ann, '.search input', 'hay');
+    await ann.sees('.search [role=status]', 'The newest 30 results');
+    await ann.press('Show more');
+    await has(ann, '.search li:nth-child(31) a:focus');
+    await ann.press('Sender or date');
+    await fill(ann, 'input[name=sender]', ann.name);
+    await finds('haystack');
+    await ann.press('This channel');
+    await ann.sees('.search [role=status]', 'No results');
   });
 });
 

@@ -17,7 +17,7 @@ import { usePush } from './push/usePush.ts';
 import { Sidebar } from './sidebar/Sidebar.tsx';
 import { addresses, token } from './site.ts';
 import { route } from './state/route.ts';
-import { keyOf, signedIn, storeName } from './state/session.ts';
+import { signedIn, storeName } from './state/session.ts';
 import { isStorageFull, useStore } from './state/store.ts';
 import { Overlay } from './ui/Overlay.tsx';
 import { showWarning, Toasts } from './ui/Toasts.tsx';
@@ -46,7 +46,7 @@ export function Workspace({ user }: { user: string }): ReactNode {
         <Sidebar />
         {view === 'home' && <Home user={user} />}
         {view === 'mentions' && <Mentions />}
-        {typeof view === 'object' && <Conversation key={keyOf(view)} group={view.group} channel={view.channel} thread={view.thread} message={view.message} />}
+        {typeof view === 'object' && <Conversation key={view.group} group={view.group} channel={view.channel} thread={view.thread} message={view.message} />}
       </div>
       <Background />
       <ConnectionStatus />

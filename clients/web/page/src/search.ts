@@ -1,4 +1,4 @@
-// Matches typed words in any order, ignoring case and accents.
+// Filters lists of names by typed words in any order, ignoring case and accents.
 
 const ACCENTS = /[\u0300-\u036f]*/gu;
 

@@ -2,8 +2,8 @@
 
 import { attachmentKind, type Entry } from '@throng/client';
 import { useProfiles } from '@throng/client/react';
-import type { ReactElement } from 'react';
-import { briefTimeOf } from '../format.ts';
+import { type ReactElement, type ReactNode, useMemo } from 'react';
+import { briefTimeOf, fullTimeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { shownUsers } from '../people/person.ts';
 import type { Place } from '../site.ts';
@@ -14,10 +14,11 @@ import { applyEdits, directionOf, plainOf } from './markdown.ts';
 import { matchNames } from './mentions.ts';
 import { Thumbnail } from './Picture.tsx';
 import { isPicture } from './pictures.ts';
+import { matchesIn, type Pattern } from './terms.ts';
 
 const SUMMARY_CHARS = 300;
 /** The characters that a search result shows before its match. */
-const CONTEXT_CHARS = 40;
+const CONTEXT_CHARS = 30;
 
 export const isText = (contentType: string): boolean => contentType === '' || contentType.startsWith('text/');
 
@@ -89,42 +90,57 @@ interface Props {
   entry: Entry;
   /** The name of the channel, if it is not the open one. */
   where?: string | undefined;
-  /** The word to mark, from `wordsOf`. */
-  match?: RegExp;
+  /** For a search result: what to mark. */
+  patterns?: readonly Pattern[];
   /** By default the message itself. */
   to?: Route;
   footer?: string | undefined;
 }
 
 /** A link to a message. */
-export function Excerpt({ place, entry, where, match, to = routeTo(place, entry), footer }: Props): ReactElement {
+export function Excerpt({ place, entry, where, patterns, to = routeTo(place, entry), footer }: Props): ReactElement {
   const summary = useLabelled(summaryOf(entry), entry);
-  // The source has the matches that lie in markup or beyond the summary.
-  const found = match?.exec(summary.normalize('NFD')) ?? match?.exec(entry.text.normalize('NFD'));
+  const marked = useMemo(() => {
+    if (!patterns) return undefined;
+    const names = entry.annotations?.attachments?.map(({ name }) => name).filter((name) => name !== summary) ?? [];
+    // The source has the matches that lie in markup or beyond the summary.
+    const body = mark(summary, patterns) ?? (isText(entry.contentType) ? mark(entry.text, patterns) : undefined);
+    const files = names.map((name, at) => ({ at, text: mark(name, patterns) ?? (at === 0 && name) }));
+    return { body, files: files.filter(({ text }) => text) };
+  }, [entry, summary, patterns]);
   return (
     <Link className="excerpt" to={to}>
       {entry.senderNumber !== 0n && <Avatar user={entry.sender} />}
       <span className="byline">
         <Sender entry={entry} />
         {where && <bdi className="where">{where}</bdi>}
-        <time>{briefTimeOf(entry.time)}</time>
+        <time>{(patterns ? fullTimeOf : briefTimeOf)(entry.time)}</time>
       </span>
       <span className="summary" dir={directionOf(summaryOf(entry))}>
-        {found ? <Marked found={found} /> : summary}
+        {marked?.body ?? summary}
       </span>
+      {marked?.files.map(({ at, text }) => (
+        <bdi key={at} className="summary where">
+          {text}
+        </bdi>
+      ))}
       {footer && <span className="where">{footer}</span>}
     </Link>
   );
 }
 
-function Marked({ found: { input, index, 0: match } }: { found: RegExpExecArray }): ReactElement {
-  const start = Math.max(0, index - CONTEXT_CHARS);
-  return (
-    <>
-      {start > 0 && '…'}
-      {input.slice(start, index)}
-      <mark>{match}</mark>
-      {shortened(input.slice(index + match.length))}
-    </>
-  );
+/** The part of a text around its first match, with all matches in it marked; `undefined` without a match. */
+function mark(text: string, patterns: readonly Pattern[]): ReactNode[] | undefined {
+  const spans = matchesIn(text, patterns);
+  if (!spans[0]) return undefined;
+  // A cut must not split a surrogate pair.
+  const cut = (at: number): number => (/[\udc00-\udfff]/.test(text.charAt(at)) ? at + 1 : at);
+  let at = cut(Math.max(0, spans[0].start - CONTEXT_CHARS));
+  const limit = cut(at + SUMMARY_CHARS);
+  const parts: ReactNode[] = [at > 0 && '…'];
+  for (const { start, end } of spans.filter((span) => span.start < limit)) {
+    parts.push(text.slice(at, start), <mark key={start}>{text.slice(start, end)}</mark>);
+    at = end;
+  }
+  return [...parts, text.slice(at, limit), Math.max(at, limit) < text.length && '…'];
 }

@@ -1,7 +1,7 @@
 // An open channel: header, log, composer and the side panel.
 import { isDirect, type Position, type ThrongError } from '@throng/client';
 import { useAudience, useChannelList, useClient, useSupports } from '@throng/client/react';
-import { AppWindow, UserPlus } from 'lucide-react';
+import { AppWindow, ArrowLeft, UserPlus } from 'lucide-react';
 import { type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
 import { dropOn } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
@@ -17,6 +17,7 @@ import { useChannel } from '../state/chat.ts';
 import { hrefOf, leaveThread, navigate, route } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
 import { openOverlay } from '../ui/Overlay.tsx';
+import { isPanelCovering } from '../ui/Panel.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { openSecondWindow } from '../Welcome.tsx';
 import { useAccess } from './access.ts';
@@ -35,8 +36,34 @@ const isReload = (performance.getEntriesByType('navigation')[0] as PerformanceNa
 /** The address still names a message that the user may have scrolled away from long before the reload. */
 const reloadedLink = isReload && signedIn.get() && typeof firstView === 'object' ? firstView.message : undefined;
 
-/** Render it with a `key` for the channel: its state belongs to one channel. */
-export function Conversation({ group, channel, thread, message }: Place & Record<'thread' | 'message', Position | undefined>): ReactElement {
+type Props = Place & Record<'thread' | 'message', Position | undefined>;
+
+/** A search is `aside` while its panel would cover the hit that the user has opened. */
+type SearchView = 'open' | 'aside' | undefined;
+
+/** Render it with a `key` for the group: a search lasts while the user moves among the group's channels. */
+export function Conversation(props: Props): ReactElement {
+  const { channel, thread } = props;
+  const [search, setSearch] = useState<SearchView>();
+  const leave = (): void => setSearch((view) => view && 'aside');
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the panel must not cover a channel that was just opened
+  useLayoutEffect(() => void (!thread && isPanelCovering() && leave()), [channel]);
+  return (
+    <>
+      <OpenChannel key={channel} {...props} search={search} setSearch={setSearch} />
+      <SearchPanel place={{ group: props.group, channel }} isShown={search === 'open' && !thread} onClose={() => setSearch(undefined)} onLeave={leave} />
+    </>
+  );
+}
+
+function OpenChannel({
+  group,
+  channel,
+  thread,
+  message,
+  search,
+  setSearch,
+}: Props & { search: SearchView; setSearch: (view: SearchView) => void }): ReactElement {
   const client = useClient();
   const place = useMemo(() => ({ group, channel }), [group, channel]);
   const { error } = useChannel(place);
@@ -44,11 +71,13 @@ export function Conversation({ group, channel, thread, message }: Place & Record
   const hasThreads = useSupports('ReadIndexed');
   // A thread covers the other panels, so that closing it returns to the list that has opened it.
   const [chosen, setChosen] = useState<PanelName>();
-  const panel = thread ? undefined : chosen;
+  const panel = thread ? undefined : search === 'open' ? 'Search' : chosen;
   const setPanel = (name: PanelName | undefined): void => {
     if (thread) navigate(place);
-    setChosen(name);
+    setChosen(name === 'Search' ? undefined : name);
+    setSearch(name === 'Search' ? 'open' : undefined);
   };
+  const toResults = search && panel !== 'Search' && <BackToResults onClick={() => setPanel('Search')} />;
   useChannelList();
   const row = client.list.get(group, channel);
   const wasListed = useRef(false);
@@ -63,8 +92,8 @@ export function Conversation({ group, channel, thread, message }: Place & Record
   useEffect(() => {
     // On a touch screen the keyboard would cover the messages.
     if (matchMedia('(pointer: coarse)').matches) return;
-    // A thread has focused its own box.
-    if (!document.querySelector('.thread')) focusComposer();
+    // A thread has focused its own box, and a search keeps the focus on its hit.
+    if (!document.querySelector('.thread, .search :focus')) focusComposer();
     // Choosing the channel that is open already leads to the box too.
     return route.subscribe(() => location.hash === hrefOf(place) && focusComposer());
   }, [focusComposer, place]);
@@ -80,6 +109,7 @@ export function Conversation({ group, channel, thread, message }: Place & Record
     <>
       <main className={panel || thread ? 'conversation with-panel' : 'conversation'} {...dropOn(client, place)}>
         <Header scope={scope} row={row} label={label} panel={panel} setPanel={setPanel} />
+        {!thread && toResults}
         {error ? (
           <Closed scope={scope} error={error} wasListed={wasListed.current} />
         ) : (
@@ -95,20 +125,25 @@ export function Conversation({ group, channel, thread, message }: Place & Record
       </main>
       {panel === 'Members' && <MemberPanel scope={scope} isPrivate={row?.private ?? false} onClose={closePanel} />}
       {panel === 'Reports' && <ReportsPanel scope={scope} onClose={closePanel} />}
-      {panel === 'Search' && <SearchPanel place={place} onClose={closePanel} />}
       {panel === 'Threads' && <ThreadsPanel place={place} onClose={closePanel} />}
       {panel === 'Pinned messages' && <PinsPanel scope={scope} onClose={closePanel} />}
       {thread && (
-        <ThreadPanel
-          key={`${thread.epoch}-${thread.seq}`}
-          scope={scope}
-          access={access}
-          root={thread}
-          linked={message?.seq}
-          onClose={() => leaveThread(place)}
-        />
+        <ThreadPanel key={`${thread.epoch}-${thread.seq}`} scope={scope} access={access} root={thread} linked={message?.seq} onClose={() => leaveThread(place)}>
+          {toResults}
+        </ThreadPanel>
       )}
     </>
+  );
+}
+
+function BackToResults({ onClick }: { onClick: () => void }): ReactElement {
+  const button = useRef<HTMLButtonElement>(null);
+  // The link that had the focus is gone, and only a thread takes it over.
+  useEffect(() => void (document.activeElement === document.body && button.current?.focus()), []);
+  return (
+    <button ref={button} type="button" className="link to-results" onClick={onClick}>
+      <ArrowLeft size={16} /> Back to results
+    </button>
   );
 }
 

@@ -1,71 +1,187 @@
-// Searches the messages that are loaded. The cluster has no full-text index.
-import { type KeyboardEvent, type ReactElement, useMemo, useState } from 'react';
-import { Excerpt, isText } from '../content/Excerpt.tsx';
+// Searches a group or a direct chat. It stays mounted while the user visits hits, and so keeps its form and results.
+import { type Entry, isDirect, type SearchHit } from '@throng/client';
+import { useClient, useRateLimits } from '@throng/client/react';
+import { type ChangeEvent, type KeyboardEvent, type MouseEvent, type ReactElement, type ReactNode, useLayoutEffect, useMemo, useRef, useState } from 'react';
+import { Excerpt } from '../content/Excerpt.tsx';
+import { asTyped, hasShortPrefix, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
 import { plural } from '../format.ts';
-import { hasWords, wordsOf } from '../search.ts';
+import { PROFILES_MAX } from '../people/directory.ts';
+import { shownUsers } from '../people/person.ts';
 import type { Place } from '../site.ts';
 import { useChannel } from '../state/chat.ts';
-import { navigate, routeTo } from '../state/route.ts';
+import { Field } from '../ui/Form.tsx';
 import { isComposing } from '../ui/keys.ts';
-import { closeAfterLink, isPanelCovering, Panel } from '../ui/Panel.tsx';
+import { moveFocus } from '../ui/Menu.tsx';
+import { closeAfterLink, Panel } from '../ui/Panel.tsx';
+import { delaysSends } from './Delay.tsx';
+import { type Form, type Search, useSearch } from './useSearch.ts';
 
-const RESULTS_MAX = 50;
-/** The pages that one click loads, from the newest gap backwards. */
-const OLDER_PAGES = 10;
+const NO_DETAILS = { sender: '', from: '', to: '', hasDetails: false };
 
-export function SearchPanel({ place, onClose }: { place: Place; onClose: () => void }): ReactElement {
-  const { channel, gaps } = useChannel(place);
-  // With the replies that are loaded.
-  const { messages } = channel;
-  const [query, setQuery] = useState('');
-  const words = useMemo(() => wordsOf(query), [query]);
-  const [match] = words;
-  const found = useMemo(
-    () => (words.length > 0 ? messages.filter((entry) => isText(entry.contentType) && hasWords(entry.text, words)) : []),
-    [messages, words],
-  );
-  const loadOlder = async (): Promise<void> => {
-    for (let pages = 0; pages < OLDER_PAGES; pages += 1) await channel.loadOlder({ gap: channel.gaps.at(-1) });
+type Fields = Omit<Form, 'channel'> & { isHere: boolean; hasDetails: boolean };
+
+interface Props {
+  place: Place;
+  isShown: boolean;
+  onClose: () => void;
+  /** Makes room for a hit that the panel would cover. */
+  onLeave: () => void;
+}
+
+export function SearchPanel({ place, isShown, onClose, onLeave }: Props): ReactNode {
+  const [fields, setFields] = useState<Fields>({ ...NO_DETAILS, text: '', isHere: false, hasAttachment: false });
+  const { isHere, hasDetails, ...form } = fields;
+  const sender = form.sender.normalize().trim().replace(/^@/, '');
+  const search = useSearch(place.group, { ...form, sender, channel: isHere ? place.channel : '' }, isShown);
+  const list = useRef<HTMLDivElement>(null);
+  /** The index of the link that gets the focus when the results are back or have grown. */
+  const resumeAt = useRef<number>(undefined);
+  const links = (): HTMLElement[] => [...(list.current?.querySelectorAll('a') ?? [])];
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `links` only reads a ref
+  useLayoutEffect(() => {
+    if (!isShown || search.isBusy || resumeAt.current === undefined) return;
+    links()[Math.min(resumeAt.current, links().length - 1)]?.focus();
+    resumeAt.current = undefined;
+  }, [isShown, search.isBusy]);
+  if (!isShown) return null;
+
+  const edit = (changed: Partial<Fields>): void => {
+    resumeAt.current = undefined;
+    setFields({ ...fields, ...changed });
+  };
+  const close = (): void => {
+    resumeAt.current = undefined;
+    onClose();
   };
   const onKey = (event: KeyboardEvent): void => {
-    const newest = found.at(-1);
-    if (event.key !== 'Enter' || isComposing(event) || !newest) return;
+    if (isComposing(event) || (event.key !== 'Enter' && event.key !== 'ArrowDown')) return;
     event.preventDefault();
-    navigate(routeTo(place, newest));
-    if (isPanelCovering()) onClose();
+    links()[0]?.focus();
+    if (event.key === 'Enter') links()[0]?.click();
   };
-  const hasSkipped = gaps.some((gap) => gap.from > (messages[0]?.seq ?? gap.from));
-  const summary = `${match ? `${plural(found.length, 'result')} in` : 'Searches'} the ${plural(messages.length, 'loaded message')}.`;
+  const onClick = (event: MouseEvent): void => {
+    const at = links().findIndex((link) => link.contains(event.target as Node));
+    // After “Show more”, the first new hit takes the focus: the button may disappear.
+    if (at >= 0 || (event.target as Element).matches('button')) resumeAt.current = at < 0 ? links().length : at;
+  };
   return (
-    <Panel title="Search" onClose={onClose}>
+    <Panel title="Search" className="search" onClose={close}>
       <div className="panel-tools">
         <input
           type="search"
           dir="auto"
           aria-label="Search messages"
-          placeholder="Search messages"
-          maxLength={200}
-          value={query}
-          onChange={(event) => setQuery(event.currentTarget.value)}
+          placeholder={isDirect(place.group) ? 'Search this chat' : 'Search this group'}
+          value={fields.text}
+          onChange={(event) => edit({ text: event.currentTarget.value })}
           onKeyDown={onKey}
           data-initial-focus
         />
-        <p role="status">
-          {summary} {hasSkipped && 'Part of the history is not loaded yet. '}
-          {found.length > RESULTS_MAX && `The newest ${RESULTS_MAX} are shown.`}
-        </p>
+        <Filters fields={fields} hasChannels={!isDirect(place.group)} edit={edit} />
+        <Status search={search} text={fields.text} group={place.group} />
       </div>
-      <div className="results" onClickCapture={closeAfterLink(onClose)}>
-        {found
-          .slice(-RESULTS_MAX)
-          .reverse()
-          .map((entry) => match && <Excerpt key={entry.seq} place={place} entry={entry} match={match} />)}
-        {gaps.length > 0 && (
-          <button type="button" className="button" onClick={loadOlder}>
-            {hasSkipped ? 'Search more messages' : 'Search older messages'}
+      {/* biome-ignore lint/a11y/noStaticElementInteractions: the events come from its links */}
+      <div ref={list} className="results" onClickCapture={onClick} onKeyDown={(event) => event.altKey || moveFocus(event, 'a')}>
+        <Hits place={place} hits={search.hits} text={fields.text} onLeave={onLeave} />
+        {search.next && (
+          <button type="button" className="button" aria-busy={search.isBusy} onClick={search.loadMore}>
+            Show more
           </button>
         )}
       </div>
     </Panel>
+  );
+}
+
+function Filters({ fields, hasChannels, edit }: { fields: Fields; hasChannels: boolean; edit: (changed: Partial<Fields>) => void }): ReactElement {
+  const chip = (label: string, name: 'isHere' | 'hasAttachment' | 'hasDetails', reset = {}): ReactElement => (
+    <button type="button" className="chip" aria-pressed={fields[name]} onClick={() => edit({ ...reset, [name]: !fields[name] })}>
+      {label}
+    </button>
+  );
+  const bind = (name: 'sender' | 'from' | 'to') => ({
+    name,
+    value: fields[name],
+    onChange: (event: ChangeEvent<HTMLInputElement>) => edit({ [name]: event.currentTarget.value }),
+  });
+  return (
+    <>
+      <div className="suggested">
+        {hasChannels && chip('This channel', 'isHere')}
+        {chip('Has a file', 'hasAttachment')}
+        {chip('Sender or date', 'hasDetails', NO_DETAILS)}
+      </div>
+      {fields.hasDetails && (
+        <div className="filters">
+          <Field label="Sender" list="senders" {...bind('sender')} />
+          <datalist id="senders">
+            {shownUsers(Boolean)
+              .slice(0, PROFILES_MAX)
+              .map((user) => (
+                <option key={user} value={user} />
+              ))}
+          </datalist>
+          <Field label="From" type="date" max="9999-12-31" {...bind('from')} />
+          <Field label="To" type="date" max="9999-12-31" {...bind('to')} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function Status({ search, text, group }: { search: Search; text: string; group: string }): ReactElement {
+  const { hits, next, missing, unindexed, hint, error, isBusy } = search;
+  // The SDK waits for the limit, and then repeats the request.
+  const isLimited = useRateLimits().some((limit) => limit.group === group && !limit.channel && !delaysSends(limit));
+  const sentences = [
+    hits.length > 0 ? `${next ? 'The newest ' : ''}${plural(hits.length, 'result')}.` : 'No results.',
+    hits.length === 0 && hasShortPrefix(`${text}*`) && `Type at least ${PREFIX_CHARS_MIN} characters to find the beginning of a word.`,
+    missing > 0 && 'A part of the server did not answer, so results may be missing.',
+    unindexed > 0 && `Indexing is in progress, with about ${plural(unindexed, 'message')} to go, so results may be missing.`,
+  ];
+  const retry = ({ currentTarget }: MouseEvent): void => {
+    // The button may be about to disappear.
+    currentTarget.closest<HTMLElement>('.panel')?.focus();
+    search.retry();
+  };
+  const waiting = isLimited ? 'You are searching too fast. Waiting…' : 'Searching…';
+  return (
+    <div>
+      <p role="status">{hint ?? (isBusy && (isLimited || hits.length === 0) ? waiting : (error ?? sentences.filter(Boolean).join(' ')))}</p>
+      {(error || missing + unindexed > 0) && (
+        <button type="button" className="link" aria-busy={isBusy} onClick={retry}>
+          Search again
+        </button>
+      )}
+    </div>
+  );
+}
+
+function Hits({ place, hits, text, onLeave }: Pick<Props, 'place' | 'onLeave'> & { hits: SearchHit[]; text: string }): ReactElement {
+  const { list } = useClient();
+  const { timeline } = useChannel(place).channel;
+  const patterns = useMemo(() => patternsOf(asTyped(text)), [text]);
+  /** The open channel knows of edits, deletions and hidden messages since the search. Its history skips replies. */
+  const current = ({ channel, position: { epoch, seq }, message }: SearchHit): Entry | undefined => {
+    if (channel !== place.channel || epoch !== timeline.epoch) return message;
+    const loaded = timeline.get(seq);
+    if (loaded) return loaded.version < message.version ? message : loaded;
+    return timeline.isCovered(seq) && !message.uncounted ? undefined : message;
+  };
+  return (
+    <ul aria-label="Results">
+      {hits.map((hit) => {
+        const [entry, { channel }] = [current(hit), hit];
+        if (entry?.hole !== 'none') return null;
+        const isReply = entry.annotations?.threadRoot !== undefined;
+        const where = [!isDirect(place.group) && `#${list.get(place.group, channel)?.title || channel}`, isReply && 'In a thread'];
+        return (
+          // A thread covers the panel by itself, until it is closed.
+          <li key={`${channel}\n${entry.seq}`} onClickCapture={isReply ? undefined : closeAfterLink(onLeave)}>
+            <Excerpt place={{ ...place, channel }} entry={entry} patterns={patterns} footer={where.filter(Boolean).join(' · ')} />
+          </li>
+        );
+      })}
+    </ul>
   );
 }

@@ -1,20 +1,24 @@
 // A thread beside its channel: the root, the replies and a composer of its own.
 import type { Entry, Position } from '@throng/client';
 import { useClient, useThread } from '@throng/client/react';
-import { type KeyboardEvent, type ReactElement, useCallback, useEffect, useMemo, useRef } from 'react';
+import { type KeyboardEvent, type ReactElement, type ReactNode, useCallback, useEffect, useMemo, useRef } from 'react';
 import { dropOn } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
 import { describe } from '../errors.ts';
 import { plural } from '../format.ts';
+import { withoutHidden } from '../state/unread.ts';
 import { Boundary } from '../ui/Boundary.tsx';
 import { moveFocus } from '../ui/Menu.tsx';
 import { Panel } from '../ui/Panel.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+import { useThrottled } from '../ui/useThrottled.ts';
 import type { Access } from './access.ts';
 import type { MessageScope } from './actions.ts';
 import { Message, PendingMessage } from './Message.tsx';
 
-/** A link loads this many replies on its way back to an older one. */
+/** A link loads this many replies on its way back to an older one. One that is older still is read alone. */
 const SEARCHED_MAX = 600;
+const REREAD_EVERY_MS = 2_000;
 
 interface Props {
   /** The channel's. */
@@ -24,10 +28,12 @@ interface Props {
   /** The seq of the reply that the address names. */
   linked: number | undefined;
   onClose: () => void;
+  /** Shown above the thread. */
+  children: ReactNode;
 }
 
 /** Render it with a `key` for the root. */
-export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked, onClose }: Props): ReactElement {
+export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked, onClose, children }: Props): ReactElement {
   const place = useMemo(() => ({ ...outer.place, root: { epoch, seq } }), [outer.place, epoch, seq]);
   const client = useClient();
   const channel = client.channel(place.group, place.channel);
@@ -41,7 +47,16 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
 
   const first = messages[0]?.seq ?? 0;
   const mustSearch = linked !== undefined && linked < first && hasOlder && !error && messages.length < SEARCHED_MAX;
-  const hasLinked = messages.some((entry) => entry.seq === linked);
+  const isDistant = linked !== undefined && linked < first && messages.length >= SEARCHED_MAX;
+  // Editing, removing or hiding a message changes the row of its channel.
+  const row = useThrottled(isDistant && client.list.get(place.group, place.channel), REREAD_EVERY_MS);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `row` signals a change
+  const readDistant = useCallback(
+    async () => (isDistant ? withoutHidden(client, place, await client.messages(place.group, place.channel, epoch, [linked])) : []),
+    [client, place, epoch, linked, isDistant, row],
+  );
+  const distant = useLoad(readDistant).data?.filter((entry) => entry.seq < first && entry.annotations?.threadRoot === seq) ?? [];
+  const hasLinked = [...distant, ...messages].some((entry) => entry.seq === linked);
   // biome-ignore lint/correctness/useExhaustiveDependencies: each page leads to the next
   useEffect(() => void (mustSearch && loadOlder()), [mustSearch, first]);
   useEffect(() => {
@@ -69,11 +84,13 @@ export function ThreadPanel({ scope: outer, access, root: { epoch, seq }, linked
   const next = outgoing.find(({ refused }) => !refused);
   return (
     <Panel title="Thread" className="thread" hasAddress onClose={onClose}>
+      {children}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages */}
       <div ref={scroller} className="replies" role="log" aria-label="Replies" tabIndex={0} onKeyDown={onKeyDown} {...dropOn(client, place)}>
         <div>
           {root && render(root)}
           <p className="day">{error ? describe(error) : isLoading ? 'Loading…' : count > 0 ? plural(count, 'reply', 'replies') : 'No replies yet'}</p>
+          {distant.map(render)}
           {hasOlder && (
             <button type="button" className="button" onClick={() => loadOlder()}>
               Show earlier replies

@@ -1,0 +1,94 @@
+// The requests of a search: debounced, cancelled when the form changes, and in pages.
+import type { Client, SearchPage, SearchQuery } from '@throng/client';
+import { useClient } from '@throng/client/react';
+import { useEffect, useState } from 'react';
+import { asTyped, hasShortPrefix, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
+import { describe, explain } from '../errors.ts';
+import { byteLength } from '../format.ts';
+import { resolveNames } from '../people/PeopleField.tsx';
+
+const DEBOUNCE_MS = 300;
+const PAGE = 30;
+/** The protocol's limit, less the `*` that may be added. */
+const QUERY_BYTES_MAX = 255;
+const WORDS_MAX = 16;
+
+/** `from` and `to` are local days, both included. `channel` is empty for the whole group. */
+export type Form = Record<'text' | 'channel' | 'sender' | 'from' | 'to', string> & { hasAttachment: boolean };
+
+type Results = SearchPage & { key: string; error?: string };
+
+const NONE: SearchPage = { hits: [], next: undefined, missing: 0, unindexed: 0 };
+
+/** Why a form cannot be searched yet. */
+function hintOf({ text, from, to, ...filters }: Form): string | undefined {
+  if (hasShortPrefix(text)) return `Type at least ${PREFIX_CHARS_MIN} characters before the *.`;
+  if (byteLength(text) > QUERY_BYTES_MAX) return 'This search is too long.';
+  if (from && to && to < from) return 'The last day is before the first.';
+  if (text.trim()) return patternsOf(text).length > 0 ? undefined : 'Type a word. Punctuation is not searched.';
+  return from || to || Object.values(filters).some(Boolean) ? undefined : 'Type words or a “phrase”, or choose a filter.';
+}
+
+/** Adds pages until there are `wanted` hits. */
+async function extend(client: Client, group: string, form: Form, found: SearchPage, wanted: number, signal: AbortSignal): Promise<SearchPage> {
+  const query: SearchQuery = {
+    text: asTyped(form.text),
+    channels: form.channel ? [form.channel] : [],
+    sender: form.sender ? (await resolveNames(client, [group], [form.sender]))[0] : undefined,
+    since: form.from ? new Date(`${form.from}T00:00`) : undefined,
+    until: form.to ? new Date(`${form.to}T24:00`) : undefined,
+    hasAttachment: form.hasAttachment,
+  };
+  let all = found;
+  do {
+    const page = await client.search(group, { ...query, cursor: all.next, limit: PAGE, signal });
+    all = { ...page, hits: [...all.hits, ...page.hits], missing: all.missing + page.missing };
+  } while (all.next && all.hits.length < wanted);
+  return all;
+}
+
+export interface Search extends SearchPage {
+  /** A sentence, if the form cannot be searched. */
+  hint: string | undefined;
+  /** A sentence, if the last request failed. */
+  error?: string | undefined;
+  isBusy: boolean;
+  loadMore: () => void;
+  /** Reads all shown pages again. */
+  retry: () => void;
+}
+
+/** Searches while `isActive`. Results are a snapshot, so they are read again when it becomes so. */
+export function useSearch(group: string, form: Form, isActive: boolean): Search {
+  const client = useClient();
+  const [key, hint] = [JSON.stringify(form), hintOf(form)];
+  const [last, setLast] = useState<Results>();
+  const results = last?.key === key ? last : undefined;
+  const [running, setRunning] = useState<AbortController>();
+  const run = (found: SearchPage, wanted: number): void => {
+    const abort = new AbortController();
+    setRunning(abort);
+    void extend(client, group, form, found, wanted, abort.signal)
+      .catch(explain('not_supported', 'Search is turned off on this server.'))
+      .catch(explain('invalid_field', `This cannot be searched. Use at most ${WORDS_MAX} words, or choose a single channel.`))
+      .catch((error) => (abort.signal.aborted ? NONE : { ...(results ?? NONE), error: describe(error) }))
+      .then((page) => {
+        if (abort.signal.aborted) return;
+        setLast({ ...page, key });
+        setRunning(undefined);
+      });
+  };
+  const shown = results?.hits.length ?? 0;
+  const retry = (): void => run(NONE, shown);
+  useEffect(() => () => running?.abort(), [running]);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `key` stands for the form
+  useEffect(() => {
+    const timer = isActive && !hint ? setTimeout(retry, DEBOUNCE_MS) : undefined;
+    return () => {
+      clearTimeout(timer);
+      setRunning(undefined);
+    };
+  }, [key, isActive]);
+  const loadMore = (): void => run({ ...NONE, ...results }, shown + 1);
+  return { ...NONE, ...results, hint, isBusy: !hint && (!results || running !== undefined), loadMore, retry };
+}
