@@ -3,8 +3,11 @@
 //! An index only proposes positions. The shard rereads each message and matches it again, so a stale index can miss a message, but cannot
 //! show a removed one.
 
+mod document;
 mod engine;
 mod query;
+mod tokenizer;
 
 pub use engine::{Batch, Call, Candidate, Document, Engine, EngineError, Lookup, Selection, Update, Usage};
-pub use query::Query;
+pub use query::{Query, QueryError};
+pub use tokenizer::terms;

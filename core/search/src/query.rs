@@ -1,5 +1,14 @@
 //! The query language.
 
+use crate::tokenizer::{is_single, terms, tokenize};
+
+/// These two bound the work of an engine.
+const BYTES_MAX: usize = 256;
+const WORDS_MAX: usize = 16;
+/// A shorter prefix expands to too many terms.
+const PREFIX_CHARS_MIN: usize = 3;
+const QUOTES: [char; 5] = ['"', '“', '”', '„', '＂'];
+
 /// A parsed query. A message matches if it has all phrases and prefixes. Terms contain no ASCII but lower-case letters and digits.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Query {
@@ -7,4 +16,93 @@ pub struct Query {
     pub phrases: Vec<Vec<String>>,
     /// Each is the beginning of a term.
     pub prefixes: Vec<String>,
+}
+
+/// Why a text is not a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum QueryError {
+    #[error("a query has at most {BYTES_MAX} bytes")]
+    TooLong,
+    #[error("a query has at most {WORDS_MAX} words")]
+    TooManyWords,
+    #[error("a prefix needs at least {PREFIX_CHARS_MIN} characters before the `*`")]
+    ShortPrefix,
+    #[error("a query needs a letter, a digit or an emoji")]
+    NoTerms,
+}
+
+impl Query {
+    /// Parses words, `"quoted phrases"` and `prefixes*`. A blank text is the empty query.
+    pub fn parse(text: &str) -> Result<Self, QueryError> {
+        if text.len() > BYTES_MAX {
+            return Err(QueryError::TooLong);
+        }
+        if text.split(QUOTES).flat_map(str::split_whitespace).count() > WORDS_MAX {
+            return Err(QueryError::TooManyWords);
+        }
+        let mut query = Self::default();
+        for (part, is_quoted) in text.split(QUOTES).zip([false, true].into_iter().cycle()) {
+            for word in part.split(|character: char| !is_quoted && character.is_whitespace()) {
+                let mut phrase: Vec<String> = tokenize(word).split_whitespace().map(str::to_owned).collect();
+                let has_star = !is_quoted && word.ends_with(['*', '＊']);
+                if let Some(prefix) = phrase.pop_if(|last| has_star && !last.starts_with(is_single)) {
+                    if prefix.chars().count() < PREFIX_CHARS_MIN {
+                        return Err(QueryError::ShortPrefix);
+                    }
+                    query.prefixes.push(prefix);
+                }
+                if !phrase.is_empty() {
+                    query.phrases.push(phrase);
+                }
+            }
+        }
+        match query.is_empty() && !text.trim().is_empty() {
+            true => Err(QueryError::NoTerms),
+            false => Ok(query),
+        }
+    }
+
+    /// Whether it matches every message.
+    pub fn is_empty(&self) -> bool {
+        self.phrases.is_empty() && self.prefixes.is_empty()
+    }
+
+    /// Whether a message with these texts matches, as an engine would decide it.
+    pub fn matches(&self, texts: &[String]) -> bool {
+        let terms = format!(" {} ", terms(texts));
+        let phrases = self
+            .phrases
+            .iter()
+            .map(|phrase| format!(" {} ", phrase.join(" ")));
+        let prefixes = self.prefixes.iter().map(|prefix| format!(" {prefix}"));
+        phrases.chain(prefixes).all(|needle| terms.contains(&needle))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_needs_all_words_phrases_and_prefixes() {
+        let texts = ["Lunch or dinner near 北京大学", "menu_v2.pdf"].map(str::to_owned);
+        let matches = |text: &str| Query::parse(text).unwrap().matches(&texts);
+        let hits = " |DINNER lunch|“lunch or”|\"or dinner|din*|北京|大*|menu_v2|-lunch OR NEAR(|^menu: *";
+        for text in hits.split('|') {
+            assert!(matches(text), "{text}");
+        }
+        let misses = "din|inner*|\"din*\"|＂dinner lunch＂|京北|\"大学 menu\"|lunch OR tea|v2.menu";
+        for text in misses.split('|') {
+            assert!(!matches(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_bad_query_is_refused() {
+        assert!(Query::parse(&"fifteen_letters ".repeat(16)).is_ok());
+        assert_eq!(Query::parse(&"a".repeat(257)), Err(QueryError::TooLong));
+        assert_eq!(Query::parse(&"a ".repeat(17)), Err(QueryError::TooManyWords));
+        assert_eq!(Query::parse("menu_яя*"), Err(QueryError::ShortPrefix));
+        assert_eq!(Query::parse("\"\" * ¶"), Err(QueryError::NoTerms));
+    }
 }
