@@ -1,0 +1,196 @@
+//! The index files and their connections. All methods block.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use parking_lot::{Mutex, RwLock};
+use rusqlite::{Connection, ErrorCode, OpenFlags};
+use throng_protocol::ids::ShardId;
+use throng_search::EngineError;
+
+use super::{index, unavailable};
+
+/// The writer's open connections. Each has three file descriptors and a page cache.
+const CONNECTIONS_MAX: usize = 64;
+/// Indexes leave a tenth of the disk to the Raft store, up to this size.
+const RESERVE_BYTES_MAX: u64 = 2 << 30;
+
+type Inodes = BTreeMap<ShardId, u64>;
+
+#[derive(Debug)]
+pub(super) struct Store {
+    /// `None` keeps the indexes in memory.
+    directory: Option<PathBuf>,
+    /// The bytes that must stay free on a disk of some size.
+    pub reserve: fn(u64) -> u64,
+    /// The files that were opened. The lock keeps a reader from pairing one database with the WAL of its successor.
+    inodes: RwLock<Inodes>,
+    /// The writer's connections, from the least recently used.
+    connections: Mutex<Vec<(ShardId, Connection)>>,
+}
+
+impl Store {
+    pub fn new(directory: Option<PathBuf>) -> Self {
+        Self {
+            directory,
+            reserve: |size| (size / 10).min(RESERVE_BYTES_MAX),
+            inodes: RwLock::default(),
+            connections: Mutex::default(),
+        }
+    }
+
+    pub fn is_in_memory(&self) -> bool {
+        self.directory.is_none()
+    }
+
+    fn path(&self, shard: ShardId) -> Option<PathBuf> {
+        Some(self.directory.as_ref()?.join(format!("{}.sqlite", shard.0)))
+    }
+
+    /// The shards that have any file, even if only a WAL is left.
+    pub fn shards(&self) -> Result<Vec<ShardId>, EngineError> {
+        let Some(directory) = &self.directory else {
+            return Ok(self.connections.lock().iter().map(|(shard, _)| *shard).collect());
+        };
+        let mut shards = BTreeSet::new();
+        for file in if_found(fs::read_dir(directory))?.into_iter().flatten() {
+            let name = file.map_err(unavailable)?.file_name();
+            let parts = name.to_str().and_then(|name| name.split_once(".sqlite"));
+            shards.extend(parts.and_then(|(number, _)| number.parse().ok().map(ShardId)));
+        }
+        Ok(shards.into_iter().collect())
+    }
+
+    pub fn open(&self, shard: ShardId, create: bool) -> Result<bool, EngineError> {
+        let Some((directory, path)) = self.directory.as_ref().zip(self.path(shard)) else {
+            let exists = self.shards()?.contains(&shard);
+            if create && !exists {
+                let connection = Connection::open_in_memory().and_then(index::create);
+                self.connections
+                    .lock()
+                    .push((shard, connection.map_err(classify)?));
+            }
+            return Ok(create || exists);
+        };
+        let mut inodes = self.inodes.write();
+        if !inodes.contains_key(&shard) && !path.try_exists().map_err(unavailable)? {
+            if !create {
+                return Ok(false);
+            }
+            let made = DirBuilder::new().recursive(true).mode(0o700).create(directory);
+            made.map_err(unavailable)?;
+            Connection::open(&path)
+                .and_then(index::create)
+                .map_err(classify)?;
+        }
+        let inode = verify(&inodes, shard, &path)?;
+        inodes.insert(shard, inode);
+        drop(inodes);
+        self.write(shard, |_| Ok(true))
+    }
+
+    pub fn write<T>(
+        &self,
+        shard: ShardId,
+        work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+    ) -> Result<T, EngineError> {
+        let mut connections = self.connections.lock();
+        let at = connections.iter().position(|(open, _)| *open == shard);
+        let mut connection = at.map(|at| connections.remove(at).1);
+        if let Some(path) = self.path(shard) {
+            verify(&self.inodes.read(), shard, &path)?;
+            if connection.is_none() {
+                connection = Some(connect(&path, OpenFlags::SQLITE_OPEN_READ_WRITE)?);
+            }
+            if connections.len() >= CONNECTIONS_MAX {
+                connections.remove(0);
+            }
+        }
+        let connection = connection.ok_or_else(|| lost("it does not exist"))?;
+        let result = work(&connection);
+        connections.push((shard, connection));
+        result.map_err(classify)
+    }
+
+    /// Each read has its own connection, so readers hold no memory between calls, and an interrupt cannot reach another query.
+    pub fn read<T>(
+        &self,
+        shard: ShardId,
+        work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+    ) -> Result<T, EngineError> {
+        let Some(path) = self.path(shard) else {
+            return self.write(shard, work);
+        };
+        let inodes = self.inodes.read();
+        verify(&inodes, shard, &path)?;
+        let connection = connect(&path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        drop(inodes);
+        work(&connection).map_err(classify)
+    }
+
+    pub fn check_space(&self, shard: ShardId) -> Result<(), EngineError> {
+        // The write reports a missing file.
+        if let Some(Ok(disk)) = self.path(shard).map(rustix::fs::statvfs) {
+            let reserve = (self.reserve)(disk.f_blocks.saturating_mul(disk.f_frsize));
+            if disk.f_bavail.saturating_mul(disk.f_frsize) < reserve {
+                return Err(unavailable(format!(
+                    "indexing waits for {} MiB of free disk space",
+                    reserve >> 20
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn destroy(&self, shard: ShardId) -> Result<(), EngineError> {
+        self.connections.lock().retain(|(open, _)| *open != shard);
+        if let Some(path) = self.path(shard) {
+            let mut inodes = self.inodes.write();
+            for extension in ["sqlite", "sqlite-wal", "sqlite-shm", "sqlite-journal"] {
+                if_found(fs::remove_file(path.with_extension(extension)))?;
+            }
+            inodes.remove(&shard);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the file's inode. SQLite itself would go on writing to a file that was deleted or replaced.
+fn verify(inodes: &Inodes, shard: ShardId, path: &Path) -> Result<u64, EngineError> {
+    let inode = if_found(fs::metadata(path))?.map(|file| file.ino());
+    let same = inode.filter(|inode| inodes.get(&shard).is_none_or(|opened| opened == inode));
+    same.ok_or_else(|| lost("its file is missing or was replaced"))
+}
+
+fn connect(path: &Path, mode: OpenFlags) -> Result<Connection, EngineError> {
+    let connection =
+        Connection::open_with_flags(path, mode | OpenFlags::SQLITE_OPEN_NO_MUTEX).map_err(classify)?;
+    match index::configure(&connection).map_err(classify)? {
+        true => Ok(connection),
+        false => Err(lost("its file has another format")),
+    }
+}
+
+fn if_found<T>(result: io::Result<T>) -> Result<Option<T>, EngineError> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some).map_err(unavailable),
+    }
+}
+
+/// The statements are fixed, so a missing table or a value of the wrong type is corruption too.
+fn classify(error: rusqlite::Error) -> EngineError {
+    match error.sqlite_error_code() {
+        Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase | ErrorCode::Unknown) | None => {
+            lost(&error.to_string())
+        }
+        Some(_) => unavailable(error),
+    }
+}
+
+fn lost(cause: &str) -> EngineError {
+    EngineError::Lost(cause.to_owned())
+}
