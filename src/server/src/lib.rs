@@ -8,6 +8,7 @@ pub mod files;
 pub mod http_client;
 pub mod nodes;
 pub mod push;
+mod search;
 mod server_api;
 pub mod store_check;
 pub mod tls;

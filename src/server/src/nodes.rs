@@ -40,7 +40,7 @@ use self::reload::{RunningCore, RunningEdge};
 use crate::config::{
     CoreFile, EdgeEntry, GatewayFile, NodeEntry, NodeFile, Overlay, Sources, Text, without_effect,
 };
-use crate::{push, server_api, tls};
+use crate::{push, search, server_api, tls};
 
 /// Timeout of a graceful shutdown. A second signal ends it at once.
 const DRAIN: Duration = Duration::from_secs(8);
@@ -165,11 +165,15 @@ async fn run_core(
             .map(|addr| server_api::listen(&file, addr, take_over)),
     );
     let port = port.await.transpose().map_err(naming_path)?;
+    search::remove_orphans(&file);
     let node = start_core(take_over, &file, &config, &ports, starting).await;
     let node = node.map_err(naming_path)?;
     node.host_hooks(hook_client(&webhook_transport));
     if let Some(store) = store {
         node.host_files(Arc::new(store));
+    }
+    if let Some(engine) = search::open(&file, &sources)? {
+        node.host_search(engine);
     }
     let push = push::Running::start(&node, providers).await?;
     let webhooks = crate::webhooks::Worker::start(node.back_ends(), webhook_transport);

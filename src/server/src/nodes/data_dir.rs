@@ -19,6 +19,7 @@ use throng_protocol::hex;
 
 use super::repair::ASIDE;
 use crate::config::{CoreFile, parse_plain};
+use crate::search;
 
 pub const OWNER_FILE: &str = "belongs-to.json";
 
@@ -26,7 +27,14 @@ pub const OWNER_FILE: &str = "belongs-to.json";
 const CONFIGURATION: &str = "config.toml";
 
 /// The entries that a data directory's `.gitignore` lists if the directory has other entries too.
-const OURS: &[&str] = &[STORE_FOLDER, ASIDE, OWNER_FILE, "belongs-to.tmp", CONFIGURATION];
+const OURS: &[&str] = &[
+    STORE_FOLDER,
+    search::FOLDER,
+    ASIDE,
+    OWNER_FILE,
+    "belongs-to.tmp",
+    CONFIGURATION,
+];
 
 /// The owner of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

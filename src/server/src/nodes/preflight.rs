@@ -44,6 +44,7 @@ pub fn core(
         public_certificate(&file.tls, TcpTls::load, &sources)?;
     }
     file.webhooks.load(&sources)?;
+    crate::search::open(&file, &sources)?;
     let providers = match &file.push {
         Some(section) => push::load(section, &sources)?,
         None => push::Providers::default(),

@@ -212,6 +212,8 @@ async fn run_recovery(args: RecoverArgs, node: NodeArgs) -> Result<Exit, Failure
     let map = recover_with(&half, node, args.options()).await;
     map.map_err(|error| core_failure(&error, &ports))?;
     Owner::of(&file).claim(&data)?;
+    // The indexes may have messages that the recovered store lacks, and that no deletion would reach.
+    crate::search::remove_indexes(&data).map_err(failed)?;
     finish(&data).map_err(failed)?;
     Ok(args.conclude(next_steps(file.id)))
 }
