@@ -49,6 +49,9 @@ use crate::invocation;
 /// The maximum number of start attempts. A failed start is retried only if a port turned out to be in use by another program.
 const STARTS_MAX: usize = 3;
 
+/// Ten times the default, because an unoptimised build is that much slower.
+const UNOPTIMISED_SEARCH_DEADLINE_MS: u64 = 5_000;
+
 /// The arguments of `throng up`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct UpArgs {
@@ -114,7 +117,7 @@ async fn run_up(args: UpArgs) -> Result<Exit, Failure> {
     let (topology, cores) = Topology::of(&args)?;
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
     let names = std::env::vars_os().map(|(name, _)| name);
-    let unused = throng_server::config::for_nodes(names.filter(|name| !files::is_inherited(name)));
+    let unused = throng_server::config::for_nodes(names.filter(|name| !supervisor::is_inherited(name)));
     if !unused.is_empty() {
         tell::note(format_args!(
             "ignoring {}: `up` generates its nodes' configurations",
@@ -207,10 +210,13 @@ async fn forward_hangups(
 /// Finishes the upgrade of a directory that an older release created; a new cluster needs none. The next start retries a failure.
 async fn raise_level(admin: &Admin, app_id: &str) {
     let was_older = matches!(admin.has_client_features().await, Ok(false));
+    let lacked_search = matches!(admin.has_search().await, Ok(false));
     let why = match admin.finish_upgrade(Vec::new(), Vec::new()).await {
         Ok(versions) if versions.level >= versions.newest => {
             if was_older {
                 app::upgrade(admin, app_id).await;
+            } else if lacked_search {
+                app::enable_search(admin, app_id).await;
             }
             return;
         }
@@ -590,6 +596,9 @@ fn plans(
         };
         file.webhooks.allow_loopback = true;
         file.settings.files = files.settings.clone();
+        if env!("THRONG_OPT_LEVEL") == "0" {
+            file.settings.search.deadline_ms = UNOPTIMISED_SEARCH_DEADLINE_MS;
+        }
         (file.settings.planes, file.settings.pool) = layout.topology.role(index, nodes.len());
         // A cluster starts with every shard on every node.
         file.settings.shards.replicas = nodes.len();

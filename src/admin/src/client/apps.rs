@@ -74,6 +74,11 @@ impl Admin {
         self.passes(Level::stores_profiles).await
     }
 
+    /// Whether the cluster version has search.
+    pub async fn has_search(&self) -> Result<bool, Failure> {
+        self.passes(Level::supports_search).await
+    }
+
     /// Whether the cluster version passes a gate. One that is newer than this build passes all.
     async fn passes(&self, gate: fn(Level) -> bool) -> Result<bool, Failure> {
         match self
@@ -85,7 +90,7 @@ impl Admin {
         }
     }
 
-    /// Lets an app's clients set profiles and titles, open direct chats and see read receipts, as far as the cluster version has them.
+    /// Lets an app's clients set profiles and titles, open direct chats, see read receipts and search, as far as the cluster version has them.
     pub async fn enable_client_features(&self, app: &str) -> Result<(), Failure> {
         if !self.has_client_features().await? {
             return Ok(());
@@ -95,6 +100,7 @@ impl Admin {
             clients_set_titles: Some(true),
             direct_chats: Some(true),
             read_receipts: self.passes(Level::shares_receipts).await?.then_some(true),
+            search: self.has_search().await?.then_some(true),
             ..AppSettingsUpdate::default()
         };
         self.update_settings(app, update).await

@@ -4,6 +4,7 @@ use throng_admin::cluster_file::ClusterFile;
 use throng_admin::{Admin, token};
 use throng_output::failure::Failure;
 use throng_output::tell;
+use throng_protocol::cluster::AppSettingsUpdate;
 use throng_server_api::Key;
 
 use super::layout::{self, LockedDir};
@@ -13,6 +14,20 @@ pub async fn upgrade(admin: &Admin, app: &str) {
     if let Err(failure) = admin.enable_client_features(app).await {
         tell::note(format_args!(
             "clients cannot set profiles or open direct chats until the app's settings allow it: {}",
+            failure.what
+        ));
+    }
+}
+
+/// Turns search on for the app of a directory that has just reached the cluster version for it.
+pub async fn enable_search(admin: &Admin, app: &str) {
+    let update = AppSettingsUpdate {
+        search: Some(true),
+        ..AppSettingsUpdate::default()
+    };
+    if let Err(failure) = admin.update_settings(app, update).await {
+        tell::note(format_args!(
+            "search is off until the app's settings turn it on: {}",
             failure.what
         ));
     }

@@ -1,7 +1,6 @@
 //! The store of attachments of `throng up`: DIR/files, which this process serves, or the bucket of `--files`.
 
 use std::convert::Infallible;
-use std::ffi::OsStr;
 use std::fs;
 
 use futures_util::future::BoxFuture;
@@ -19,14 +18,6 @@ pub struct Files {
     pub settings: FileSettings,
     /// The origin of the store's URLs.
     pub origin: String,
-}
-
-/// Whether the core nodes inherit this variable: any of `[files]` that does not select the store.
-pub fn is_inherited(name: &OsStr) -> bool {
-    let key = name
-        .to_str()
-        .and_then(|name| name.strip_prefix("THRONG_CORE_FILES_"));
-    key.is_some_and(|key| !matches!(key, "URL" | "DIRECTORY"))
 }
 
 /// Prepares the store. Also returns the server, which the caller must poll.

@@ -4,7 +4,7 @@
 //! A child's stdin is an idle pipe that closes when this process exits for any reason, which makes the child exit too. A child
 //! prints `ready` on stdout once it serves. Before that, which may take a whole resync, it prints `started` once it handles SIGHUP.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -17,8 +17,6 @@ use throng_server::config::is_for_nodes;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::{mpsc, watch};
-
-use super::files::is_inherited;
 
 /// Delay before a dead child is restarted: long enough to keep a crash loop cheap, and to let a user watch clients fail over.
 pub const RESTART_DELAY: Duration = Duration::from_secs(2);
@@ -167,6 +165,14 @@ async fn next_line<R: tokio::io::AsyncBufRead + Unpin>(
         Some(lines) => lines.next_line().await.ok().flatten(),
         // Stdout is closed, so leave it to the other branches of the caller's `select!`.
         None => std::future::pending().await,
+    }
+}
+
+/// Whether the core nodes inherit this variable: any of `[search]`, and any of `[files]` that does not select the store.
+pub fn is_inherited(name: &OsStr) -> bool {
+    match name.to_str().and_then(|name| name.strip_prefix("THRONG_CORE_")) {
+        None | Some("FILES_URL" | "FILES_DIRECTORY") => false,
+        Some(key) => key.starts_with("FILES_") || key.starts_with("SEARCH_"),
     }
 }
 
