@@ -14,6 +14,7 @@ use crate::notifications::{NotificationSettings, NotifyCommand, QuietHours};
 use crate::presence::OnlineState;
 use crate::push::ShownMessage;
 use crate::records::{ChannelUnread, Fence, GroupChannel, GroupUnread, MentionPage, Rights};
+use crate::search::{SearchHit, SearchQuery};
 use crate::types::{Ack, Place};
 
 /// A request to the cluster.
@@ -78,6 +79,8 @@ pub enum Command {
     Blocked,
     /// Sets whether the user gives and sees read receipts; without `sharing`, only reads that. Reply: `FoundSharing`.
     ShareReceipts { sharing: Option<bool> },
+    /// Reads a page of a group's messages that match a query. Reply: `FoundHits`.
+    Search { group: String, query: SearchQuery },
 }
 
 /// A command for a group. The reply is `Done` unless another is named.
@@ -390,5 +393,11 @@ pub enum Reply {
     FoundFiles {
         urls: HashMap<u64, String>,
         expires_in_ms: u32,
+    },
+    FoundHits {
+        hits: Vec<SearchHit>,
+        next: Option<String>,
+        missing: u32,
+        unindexed: u64,
     },
 }

@@ -13,7 +13,7 @@ use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
 use crate::types::named;
 use crate::types::{Ack, convert, parse, texts};
-use crate::{devices, direct, members, moderation, presence, push, reactions, receipts, threads};
+use crate::{devices, direct, members, moderation, presence, push, reactions, receipts, search, threads};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -80,6 +80,7 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
         Command::SetBlock { user, blocked } => direct::set_block(client, &user, blocked).await,
         Command::Blocked => direct::blocked(client).await,
         Command::ShareReceipts { sharing } => receipts::share(client, sharing).await,
+        Command::Search { group, query } => search::page(session, &group, query).await,
     }
 }
 

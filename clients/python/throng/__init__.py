@@ -50,6 +50,7 @@ from ._notifications import (
 from ._presence import Audience, OnlineState
 from ._rate_limits import RateLimit
 from ._reactions import ReactionMethods
+from ._search import SearchHit, SearchMethods, SearchPage
 from ._session import State, Status, Token, Transport, Unsent
 from ._streams import Chat, Entries, Stream
 from ._threads import ThreadMethods
@@ -116,6 +117,9 @@ __all__ = [
     "ReportReason",
     "Rights",
     "Row",
+    "SearchHit",
+    "SearchMethods",
+    "SearchPage",
     "ShownReaction",
     "Signal",
     "Skip",

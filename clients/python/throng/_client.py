@@ -62,6 +62,7 @@ from ._notifications import (
 from ._presence import OnlineState
 from ._rate_limits import RateLimit, rate_limit
 from ._reactions import ReactionMethods
+from ._search import SearchMethods
 from ._session import State, Status, Token, TokenSource, Transport, Unsent
 from ._streams import Chat, Entries, Stream
 from ._threads import ThreadMethods
@@ -69,7 +70,7 @@ from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
 
 
-class Client(FileMethods, ReactionMethods, ThreadMethods):
+class Client(FileMethods, ReactionMethods, SearchMethods, ThreadMethods):
     """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
     Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a

@@ -107,3 +107,23 @@ public struct Mention: Hashable, Sendable {
         byAll = native.byAll
     }
 }
+
+/// A page of a search.
+public struct SearchPage: Hashable, Sendable {
+    /// The hits, newest first.
+    public let hits: [SearchHit]
+    /// The `cursor` of the next page; `nil` on the last.
+    public let next: String?
+    /// The number of shards that did not respond, whose hits are absent from this page.
+    public let missing: UInt32
+    /// The number of entries of the searched channels that wait to be indexed.
+    public let unindexed: UInt64
+}
+
+/// A message that a search has found.
+public struct SearchHit: Hashable, Sendable {
+    /// The message's channel.
+    public let channel: String
+    /// The message in its current state.
+    public let message: Entry
+}

@@ -53,7 +53,7 @@ class Client(
     serverName: String? = null,
     sendFor: Duration = 30.days,
     token: suspend () -> String,
-) : FileMethods(),
+) : SearchMethods(),
     AutoCloseable {
     override val native =
         startSession(Config(edges, ca?.native().orEmpty(), serverName, device, store?.native(), user, sendFor.millis("sendFor") / 1_000UL), token)

@@ -1,0 +1,73 @@
+"""The client's method for search."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime
+
+from . import _convert, _native
+from ._arguments import native_flag, native_limit, native_names, native_optional_text, native_text, wrong_type
+from ._calls import Calls
+from ._convert import ffi
+from ._messages import Entry
+from ._time import to_millis
+
+
+@dataclass(frozen=True)
+class SearchHit:
+    """A message that a search has found, in its current state."""
+
+    channel: str
+    message: Entry
+
+
+@dataclass(frozen=True)
+class SearchPage:
+    """A page of hits. It may lack those of `missing` shards that did not respond, and of `unindexed` entries."""
+
+    hits: list[SearchHit]
+    #: The `cursor` of the next page; `None` on the last.
+    next: str | None
+    missing: int
+    unindexed: int
+
+
+class SearchMethods(Calls):
+    """The method that `Client` has for search."""
+
+    async def search(
+        self,
+        group: str,
+        text: str = "",
+        *,
+        channels: Iterable[str] = (),
+        sender: str | None = None,
+        since: datetime | None = None,
+        until: datetime | None = None,
+        has_attachment: bool = False,
+        cursor: str | None = None,
+        limit: int = 0,
+    ) -> SearchPage:
+        """Finds the messages of a group or direct chat that match `text` and all filters, newest first.
+
+        `text` has words, `"quoted phrases"` and `prefixes*`, all of which must occur; with a filter it may be empty.
+        `since` is inclusive and `until` exclusive. `limit` is at most 50.
+        """
+        query = _native.SearchQuery(
+            text=native_text("text", text),
+            channels=native_names("channels", channels),
+            sender=native_optional_text("sender", sender),
+            since_ms=_native_time("since", since),
+            until_ms=_native_time("until", until),
+            has_attachment=native_flag("has_attachment", has_attachment),
+            cursor=native_optional_text("cursor", cursor),
+            limit=native_limit(limit),
+        )
+        found = await self._request(ffi.Command.SEARCH(native_text("group", group), query))
+        hits = [SearchHit(hit.channel, _convert.entry(hit.message)) for hit in found.hits]
+        return SearchPage(hits, found.next, found.missing, found.unindexed)
+
+
+def _native_time(name: str, at: datetime | None) -> int | None:
+    if not isinstance(at, datetime | None):
+        raise wrong_type(name, "a datetime", at)
+    return None if at is None else to_millis(at)
