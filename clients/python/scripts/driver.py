@@ -52,7 +52,9 @@ ARGUMENTS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "after": ("after", lambda value: value if isinstance(value, int) else place(value)),
     "after_ms": ("after", time),
     "before_ms": ("before", time),
+    "since_ms": ("since", time),
     "until_ms": ("until", time),
+    "query": ("text", str),
     "hours": ("hours", quiet_hours),
     "p256dh": ("p256dh", bytes),
     "auth": ("auth", bytes),
@@ -108,7 +110,7 @@ def encode(value: Any) -> Any:
             return encode_entry(value)
         case throng.Page():
             return value.entries
-        case throng.IndexedPage():
+        case throng.IndexedPage() | throng.SearchPage() | throng.SearchHit():
             return vars(value)
         case throng.Ack():
             return {"position": value.place, "repeat": value.repeat}

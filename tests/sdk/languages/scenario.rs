@@ -16,6 +16,7 @@ mod people;
 mod push;
 mod rate_limits;
 mod reactions;
+mod search;
 mod threads;
 
 use std::collections::BTreeSet;
@@ -208,6 +209,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         direct::are_not_supported(&cast);
         moderation::are_not_supported(&cast);
         reactions::are_not_supported(&cast);
+        search::is_not_supported(&cast);
     } else {
         people::list_members(&cast);
         people::set_profiles(&cast);
@@ -222,6 +224,7 @@ pub fn play(network: Network, released: Option<OsString>) {
         reactions::react_and_edit(&cast);
         threads::reply_pin_and_read(&cast);
         files::exchange(&cast);
+        search::find(&cast);
         moderation::ban_and_report(&cast);
         devices::register(&cast);
         devices::report_activity(&cast);

@@ -9,6 +9,7 @@ mod moderation;
 mod notifications;
 mod reactions;
 mod requests;
+mod search;
 mod streams;
 mod threads;
 

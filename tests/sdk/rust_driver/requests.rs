@@ -13,7 +13,7 @@ use throng_client::{
 
 use crate::json::{self, Arguments};
 use crate::streams::Streams;
-use crate::{direct, files, moderation, notifications, reactions, threads};
+use crate::{direct, files, moderation, notifications, reactions, search, threads};
 
 pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'_>) -> Result<Value> {
     if let Some(result) = notifications::handle(client, request).await? {
@@ -40,6 +40,7 @@ pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'
         "load_newer" => streams.load(&request.key()?, Direction::After).await?,
         "channel_list" => streams.follow_list()?,
         "upload" | "download" => return files::transfer(client, request).await,
+        "search" => return search::page(client, request).await,
         _ => return of_user(client, request).await,
     }
     Ok(Value::Null)

@@ -193,6 +193,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "how long a fault lasts, and when a starting process is hit, is the fault itself and chosen by seed",
     ),
     (
+        "tests/sdk/languages/scenario/search.rs",
+        "polls below the rate limit until messages are indexed, which no event announces",
+    ),
+    (
         "clients/python/scripts/driver.py",
         "`asyncio.sleep(0)` lets a task start before it is cancelled",
     ),

@@ -91,6 +91,11 @@ interface Request {
   width: number;
   file: string;
   cancel?: boolean;
+  query?: string;
+  channels?: string[];
+  sender?: string;
+  since_ms?: number;
+  has_attachment?: boolean;
 }
 
 const [path = '', user = '', token = ''] = process.argv.slice(2);
@@ -268,6 +273,10 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   },
   share_receipts: (r) => client.shareReceipts(r.sharing),
   receipt_sharing: () => client.receiptSharing(),
+  async search({ group, query: text, channels, sender, since_ms, until_ms, has_attachment: hasAttachment, cursor, limit }) {
+    const page = await client.search(group, { text, channels, sender, since: dateOf(since_ms), until: dateOf(until_ms), hasAttachment, cursor, limit });
+    return { ...page, hits: page.hits.map(({ channel, message }) => ({ channel, message: entryOf(message) })) };
+  },
   history(r) {
     const after = (r.after as number | undefined) ?? dateOf(r.after_ms);
     const anchor = after === undefined ? { before: r.before ?? dateOf(r.before_ms) } : { after };

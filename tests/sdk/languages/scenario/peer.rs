@@ -116,14 +116,14 @@ impl Peer {
         }
     }
 
-    /// Repeats a read until its result holds, for effects that no event announces.
+    /// Repeats a read until its result holds, and returns that result: for effects that no event announces.
     #[track_caller]
-    pub fn poll(&self, op: &str, args: &Value, holds: impl Fn(&Value) -> bool) {
+    pub fn poll(&self, op: &str, args: &Value, holds: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let found = self.call(op, args);
             if holds(&found) {
-                return;
+                return found;
             }
             assert!(
                 Instant::now() < deadline,

@@ -129,6 +129,14 @@ final class Driver {
             let page = try await client.members(
                 group: group, channel: a["channel"], cursor: a["cursor"], limit: a.limit)
             return ["members": page.members.map(json), "next": page.next, "count": page.count] as Object
+        case "search":
+            let (text, channels): (String, [String]) = (a["query"] ?? "", a["channels"] ?? [])
+            let page = try await client.search(
+                text, group: group, channels: channels, sender: a["sender"], since: a.date("since_ms"),
+                until: a.date("until_ms"), hasAttachment: a["has_attachment"] ?? false, cursor: a["cursor"],
+                limit: a.limit)
+            let hits: [Object] = page.hits.map { ["channel": $0.channel, "message": json($0.message)] }
+            return ["hits": hits, "next": page.next, "missing": page.missing, "unindexed": page.unindexed] as Object
         case "member_count": return try await client.memberCount(group: group)
         case "find_members": return try await client.findMembers(group: group, users: a.required("users")).map(json)
         case "online":

@@ -53,6 +53,8 @@ import throng.ReportReason
 import throng.ReportedMessage
 import throng.Rights
 import throng.Row
+import throng.SearchHit
+import throng.SearchPage
 import throng.State
 import throng.Subscription
 import throng.ThrongException
@@ -144,9 +146,13 @@ private class Driver(
                 "set_profile" -> client.setProfile(optional("display_name"), optional("avatar_url"), optional("data"))
                 "group_profile" -> client.groupProfile(group)
                 "set_group_profile" -> client.setGroupProfile(group, optional("title"), optional("topic"))
+                "search" -> search(optional("sender"), time("since_ms"), time("until_ms"))
                 else -> direct()
             }
         }
+
+    private suspend fun Arguments.search(sender: String?, since: Instant?, until: Instant?) =
+        client.search(group, string("query"), list("channels"), sender, since, until, flag("has_attachment"), cursor, limit)
 
     private suspend fun Arguments.direct(): Any? =
         when (op) {
@@ -401,6 +407,8 @@ private fun Any.plain(): Any =
         is Row.Message -> entry
         is Row.NotLoaded -> mapOf("before" to before)
         is IndexedPage -> mapOf("messages" to messages, "next" to next)
+        is SearchPage -> mapOf("hits" to hits, "next" to next, "missing" to missing, "unindexed" to unindexed)
+        is SearchHit -> mapOf("channel" to channel, "message" to message)
         is ReceiptSharing -> mapOf("enabled" to isEnabled, "sharing" to isSharing)
         is Quote -> mapOf("channel" to channel, "position" to place)
         is Mentions -> mapOf("all" to all, "roles" to roles, "user_groups" to userGroups, "users" to users)

@@ -1,0 +1,20 @@
+//! Search.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+use throng_client::{ChannelId, Client, SearchHit, SearchQuery, UserId};
+
+use crate::json::{self, Arguments};
+
+pub async fn page(client: &Client, request: Arguments<'_>) -> Result<Value> {
+    let mut query = SearchQuery::new(request.text("query"));
+    query.channels = request.names("channels", ChannelId::new)?;
+    query.sender = request.optional("sender").map(UserId::new).transpose()?;
+    (query.since_ms, query.until_ms) = (request.number("since_ms"), request.number("until_ms"));
+    (query.has_attachment, query.limit) = (request.flag("has_attachment"), request.limit()?);
+    query.cursor = request.optional("cursor").map(str::to_owned);
+    let page = client.search(&request.group()?, &query).await?;
+    let hit = |of: &SearchHit| json!({"channel": of.channel.as_str(), "message": json::entry(&of.message)});
+    let hits: Value = page.hits.iter().map(hit).collect();
+    Ok(json!({"hits": hits, "next": page.next, "missing": page.missing, "unindexed": page.unindexed}))
+}
