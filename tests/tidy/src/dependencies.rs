@@ -12,12 +12,14 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-state", &["throng-protocol"]),
     ("throng-fanout", &["throng-protocol"]),
     ("throng-pages", &["throng-protocol"]),
+    ("throng-search", &["throng-protocol"]),
     ("throng-raft-store", &["throng-protocol", "throng-state"]),
     (
         "throng-core",
         &[
             "throng-protocol",
             "throng-transport",
+            "throng-search",
             "throng-state",
             "throng-raft-store",
         ],
@@ -52,6 +54,10 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         "throng-files",
         &["throng-backup", "throng-http", "throng-protocol"],
     ),
+    (
+        "throng-search-engines",
+        &["throng-http", "throng-protocol", "throng-search"],
+    ),
     // The command line. `throng-ctl` and `throng-dev` do not depend on each other, so that they compile in parallel.
     ("throng-output", &[]),
     ("throng-allocator", &[]),
@@ -76,6 +82,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-output",
             "throng-protocol",
             "throng-push",
+            "throng-search",
+            "throng-search-engines",
             "throng-server-api",
             "throng-transport",
         ],
@@ -264,7 +272,12 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-core", &["throng-tools"]),
     (
         "throng-server-api",
-        &["throng-core", "throng-files", "throng-push"],
+        &[
+            "throng-core",
+            "throng-files",
+            "throng-push",
+            "throng-search-engines",
+        ],
     ),
     // Other languages load the FFI library and connect to a real cluster.
     (

@@ -8,6 +8,7 @@ use crate::{Finding, Tree};
 const PURE: &[(&str, &str)] = &[
     ("throng-protocol", "protocol/src/"),
     ("throng-state", "core/state/src/"),
+    ("throng-search", "core/search/src/"),
     ("throng-fanout", "gateway/fanout/src/"),
     ("throng-pages", "gateway/pages/src/"),
 ];
@@ -65,6 +66,7 @@ const VENDORS: &[&str] = &[
     "smallvec",
     "smol_str",
     "thiserror",
+    "unicode-normalization",
 ];
 
 /// Banned names in pure packages and modules, except in tests and generated code.

@@ -41,7 +41,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ),
     ("openraft-rt-tokio", &["throng-raft-store", "throng-core"]),
     ("heed", &["throng-raft-store"]),
-    ("rusqlite", &["throng-client-sqlite"]),
+    ("rusqlite", &["throng-client-sqlite", "throng-search-engines"]),
     ("uniffi", &["throng-ffi", "throng-bindgen", "throng-features"]),
     ("foyer", &["throng-gateway"]),
     ("aho-corasick", &["throng-core"]),
