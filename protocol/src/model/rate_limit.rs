@@ -96,6 +96,8 @@ named! {
         Connection = "connection",
         /// Bytes of new uploads: see [`upload_cost`].
         UploadBytes = "upload_bytes",
+        /// The searches of a user in one group. Only a setting of the core nodes limits them, so no rule has this kind.
+        Search = "search",
     }
 }
 
@@ -110,6 +112,7 @@ impl Kind {
             Self::ApiCall => &[Scope::Group, Scope::App],
             Self::SlowMode => &[Scope::Channel],
             Self::Connection => &[Scope::User],
+            Self::Search => &[],
         }
     }
 

@@ -94,7 +94,8 @@ fn scopes() -> impl TypedValueParser<Value = Scope> {
 }
 
 fn kinds() -> impl TypedValueParser<Value = Kind> {
-    PossibleValuesParser::new(Kind::ALL.iter().map(|kind| kind.name())).try_map(|name| name.parse::<Kind>())
+    let kinds = Kind::ALL.iter().filter(|kind| !kind.scopes().is_empty());
+    PossibleValuesParser::new(kinds.map(|kind| kind.name())).try_map(|name| name.parse::<Kind>())
 }
 
 pub async fn run(command: LimitsCommand) -> Result<Exit, Failure> {

@@ -67,8 +67,7 @@ impl Admission {
         }
         Err(Refusal::RateLimited(Box::new(Limited {
             subject: Subject::User(user),
-            // Clients know this kind as the limit of reads.
-            kind: Kind::HistoryBytes,
+            kind: Kind::Search,
             limit: Limit::per_second(per_second, burst),
             wait_ms: u32::try_from(wait_ms).unwrap_or(u32::MAX),
             cache_ms: 0,
