@@ -79,7 +79,8 @@ impl Client {
             channels: query.channels.clone(),
             sender: query.sender.clone(),
             since_ms: query.since_ms.unwrap_or(0),
-            until_ms: query.until_ms.unwrap_or(0),
+            // On the wire, 0 means no bound. 1 also precedes every message.
+            until_ms: query.until_ms.map_or(0, |unix_ms| unix_ms.max(1)),
             has_attachment: query.has_attachment,
             cursor: query.cursor.clone().unwrap_or_default(),
             limit: query.limit,
