@@ -72,7 +72,11 @@ pub fn add(samples: &mut Samples) {
     samples.answers(erasures(), |reply| Ok(Reply::Erasure(reply)));
     samples.answers(upgrades(), |reply| Ok(Reply::Upgrade(reply)));
     samples.answers(nodes(), |reply| Ok(Reply::Nodes(reply)));
-    let digests = vec![
+    samples.answers(digests(), |reply| Ok(Reply::Digest(reply)));
+}
+
+fn digests() -> Vec<DigestReply> {
+    vec![
         DigestReply::Started(20),
         DigestReply::Behind(19),
         DigestReply::Running,
@@ -81,8 +85,7 @@ pub fn add(samples: &mut Samples) {
             hash: [7; 32],
         },
         DigestReply::Missed("why".to_owned()),
-    ];
-    samples.answers(digests, |reply| Ok(Reply::Digest(reply)));
+    ]
 }
 
 fn erasures() -> Vec<ErasureReply> {

@@ -172,9 +172,7 @@ async fn run_core(
     if let Some(store) = store {
         node.host_files(Arc::new(store));
     }
-    if let Some(engine) = search::open(&file, &sources)? {
-        node.host_search(engine);
-    }
+    search::host(&node, &file, &sources)?;
     let push = push::Running::start(&node, providers).await?;
     let webhooks = crate::webhooks::Worker::start(node.back_ends(), webhook_transport);
     publish_addresses(&node, own(&file)?);

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{env, fs, io};
 
-use throng_core::{SearchEngine, SearchSettings};
+use throng_core::{CoreNode, SearchEngine, SearchSettings};
 use throng_http::{Client, Proxy, Reach, Versions};
 use throng_output::failure::Failure;
 use throng_search::Engine;
@@ -27,6 +27,14 @@ pub(crate) fn open(file: &CoreFile, sources: &Sources) -> Result<Option<Arc<dyn 
         SearchEngine::Sqlite => Arc::new(Sqlite::new(file.folder().join(FOLDER))),
     };
     Ok(Some(engine))
+}
+
+/// Hands the engine to a node, if there is one.
+pub(crate) fn host(node: &CoreNode, file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
+    if let Some(engine) = open(file, sources)? {
+        node.host_search(engine);
+    }
+    Ok(())
 }
 
 fn open_search(settings: &SearchSettings, sources: &Sources) -> Result<OpenSearch, Failure> {

@@ -81,6 +81,7 @@ impl State {
             | Request::Devices(_)
             | Request::Push(_)
             | Request::Files(_)
+            | Request::Search(_)
             | Request::Receipts(_)
             | Request::Threads(_)
             | Request::Reports(_)

@@ -458,7 +458,7 @@ impl EventLoop {
                 self.hidden.remove(&seq);
                 self.hide(self.epoch, &[seq]);
             }
-            Done::Found(mut query, page) => {
+            Done::Found(page, mut query) => {
                 note(search::lines(&page, &mut self.shown).join("\n"));
                 query.cursor = page.next;
                 self.next_results = query.cursor.is_some().then_some(query);

@@ -70,7 +70,7 @@ pub(super) enum Done {
     /// A change was acked. It is printed when it is delivered.
     Changed(Seq),
     Hidden(Seq),
-    Found(SearchQuery, SearchPage),
+    Found(SearchPage, SearchQuery),
     /// Text to print, for a command that causes no delivery.
     Text(String),
     Nothing,
@@ -121,10 +121,7 @@ async fn try_execute(client: &Client, place: &Room, asked: Request) -> Result<Do
         Request::Change(target, change) => {
             Done::Changed(client.change(group, channel, target, change).await?.position.seq)
         }
-        Request::Search(query) => {
-            let page = client.search(group, &query).await?;
-            Done::Found(query, page)
-        }
+        Request::Search(query) => Done::Found(client.search(group, &query).await?, query),
         Request::Attach(path, caption) => files::attach(client, place, &path, caption).await?,
         Request::Save(target, directory) => files::save(client, place, target, &directory).await?,
         Request::React(target, name) => {
