@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::Entry;
 use throng_protocol::ids::{AppId, ChannelNumber, Epoch, Seq, Ts};
+use throng_protocol::limits::PAGE_BYTES_TARGET;
 use throng_protocol::model::EntryKind;
 
 use super::{ChannelHead, app_keys, channel, channel_head};
@@ -104,8 +105,8 @@ impl IndexPlan {
         }
     }
 
-    /// Extends the plan by at most `limit` entries. Returns whether it may be extended again, also from a later view. `is_current` says
-    /// that the view has all that the index was built from.
+    /// Extends the plan by at most `limit` entries, and by about a page of bytes. Returns whether it may be extended again, also from a
+    /// later view. `is_current` says that the view has all that the index was built from.
     pub fn extend(
         &mut self,
         view: &dyn View,
@@ -137,14 +138,16 @@ impl IndexPlan {
         }
         // A replica that lags may still have entries that the index has trimmed.
         let oldest = log.oldest.max(mark.oldest);
-        let from = mark.seq.max(before(oldest));
-        let through = log.head.min(Seq(from.0.saturating_add(limit)));
-        for seq in (from.0..through.0).map(|previous| Seq(previous).next()) {
+        let mut seq = mark.seq.max(before(oldest));
+        let last = log.head.min(Seq(seq.0.saturating_add(limit)));
+        let bytes_max = self.bytes + PAGE_BYTES_TARGET;
+        while seq < last && self.bytes < bytes_max {
+            seq = seq.next();
             (mark.seq, mark.ts) = (seq, self.read_entry(view, seq, oldest)?);
             mark.meta_index = known_on.max(searched.meta_index);
             self.watermark = Some(mark);
         }
-        self.pending = log.head.0.saturating_sub(through.0);
+        self.pending = log.head.0.saturating_sub(seq.0);
         Ok(self.pending > 0)
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts};
+use throng_protocol::limits::PAGE_BYTES_TARGET;
 use throng_protocol::model::{Change, EntryKind, Hole};
 use throng_state::command::MessageCommand;
 use throng_state::erasure::Task;
@@ -95,6 +96,16 @@ proptest! {
         let scanned: BTreeMap<_, _> = messages.into_iter().map(|entry| (entry.seq, entry.body)).collect();
         prop_assert_eq!(index.bodies, scanned);
     }
+}
+
+#[test]
+fn a_read_ends_after_a_page_of_bytes() {
+    let (mut shard, mut plan) = (message_shard_at(1, 4), IndexPlan::new(CHANNEL, None));
+    for id in 1..=3 {
+        appends(&mut shard, &message(2, id, &"x".repeat(PAGE_BYTES_TARGET / 2)));
+    }
+    assert!(plan.extend(&shard, &searched(true, 1), true, 64).unwrap());
+    assert_eq!((plan.entries, plan.pending), (2, 1));
 }
 
 #[test]
