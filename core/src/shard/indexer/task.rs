@@ -201,7 +201,14 @@ impl Indexer<'_> {
 
     async fn serve_fresh(&mut self, is_paused: bool) -> Result<(), Failure> {
         let channels = self.work.fresh.iter().copied().take(BATCH_CHANNELS).collect();
-        for channel in self.serve(channels, !is_paused).await? {
+        let served = self.serve(channels, !is_paused).await;
+        if served.is_err() {
+            // They would hold back all later changes, also the removals that a full disk accepts.
+            for channel in take(&mut self.work.fresh) {
+                self.defer(channel, self.work.backlog.get(&channel).copied().unwrap_or(0));
+            }
+        }
+        for channel in served? {
             self.work.fresh.remove(&channel);
         }
         Ok(())
@@ -366,13 +373,15 @@ impl Indexer<'_> {
     }
 
     fn requeue(&mut self, plan: &IndexPlan) {
-        let backlog = &mut self.work.backlog;
-        backlog.remove(&plan.channel);
-        if plan.is_last() {
-            return;
+        self.work.backlog.remove(&plan.channel);
+        if !plan.is_last() {
+            self.defer(plan.channel, plan.pending);
         }
-        if backlog.len() < WAITING_MAX {
-            backlog.insert(plan.channel, plan.pending);
+    }
+
+    fn defer(&mut self, channel: ChannelNumber, pending: u64) {
+        if self.work.backlog.len() < WAITING_MAX {
+            self.work.backlog.insert(channel, pending);
         } else {
             self.replica.index_signals().request_sweep();
         }
