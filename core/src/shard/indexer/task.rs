@@ -134,7 +134,10 @@ impl Indexer<'_> {
                 pause = CHECK_EVERY.min(pause * 2);
                 continue;
             }
-            (pause, failing_since) = (STEP_PAUSE, None);
+            // The first round of a rebuild only counts. It does not show that the index can be written.
+            if self.work.backlog.is_empty() {
+                (pause, failing_since) = (STEP_PAUSE, None);
+            }
             self.publish(String::new(), None);
             sleep(ROUND_PAUSE).await;
             let next_round = self.next_round(is_paused);
