@@ -115,7 +115,8 @@ impl Indexer<'_> {
         let (mut pause, mut failing_since) = (STEP_PAUSE, None);
         while self.replica.failure().is_none() {
             let now = Arc::clone(&searched.borrow_and_update());
-            if now.apps != self.searched.apps {
+            // A sweep before the first settings cannot see that search was turned off.
+            if now.apps != self.searched.apps || self.searched.meta_index == 0 && now.meta_index > 0 {
                 signals.request_sweep();
             }
             self.searched = now;
