@@ -20,6 +20,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the embedded cluster has to drain before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The variable that selects the search engine of the embedded cluster.
+const SEARCH_ENGINE: &str = "THRONG_CORE_SEARCH_ENGINE";
+
 /// A running cluster.
 #[derive(Debug)]
 pub enum System {
@@ -68,6 +71,11 @@ impl System {
             .args(["--core-nodes", &options.core_nodes.to_string()])
             .args(options.replicas.map(|replicas| format!("--replicas={replicas}")))
             .args(relay.iter().flat_map(|relay| ["--push-relay", relay.url()]))
+            // A replay never searches, and indexing would distort its measurements.
+            .env(
+                SEARCH_ENGINE,
+                std::env::var_os(SEARCH_ENGINE).unwrap_or_else(|| "none".into()),
+            )
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             // If this process dies without dropping it, the child exits because its stdin closes.
