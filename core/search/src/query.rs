@@ -1,12 +1,9 @@
 //! The query language.
 
+use throng_protocol::limits::{SEARCH_PREFIX_CHARS_MIN, SEARCH_QUERY_BYTES_MAX, SEARCH_WORDS_MAX};
+
 use crate::tokenizer::{is_single, terms, tokenize};
 
-/// These two bound the work of an engine.
-const BYTES_MAX: usize = 256;
-const WORDS_MAX: usize = 16;
-/// A shorter prefix expands to too many terms.
-const PREFIX_CHARS_MIN: usize = 3;
 const QUOTES: [char; 5] = ['"', '“', '”', '„', '＂'];
 
 /// A parsed query. A message matches if it has all phrases and prefixes. Terms contain no ASCII but lower-case letters and digits.
@@ -21,11 +18,11 @@ pub struct Query {
 /// Why a text is not a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
-    #[error("a query has at most {BYTES_MAX} bytes")]
+    #[error("a query has at most {SEARCH_QUERY_BYTES_MAX} bytes")]
     TooLong,
-    #[error("a query has at most {WORDS_MAX} words")]
+    #[error("a query has at most {SEARCH_WORDS_MAX} words")]
     TooManyWords,
-    #[error("a prefix needs at least {PREFIX_CHARS_MIN} characters before the `*`")]
+    #[error("a prefix needs at least {SEARCH_PREFIX_CHARS_MIN} characters before the `*`")]
     ShortPrefix,
     #[error("a query needs a letter, a digit or an emoji")]
     NoTerms,
@@ -34,10 +31,10 @@ pub enum QueryError {
 impl Query {
     /// Parses words, `"quoted phrases"` and `prefixes*`. A blank text is the empty query.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
-        if text.len() > BYTES_MAX {
+        if text.len() > SEARCH_QUERY_BYTES_MAX {
             return Err(QueryError::TooLong);
         }
-        if text.split(QUOTES).flat_map(str::split_whitespace).count() > WORDS_MAX {
+        if text.split(QUOTES).flat_map(str::split_whitespace).count() > SEARCH_WORDS_MAX {
             return Err(QueryError::TooManyWords);
         }
         let mut query = Self::default();
@@ -46,7 +43,7 @@ impl Query {
                 let mut phrase: Vec<String> = tokenize(word).split_whitespace().map(str::to_owned).collect();
                 let has_star = !is_quoted && word.ends_with(['*', '＊']);
                 if let Some(prefix) = phrase.pop_if(|last| has_star && !last.starts_with(is_single)) {
-                    if prefix.chars().count() < PREFIX_CHARS_MIN {
+                    if prefix.chars().count() < SEARCH_PREFIX_CHARS_MIN {
                         return Err(QueryError::ShortPrefix);
                     }
                     query.prefixes.push(prefix);
