@@ -172,6 +172,6 @@ fn matches(lookup: &Lookup, hit: &Hit) -> bool {
             && hit.cursor() < lookup.before
             && lookup.sender.is_none_or(|sender| sender == document.sender)
             && (document.has_attachment || !lookup.has_attachment)
-            && lookup.query.matches(&document.texts)
+            && (lookup.query.is_empty() || lookup.query.matches(&document.texts))
     })
 }
