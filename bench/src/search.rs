@@ -116,7 +116,7 @@ struct Backfill {
     index_s: f64,
     index_bytes: u64,
     idle_anonymous_bytes: u64,
-    added_anonymous_bytes: u64,
+    peak_anonymous_bytes: u64,
 }
 
 pub async fn run(args: SearchArgs) -> Result<Outcome> {
@@ -137,12 +137,10 @@ pub async fn run(args: SearchArgs) -> Result<Outcome> {
     }
     let (_, tenth) = backfill(&args, url.as_deref(), args.messages / 10).await?;
     let (mut history, all) = backfill(&args, url.as_deref(), args.messages).await?;
-    // Both get the smaller store's memory, so that the ratio shows the growth of the indexer alone.
-    let memory = |of: &Backfill| (tenth.idle_anonymous_bytes + of.added_anonymous_bytes) as f64;
     report.figures = json!({
         "messages": args.messages, "engine": args.engine, "seed": args.seed, "tenth": tenth, "all": all,
         "time_ratio": all.index_s / tenth.index_s, "size_ratio": all.index_bytes as f64 / tenth.index_bytes as f64,
-        "memory_ratio": memory(&all) / memory(&tenth),
+        "memory_ratio": all.peak_anonymous_bytes as f64 / tenth.peak_anonymous_bytes as f64,
     });
     let history = &mut history;
     report.measure_acks(history, server.as_mut()).await?;
@@ -214,7 +212,7 @@ async fn backfill(args: &SearchArgs, url: Option<&str>, messages: u32) -> Result
             .map(|index| index.bytes)
             .sum(),
         idle_anonymous_bytes: idle,
-        added_anonymous_bytes: peak - idle,
+        peak_anonymous_bytes: peak,
     };
     eprintln!("{backfill:?}");
     Ok((history, backfill))
