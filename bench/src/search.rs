@@ -305,6 +305,9 @@ impl Report {
         if let Some(server) = server {
             server.kill();
             self.figures["ack_ratio_stopped"] = (spread(history.pace().await?).median / paused).into();
+            let Stage { clients, group, .. } = &history.stage;
+            let page = clients[INSIDER].search(group, &SearchQuery::new("the")).await?;
+            self.count(page.missing > 0, format_args!("without OpenSearch: {page:?}"));
             server.resume().await?;
         }
         history.settle().await.map(drop)
