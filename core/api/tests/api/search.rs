@@ -154,5 +154,14 @@ async fn invalid_unauthorized_and_excessive_searches_are_refused() {
     let count = |status: StatusCode| flood.iter().filter(|answer| answer.0 == status).count();
     assert!(count(StatusCode::OK) >= 4 && count(StatusCode::TOO_MANY_REQUESTS) > 0);
     assert_eq!(search("user=bob&query=tea").await.0, StatusCode::OK);
+
+    // With `hall`, bob can then access 1,000 channels. The app also has `vault`.
+    let paths = Vec::from_iter((1..1_000).map(|number| format!("/v1/groups/town/channels/c{number}")));
+    for some in paths.chunks(25) {
+        join_all(some.iter().map(|path| world.put(path, Value::Null))).await;
+    }
+    configure(&world, 0, false);
+    assert_eq!(search("user=bob&query=tea").await.0, StatusCode::OK);
+    assert_eq!(search("query=tea").await.1["error"]["name"], "invalid_field");
     world.node.stop().await;
 }
