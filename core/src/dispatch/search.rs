@@ -86,14 +86,15 @@ impl Search<'_> {
         // First, so that an outsider learns nothing from the other errors.
         let grant = self.authorize(ctx, &replica).await?;
         upgrade::require(ctx, &replica, Feature::SEARCH)?;
-        let prepared_by = deadline(ctx);
-        require_enabled(ctx, self.of.app, prepared_by).await?;
-        let limit = self.validate()?;
+        // Before any call to another shard.
         if let Some((_, number)) = &self.reader {
             let rate = ctx.cluster.settings().borrow().search.user_rate;
             ctx.searches
                 .charge(self.of, *number, rate, ctx.started.elapsed())?;
         }
+        let prepared_by = deadline(ctx);
+        require_enabled(ctx, self.of.app, prepared_by).await?;
+        let limit = self.validate()?;
         let _turn = ctx.searches.group_turn(self.of, prepared_by).await?;
         let shards = self.shards(&replica)?;
         let sender = match &self.sender {
