@@ -17,7 +17,7 @@ use throng_search::{Candidate, Engine, EngineError, Lookup, Selection};
 use throng_state::query::{self, SearchWatermark, SearchedApps};
 use tokio::sync::{Notify, watch};
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::ShardHost;
 use super::replica::Replica;
@@ -28,7 +28,10 @@ const WAITING_MAX: usize = 8_192;
 /// Younger entries do not count as unindexed, or every search of a busy channel would look incomplete.
 const GRACE_MS: u64 = 2_000;
 
-/// What the indexers of a node share.
+/// How long changes of the meta shard are collected, so that they share a scan of the apps' settings.
+const SETTINGS_COALESCE: Duration = Duration::from_millis(100);
+
+/// The state that the indexers of a node share.
 #[derive(Debug, Default)]
 pub(crate) struct Indexing {
     engine: watch::Sender<Option<Arc<dyn Engine>>>,
@@ -136,6 +139,7 @@ pub(crate) async fn maintain(host: &ShardHost, meta: &Replica) {
         if let Ok(Err(_)) = timeout(context.sweep_every, applied.changed()).await {
             return;
         }
+        sleep(SETTINGS_COALESCE).await;
     }
 }
 
@@ -151,16 +155,17 @@ pub(crate) async fn find(
             "this node has no search engine".to_owned(),
         ));
     };
-    let was_open = signals.state.lock().is_open;
+    let (was_open, limit) = (signals.state.lock().is_open, lookup.timeout);
     let found = async {
         match was_open || engine.open(shard, false).await? {
             true => engine.find(shard, lookup).await,
             false => Ok(Vec::new()),
         }
     };
-    let error = match found.await {
-        Ok(candidates) => return Ok(candidates),
-        Err(error) => error,
+    let error = match timeout(limit, found).await {
+        Ok(Ok(candidates)) => return Ok(candidates),
+        Ok(Err(error)) => error,
+        Err(_) => EngineError::Unavailable("the query has timed out".to_owned()),
     };
     if let EngineError::Lost(reason) = &error {
         // The indexer is creating or deleting the index.
@@ -174,7 +179,7 @@ pub(crate) async fn find(
     Err(error)
 }
 
-/// The number of entries of at most 1,000 channels that wait to be indexed; 0 if the engine does not tell in time.
+/// The number of entries of at most 1,000 channels that wait to be indexed; 0 if the engine does not answer in time.
 pub(crate) async fn unindexed(host: &ShardHost, replica: &Replica, channels: &[ChannelNumber]) -> u64 {
     let (context, shard) = (host.context(), replica.shard());
     let Some(engine) = context.indexing.engine() else {

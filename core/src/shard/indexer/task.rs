@@ -82,7 +82,7 @@ struct Indexer<'a> {
     replica: &'a Replica,
     engine: &'a dyn Engine,
     searched: Arc<SearchedApps>,
-    /// Whether there is an index, once the engine has told.
+    /// Whether there is an index, once that is known.
     exists: Option<bool>,
     work: Work,
 }
