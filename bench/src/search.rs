@@ -103,6 +103,8 @@ struct Report {
     #[serde(flatten)]
     figures: Value,
     queries_checked: usize,
+    /// The slowest page of any query, including prefixes and filters.
+    slowest_ms: f64,
     #[serde(skip)]
     wrong: usize,
     #[serde(flatten)]
@@ -259,6 +261,7 @@ impl Report {
             for (page, latency) in history.stage.ask(question).await? {
                 found.push((page.hits.iter().map(shown).collect(), page.next.is_some()));
                 latencies.extend(question.is_of_whole_words().then_some(latency));
+                self.slowest_ms = self.slowest_ms.max(latency);
             }
             let due = question.scan(&history.rows);
             let differing = found.iter().zip(&due).find(|(found, due)| found != due);
