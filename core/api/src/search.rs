@@ -14,7 +14,7 @@ use crate::input::{Names, Parameters, limit};
 use crate::messages::Message;
 use crate::routes::{Routes, routes};
 use crate::user_numbers::known_number;
-use crate::{Api, unexpected};
+use crate::{Api, UNIX_MS_MIN, unexpected};
 
 pub(crate) const ROUTES: Routes = routes!["search", search_messages];
 
@@ -93,14 +93,15 @@ async fn search_messages(
     let before = Cursor::decode(&given.cursor.unwrap_or_default());
     let criteria = Criteria {
         query: given.query.unwrap_or_default(),
-        since_ms: given.since_ms.unwrap_or(0),
-        until_ms: given.until_ms.unwrap_or(0),
+        since_ms: bound("since_ms", given.since_ms)?,
+        until_ms: bound("until_ms", given.until_ms)?,
         has_attachment: given.has_attachment.unwrap_or(false),
         before: before.map_err(|error| ApiError::invalid(format!("`cursor`: {error}")))?,
         limit: limit(given.limit, SEARCH_HITS_DEFAULT as u32, SEARCH_HITS_MAX as u32)?,
     };
-    let names = given.channels.unwrap_or_default();
-    let channels: Result<Vec<_>, _> = names.split_terminator(',').map(ChannelId::new).collect();
+    // An empty list is refused: as the result of a computation, it must not select all channels.
+    let names = given.channels.iter().flat_map(|names| names.split(','));
+    let channels: Result<Vec<_>, _> = names.map(ChannelId::new).collect();
     let channels = channels.map_err(|error| ApiError::invalid(format!("`channels`: {error}")))?;
     let reader = match given.user {
         Some(user) => Some((user.clone(), known_number(&api, &app, &group, &user).await?)),
@@ -131,4 +132,14 @@ async fn search_messages(
         unindexed: page.unindexed,
         hits: page.hits.into_iter().map(hit).collect(),
     }))
+}
+
+/// A bound of the time range, or 0 for none.
+fn bound(name: &str, unix_ms: Option<u64>) -> Result<u64, ApiError> {
+    match unix_ms {
+        Some(..UNIX_MS_MIN) => Err(ApiError::invalid(format!(
+            "`{name}` is before 2001; use milliseconds, not seconds"
+        ))),
+        _ => Ok(unix_ms.unwrap_or(0)),
+    }
 }

@@ -116,7 +116,7 @@ async fn pages_are_full_and_show_nothing_private_removed_or_hidden() {
         ("channels=vault,vault", json!([["secret tea"]])),
         ("sender=eve", json!([["tea 3"]])),
         ("sender=nobody", json!([[]])),
-        ("query=tea&until_ms=1", json!([[]])),
+        ("query=tea&until_ms=1000000000000", json!([[]])),
         ("query=tea&since_ms=99999999999999", json!([[]])),
         ("query=tea&has_attachment=true", json!([[]])),
     ] {
@@ -133,7 +133,9 @@ async fn invalid_unauthorized_and_excessive_searches_are_refused() {
     for invalid in [
         "query=+",
         "query=a*",
-        "since_ms=2&until_ms=2",
+        "since_ms=2000000000000&until_ms=2000000000000",
+        "query=tea&since_ms=1798754125",
+        "query=tea&channels=",
         "query=a&cursor=1",
         &many,
     ] {
