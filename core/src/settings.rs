@@ -136,7 +136,7 @@ settings! {
         user_rate: u32 = 5 => Live;
         /// Time from a removal until the index is rewritten without the removed terms, in seconds.
         purge_after_s: u64 = 86_400 => Live;
-        /// Whether indexing, purges and rebuilds wait. Searches go on, and miss newer messages.
+        /// Whether indexing and purges wait. Searches go on, and miss newer messages.
         paused: bool = false => Live;
     }
 }

@@ -47,6 +47,8 @@ const STEP_PAUSE: Duration = Duration::from_millis(100);
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(1);
 
+const PAUSED: &str = "indexing is paused by `search.paused`";
+
 /// Writes the index of a message replica, once the node has an engine. Ends when the replica stops.
 pub(in crate::shard) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
     let Some(engine) = context.indexing.hosted().await else {
@@ -73,8 +75,17 @@ pub(in crate::shard) async fn run(context: Arc<ShardContext>, replica: Arc<Repli
 enum Failure {
     #[error(transparent)]
     Engine(#[from] EngineError),
-    #[error("the shard cannot be read: {0:?}")]
-    Shard(Refusal),
+    #[error("the shard cannot be read: {0}")]
+    Shard(String),
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self::Shard(match refusal {
+            Refusal::Code { text, .. } => text,
+            _ => "this node no longer leads it".to_owned(),
+        })
+    }
 }
 
 struct Indexer<'a> {
@@ -139,7 +150,7 @@ impl Indexer<'_> {
             if self.work.backlog.is_empty() {
                 (pause, failing_since) = (STEP_PAUSE, None);
             }
-            self.publish(String::new(), None);
+            self.publish(if is_paused { PAUSED } else { "" }.to_owned(), None);
             sleep(ROUND_PAUSE).await;
             let next_round = self.next_round(is_paused);
             tokio::select! {
@@ -168,7 +179,7 @@ impl Indexer<'_> {
     /// While indexing is paused, a round only counts.
     async fn round(&mut self, is_paused: bool) -> Result<(), Failure> {
         let (shard, signals) = (self.replica.shard(), self.replica.index_signals());
-        if signals.state.lock().wants_rebuild && !is_paused {
+        if signals.state.lock().wants_rebuild {
             self.destroy().await?;
         }
         if self.exists.is_none() {
@@ -248,7 +259,7 @@ impl Indexer<'_> {
             })
             .await?;
         let logs = self.replica.read(|view| query::logs_after(view, after, limit));
-        let mut channels: BTreeSet<_> = logs.map_err(Failure::Shard)?.into_iter().collect();
+        let mut channels: BTreeSet<_> = logs?.into_iter().collect();
         channels.extend(stored.keys().copied());
         // Both lists are complete up to the end of the first `limit` of their union.
         let channels: Vec<ChannelNumber> = channels.into_iter().take(limit).collect();
@@ -273,7 +284,7 @@ impl Indexer<'_> {
         let read_ms = self.context.clock.now_ms();
         if writes && self.engine.is_shared() {
             // After the watermarks and the time: a deposed leader must not take its successor's progress for a mismatch.
-            self.replica.linearize().await.map_err(Failure::Shard)?;
+            self.replica.linearize().await?;
         }
         let mut plans = self.plan(&channels, &stored, writes).await?;
         if writes {
@@ -315,7 +326,7 @@ impl Indexer<'_> {
                 let extended = self
                     .replica
                     .read(|view| plan.extend(view, &self.searched, is_current, limit));
-                let has_more = extended.map_err(Failure::Shard)?;
+                let has_more = extended?;
                 yield_now().await;
                 if !(writes && has_more && has_room(&plan)) {
                     break;
@@ -333,6 +344,12 @@ impl Indexer<'_> {
         // The updates without documents come first, and in a batch of their own, which a full disk still accepts.
         let (mut first, mut second) = (Vec::new(), Vec::new());
         for plan in plans {
+            // The status shows a first removal at once.
+            if self.work.usage.unpurged_since_ms.is_none()
+                && (plan.trim.is_some() || !plan.changed.is_empty())
+            {
+                self.work.check_at = None;
+            }
             if let Some(before) = plan.trim
                 && self.engine.trim(shard, plan.channel, before, read_ms).await?
             {
@@ -467,7 +484,8 @@ impl Indexer<'_> {
             .flatten()
             .min();
         let status = &mut state.status;
-        status.is_counted = work.swept_at.is_some() && work.sweep.is_none();
+        // Counting needs the watermarks, which a failing engine may not return.
+        status.is_counted = work.swept_at.is_some() && work.sweep.is_none() && failing_since.is_none();
         status.pending = work.backlog.values().sum();
         (status.entries, status.bytes) = (work.indexed + status.pending, work.usage.bytes);
         (status.unpurged_since_ms, status.error) = (work.usage.unpurged_since_ms.unwrap_or(0), error);
