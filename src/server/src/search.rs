@@ -38,14 +38,13 @@ pub(crate) fn host(node: &CoreNode, file: &CoreFile, sources: &Sources) -> Resul
 }
 
 fn open_search(settings: &SearchSettings, sources: &Sources) -> Result<OpenSearch, Failure> {
-    let url = Url::parse(settings.url.as_deref().unwrap_or_default());
-    let url = url.map_err(|error| sources.invalid("search.url", error))?;
-    if throng_http::check_form(&url).is_err() || url.query().is_some() || url.fragment().is_some() {
-        return Err(sources.invalid(
-            "search.url",
-            "it must be an HTTP URL without credentials or a query",
-        ));
-    }
+    let url = settings.url.as_deref().and_then(|url| Url::parse(url).ok());
+    let is_plain = |url: &Url| url.query().is_none() && url.fragment().is_none();
+    let Some(url) = url.filter(|url| throng_http::check_form(url).is_ok() && is_plain(url)) else {
+        let text =
+            "OpenSearch needs a URL such as https://search.example.com:9200, without credentials or a query";
+        return Err(sources.invalid("search.url", text));
+    };
     let [user, password] = CREDENTIALS.map(|name| env::var(name).ok().filter(|value| !value.is_empty()));
     if user.is_some() != password.is_some() {
         let what = format!("only one of {} is set", CREDENTIALS.join(" and "));
