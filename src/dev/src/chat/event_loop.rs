@@ -558,7 +558,7 @@ impl EventLoop {
             Line::Search(query) => Request::Search(query),
             Line::NextResults => {
                 let query = self.next_results.clone();
-                Request::Search(query.ok_or("there are no further results; /search WORDS starts a search")?)
+                Request::Search(query.ok_or("no search has another page; /search WORDS starts one")?)
             }
             Line::Wrong(why) => return Err(why),
             Line::History(_) | Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {

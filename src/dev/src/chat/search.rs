@@ -61,7 +61,7 @@ pub(super) fn lines(page: &SearchPage, renderer: &mut Renderer) -> Vec<String> {
         let text = renderer.line_in_any_channel(&hit.message);
         lines.push(format!("{sent} {channel} {} {text}", hit.position.seq));
     }
-    lines.extend(page.hits.is_empty().then(|| "no results".to_owned()));
+    lines.extend((page.hits.is_empty() && page.missing == 0).then(|| "no results".to_owned()));
     lines.extend(
         page.next
             .is_some()
