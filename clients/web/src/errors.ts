@@ -65,7 +65,7 @@ export interface RateLimit {
   /** The traffic that shares the limit. */
   scope: 'app' | 'group' | 'channel' | 'user' | (string & {});
   /** The kind of request that it counts. */
-  kind: 'message' | 'change' | 'signal' | 'join' | 'mass_mention' | 'history_bytes' | 'slow_mode' | 'connection' | (string & {});
+  kind: 'message' | 'change' | 'signal' | 'join' | 'mass_mention' | 'history_bytes' | 'search' | 'slow_mode' | 'connection' | (string & {});
   /** When it admits the next request, by this device's clock. Other users of a shared limit may take that turn. */
   until: Date;
   /** The group of the request; absent for the connection cap. */

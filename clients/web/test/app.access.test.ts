@@ -7,7 +7,7 @@ import { DESKTOP, Group, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
 import { api, link } from './cluster.ts';
 import { act, at } from './compose.ts';
-import { choose, dismiss, fill, go, has, keys, lacks, openAccount, rowOf, submit, textsOf } from './shell.ts';
+import { choose, dismiss, fill, go, has, keys, lacks, openAccount, rowOf, searched, submit, textsOf } from './shell.ts';
 
 let browser: Browser;
 before(async () => {
@@ -107,6 +107,7 @@ async function tourChannel(user: User, check: Check): Promise<void> {
   await user.press('Search');
   await user.press('Sender or date');
   await user.press('This channel');
+  await searched(user);
   await check('search', '.excerpt');
   await user.press('Close', '.panel');
   await click('button[title=Members]');

@@ -10,6 +10,7 @@ import { fill, go, seqOf, shows, titleCounts, viewOf, wheel } from './log.ts';
 /** A message has more than 10 elements, so without virtualisation these would exceed the limit. */
 const MESSAGES = Number(process.env['MESSAGES'] ?? 400);
 const ELEMENTS_MAX = 3_000;
+const ROW_MIN_PX = 20;
 const DRIFT_MAX_PX = 2;
 /** A GIF of 400 × 300 pixels. */
 const PICTURE = 'R0lGODlhkAEsAYAAAP8AAP///yH5BAAAAAAALAAAAAABAAEAAAICRAEAOw==';
@@ -173,6 +174,7 @@ for (const width of WIDTHS) {
       assert.ok(head >= MESSAGES);
       await bob.click('.jump');
       await shows(bob, head);
+      assert.ok((await bob.page.$eval('.log', (log) => log.scrollHeight)) > head * ROW_MIN_PX, 'the history stays loaded');
       const busySeconds = async (): Promise<number> => (await bob.page.metrics()).TaskDuration ?? 0;
       const began = await busySeconds();
       for (let count = 0; count < 5; count += 1) {

@@ -9,7 +9,7 @@ import { launch, PATIENCE_MS } from './browser.ts';
 import { api, link } from './cluster.ts';
 import { act } from './compose.ts';
 import { seqOf } from './log.ts';
-import { choose, dismiss, fill, forgive, go, has, keys, lacks, notifies, openAccount, recordNotifications, rowOf, submit, textsOf } from './shell.ts';
+import { choose, dismiss, fill, forgive, go, has, keys, lacks, notifies, openAccount, recordNotifications, rowOf, searched, submit, textsOf } from './shell.ts';
 
 let browser: Browser;
 before(async () => {
@@ -513,11 +513,12 @@ scene('search', async ({ context, width, ann, bob, group }) => {
   for (let batch = 0; batch < 4; batch += 1) await Promise.all(Array.from({ length: 40 }, () => group.say('other', bob, 'hay')));
   const root = await group.say('general', ann.name, 'Any haystack?');
   const { place: reply } = await group.api<{ place: string }>('POST', 'channels/general/messages', { sender: bob, text: 'Two needles', thread: root });
-  const indexed = async (query: string): Promise<number> => (await group.api<{ hits: unknown[] }>('GET', `search?query=${query}`)).hits.length;
-  // Each channel is indexed in order, and the Server API cannot be subscribed to.
   await group.say('other', bob, 'needles end');
+  // Each channel is indexed in order. A page does not report a backlog of the last seconds, and the Server API cannot be subscribed to.
+  const isIndexed = async (): Promise<boolean> => (await group.api<{ hits: unknown[] }>('GET', 'search?query=needle*')).hits.length === 4;
   const deadline = Date.now() + PATIENCE_MS;
-  while ((await indexed('needle*')) < 4 && Date.now() < deadline) await setTimeout(100);
+  while (!(await isIndexed().catch(() => false)) && Date.now() < deadline) await setTimeout(100);
+  const search = (text: string, field = '.search input'): Promise<void> => fill(ann, field, text).then(() => searched(ann));
   const finds = (...marks: string[]): Promise<void> =>
     ann.until(`${marks}`, (all) => `${Array.from(document.querySelectorAll('.search mark'), (one) => one.textContent)}` === all, `${marks}`);
 
@@ -525,15 +526,15 @@ scene('search', async ({ context, width, ann, bob, group }) => {
     await ann.press('Search');
     await fill(ann, '.search input', 'ne*');
     await ann.sees('.search [role=status]', 'at least 3 characters');
-    await fill(ann, '.search input', 'NEED');
+    await search('NEED');
     await finds('needles', 'needles', 'Néedle');
     await ann.sees('.search li:last-child', '<b>Néedle</b>');
-    await fill(ann, '.search input', 'secret');
+    await search('secret');
     await ann.sees('.search [role=status]', 'No results');
   });
 
   await context.test('leads to a reply in its thread, and back', async () => {
-    await fill(ann, '.search input', '"two needles"');
+    await search('"two needles"');
     await finds('Two needles');
     await keys(ann, 'Enter');
     await has(ann, `.thread [data-seq="${seqOf(reply)}"].target`);
@@ -542,7 +543,7 @@ scene('search', async ({ context, width, ann, bob, group }) => {
   });
 
   await context.test('leads to a Chinese word far back in another channel, and back', async () => {
-    await fill(ann, '.search input', '北京');
+    await search('北京');
     await finds('北京');
     await ann.click('.search mark');
     await ann.page.waitForSelector('.message.target', { visible: true });
@@ -552,15 +553,18 @@ scene('search', async ({ context, width, ann, bob, group }) => {
   });
 
   await context.test('has pages and filters', async () => {
-    await fill(ann, '.search input', 'hay');
+    await search('hay');
     await ann.sees('.search [role=status]', 'The newest 30 results');
     await ann.press('Show more');
     await has(ann, '.search li:nth-child(31) a:focus');
     await ann.press('Sender or date');
-    await fill(ann, 'input[name=sender]', ann.name);
+    await search(ann.name, 'input[name=sender]');
     await finds('haystack');
     await ann.press('This channel');
+    await searched(ann);
     await ann.sees('.search [role=status]', 'No results');
+    await keys(ann, 'Escape');
+    await has(ann, 'main [aria-label=Search]:focus');
   });
 });
 

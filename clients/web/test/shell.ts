@@ -85,3 +85,12 @@ export function notifies(user: User, titles: string[]): Promise<void> {
   const holds = (wanted: string): boolean => [...(Reflect.get(window, 'shown') as Map<string, string>).values()].join() === wanted;
   return user.until(`the notifications ${titles}`, holds, titles.join());
 }
+
+/** Waits until the search panel has complete results. A loaded machine may fail a search, miss a shard or lag behind with its index. */
+export function searched(user: User): Promise<void> {
+  return user.until('complete results', () => {
+    const again = document.querySelector<HTMLElement>('.search .panel-tools .link');
+    if (again?.ariaBusy === 'false') again.click();
+    return !again && document.querySelector('.search [role=status]')?.textContent.includes('result');
+  });
+}

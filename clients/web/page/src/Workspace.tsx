@@ -77,8 +77,8 @@ function Background(): null {
 
 function ConnectionStatus(): ReactElement {
   const state = useConnectionState();
-  // A pending message explains its own wait.
-  const limit = useRateLimits().find((one) => !delaysSends(one));
+  // A pending message and a search explain their own waits.
+  const limit = useRateLimits().find((one) => !delaysSends(one) && one.kind !== 'search');
   useEffect(() => {
     Object.assign(document.body.dataset, { state: state.is, by: state.is === 'open' ? state.by : '' });
     if (state.why) console.info(`throng: ${state.why}`);

@@ -52,6 +52,7 @@ const LIMITS: Partial<Record<RateLimit['kind'], string>> = {
   history_bytes: 'Too many messages were loaded in a short time.',
   join: 'Too many groups and channels were joined or created in a short time.',
   mass_mention: 'Mentions of everyone are limited.',
+  search: 'You are searching too fast.',
   slow_mode: 'Slow mode is on.',
   upload_bytes: 'Too much was uploaded in a short time.',
 };

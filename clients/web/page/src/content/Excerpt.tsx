@@ -136,6 +136,8 @@ function mark(text: string, patterns: readonly Pattern[]): ReactNode[] | undefin
   // A cut must not split a surrogate pair.
   const cut = (at: number): number => (/[\udc00-\udfff]/.test(text.charAt(at)) ? at + 1 : at);
   let at = cut(Math.max(0, spans[0].start - CONTEXT_CHARS));
+  // Begin with a whole word, if the script has spaces.
+  if (at > 0) at += Math.max(0, text.slice(at - 1, spans[0].start).search(/\s/));
   const limit = cut(at + SUMMARY_CHARS);
   const parts: ReactNode[] = [at > 0 && '…'];
   for (const { start, end } of spans.filter((span) => span.start < limit)) {

@@ -4,6 +4,7 @@ import { useClient, useRateLimits } from '@throng/client/react';
 import { type ChangeEvent, type KeyboardEvent, type MouseEvent, type ReactElement, type ReactNode, useLayoutEffect, useMemo, useRef, useState } from 'react';
 import { Excerpt } from '../content/Excerpt.tsx';
 import { asTyped, hasShortPrefix, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
+import { limitSentenceOf } from '../errors.ts';
 import { plural } from '../format.ts';
 import { PROFILES_MAX } from '../people/directory.ts';
 import { shownUsers } from '../people/person.ts';
@@ -13,7 +14,6 @@ import { Field } from '../ui/Form.tsx';
 import { isComposing } from '../ui/keys.ts';
 import { moveFocus } from '../ui/Menu.tsx';
 import { closeAfterLink, Panel } from '../ui/Panel.tsx';
-import { delaysSends } from './Delay.tsx';
 import { type Form, type Search, useSearch } from './useSearch.ts';
 
 const NO_DETAILS = { sender: '', from: '', to: '', hasDetails: false };
@@ -39,10 +39,10 @@ export function SearchPanel({ place, isShown, onClose, onLeave }: Props): ReactN
   const links = (): HTMLElement[] => [...(list.current?.querySelectorAll('a') ?? [])];
   // biome-ignore lint/correctness/useExhaustiveDependencies: `links` only reads a ref
   useLayoutEffect(() => {
-    if (!isShown || search.isBusy || resumeAt.current === undefined) return;
+    if (!isShown || resumeAt.current === undefined) return;
     links()[Math.min(resumeAt.current, links().length - 1)]?.focus();
     resumeAt.current = undefined;
-  }, [isShown, search.isBusy]);
+  }, [isShown, search.hits.length, search.next]);
   if (!isShown) return null;
 
   const edit = (changed: Partial<Fields>): void => {
@@ -52,6 +52,8 @@ export function SearchPanel({ place, isShown, onClose, onLeave }: Props): ReactN
   const close = (): void => {
     resumeAt.current = undefined;
     onClose();
+    // The button that opened the panel is gone after a visit to a hit.
+    requestAnimationFrame(() => document.activeElement === document.body && document.querySelector<HTMLElement>('main [aria-label=Search]')?.focus());
   };
   const onKey = (event: KeyboardEvent): void => {
     if (isComposing(event) || (event.key !== 'Enter' && event.key !== 'ArrowDown')) return;
@@ -78,7 +80,7 @@ export function SearchPanel({ place, isShown, onClose, onLeave }: Props): ReactN
           data-initial-focus
         />
         <Filters fields={fields} hasChannels={!isDirect(place.group)} edit={edit} />
-        <Status search={search} text={fields.text} group={place.group} />
+        <Status search={search} text={fields.text} />
       </div>
       {/* biome-ignore lint/a11y/noStaticElementInteractions: the events come from its links */}
       <div ref={list} className="results" onClickCapture={onClick} onKeyDown={(event) => event.altKey || moveFocus(event, 'a')}>
@@ -129,10 +131,10 @@ function Filters({ fields, hasChannels, edit }: { fields: Fields; hasChannels: b
   );
 }
 
-function Status({ search, text, group }: { search: Search; text: string; group: string }): ReactElement {
+function Status({ search, text }: { search: Search; text: string }): ReactElement {
   const { hits, next, missing, unindexed, hint, error, isBusy } = search;
   // The SDK waits for the limit, and then repeats the request.
-  const isLimited = useRateLimits().some((limit) => limit.group === group && !limit.channel && !delaysSends(limit));
+  const limit = useRateLimits().find(({ kind }) => kind === 'search');
   const sentences = [
     hits.length > 0 ? `${next ? 'The newest ' : ''}${plural(hits.length, 'result')}.` : 'No results.',
     hits.length === 0 && hasShortPrefix(`${text}*`) && `Type at least ${PREFIX_CHARS_MIN} characters to find the beginning of a word.`,
@@ -144,10 +146,10 @@ function Status({ search, text, group }: { search: Search; text: string; group: 
     currentTarget.closest<HTMLElement>('.panel')?.focus();
     search.retry();
   };
-  const waiting = isLimited ? 'You are searching too fast. Waiting…' : 'Searching…';
+  const waiting = limit ? `${limitSentenceOf(limit)} Waiting…` : 'Searching…';
   return (
     <div>
-      <p role="status">{hint ?? (isBusy && (isLimited || hits.length === 0) ? waiting : (error ?? sentences.filter(Boolean).join(' ')))}</p>
+      <p role="status">{hint ?? (isBusy && (limit || hits.length === 0) ? waiting : (error ?? sentences.filter(Boolean).join(' ')))}</p>
       {(error || missing + unindexed > 0) && (
         <button type="button" className="link" aria-busy={isBusy} onClick={retry}>
           Search again

@@ -1,7 +1,7 @@
 // The requests of a search: debounced, cancelled when the form changes, and in pages.
 import type { Client, SearchPage, SearchQuery } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { useEffect, useState } from 'react';
+import { useEffect, useRef, useState } from 'react';
 import { asTyped, hasShortPrefix, PREFIX_CHARS_MIN, patternsOf } from '../content/terms.ts';
 import { describe, explain } from '../errors.ts';
 import { byteLength } from '../format.ts';
@@ -64,10 +64,14 @@ export function useSearch(group: string, form: Form, isActive: boolean): Search 
   const [key, hint] = [JSON.stringify(form), hintOf(form)];
   const [last, setLast] = useState<Results>();
   const results = last?.key === key ? last : undefined;
-  const [running, setRunning] = useState<AbortController>();
+  const [isRunning, setRunning] = useState(false);
+  // Not state: a request that is replaced before the next render must be cancelled too.
+  const request = useRef<AbortController>(undefined);
   const run = (found: SearchPage, wanted: number): void => {
     const abort = new AbortController();
-    setRunning(abort);
+    request.current?.abort();
+    request.current = abort;
+    setRunning(true);
     void extend(client, group, form, found, wanted, abort.signal)
       .catch(explain('not_supported', 'Search is turned off on this server.'))
       .catch(explain('invalid_field', `This cannot be searched. Use at most ${WORDS_MAX} words, or choose a single channel.`))
@@ -75,20 +79,20 @@ export function useSearch(group: string, form: Form, isActive: boolean): Search 
       .then((page) => {
         if (abort.signal.aborted) return;
         setLast({ ...page, key });
-        setRunning(undefined);
+        setRunning(false);
       });
   };
   const shown = results?.hits.length ?? 0;
   const retry = (): void => run(NONE, shown);
-  useEffect(() => () => running?.abort(), [running]);
   // biome-ignore lint/correctness/useExhaustiveDependencies: `key` stands for the form
   useEffect(() => {
     const timer = isActive && !hint ? setTimeout(retry, DEBOUNCE_MS) : undefined;
     return () => {
       clearTimeout(timer);
-      setRunning(undefined);
+      request.current?.abort();
+      setRunning(false);
     };
   }, [key, isActive]);
   const loadMore = (): void => run({ ...NONE, ...results }, shown + 1);
-  return { ...NONE, ...results, hint, isBusy: !hint && (!results || running !== undefined), loadMore, retry };
+  return { ...NONE, ...results, hint, isBusy: !hint && (!results || isRunning), loadMore, retry };
 }
