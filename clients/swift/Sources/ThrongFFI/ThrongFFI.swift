@@ -7589,6 +7589,156 @@ public func FfiConverterTypeRights_lower(_ value: Rights) -> RustBuffer {
 
 
 /**
+ * A message that a search has found.
+ */
+public struct SearchHit: Equatable, Hashable {
+    /**
+     * The message's channel.
+     */
+    public let channel: String
+    /**
+     * The message in its current state.
+     */
+    public let message: LogEntry
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The message's channel.
+         */channel: String, 
+        /**
+         * The message in its current state.
+         */message: LogEntry) {
+        self.channel = channel
+        self.message = message
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension SearchHit: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSearchHit: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SearchHit {
+        return
+            try SearchHit(
+                channel: FfiConverterString.read(from: &buf), 
+                message: FfiConverterTypeLogEntry.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: SearchHit, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.channel, into: &buf)
+        FfiConverterTypeLogEntry.write(value.message, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSearchHit_lift(_ buf: RustBuffer) throws -> SearchHit {
+    return try FfiConverterTypeSearchHit.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSearchHit_lower(_ value: SearchHit) -> RustBuffer {
+    return FfiConverterTypeSearchHit.lower(value)
+}
+
+
+/**
+ * The words and filters of a search.
+ */
+public struct SearchQuery: Equatable, Hashable {
+    public let text: String
+    public let channels: [String]
+    public let sender: String?
+    public let sinceMs: UInt64?
+    public let untilMs: UInt64?
+    public let hasAttachment: Bool
+    public let cursor: String?
+    public let limit: UInt32
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(text: String, channels: [String], sender: String?, sinceMs: UInt64?, untilMs: UInt64?, hasAttachment: Bool, cursor: String?, limit: UInt32) {
+        self.text = text
+        self.channels = channels
+        self.sender = sender
+        self.sinceMs = sinceMs
+        self.untilMs = untilMs
+        self.hasAttachment = hasAttachment
+        self.cursor = cursor
+        self.limit = limit
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension SearchQuery: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSearchQuery: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SearchQuery {
+        return
+            try SearchQuery(
+                text: FfiConverterString.read(from: &buf), 
+                channels: FfiConverterSequenceString.read(from: &buf), 
+                sender: FfiConverterOptionString.read(from: &buf), 
+                sinceMs: FfiConverterOptionUInt64.read(from: &buf), 
+                untilMs: FfiConverterOptionUInt64.read(from: &buf), 
+                hasAttachment: FfiConverterBool.read(from: &buf), 
+                cursor: FfiConverterOptionString.read(from: &buf), 
+                limit: FfiConverterUInt32.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: SearchQuery, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.text, into: &buf)
+        FfiConverterSequenceString.write(value.channels, into: &buf)
+        FfiConverterOptionString.write(value.sender, into: &buf)
+        FfiConverterOptionUInt64.write(value.sinceMs, into: &buf)
+        FfiConverterOptionUInt64.write(value.untilMs, into: &buf)
+        FfiConverterBool.write(value.hasAttachment, into: &buf)
+        FfiConverterOptionString.write(value.cursor, into: &buf)
+        FfiConverterUInt32.write(value.limit, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSearchQuery_lift(_ buf: RustBuffer) throws -> SearchQuery {
+    return try FfiConverterTypeSearchQuery.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSearchQuery_lower(_ value: SearchQuery) -> RustBuffer {
+    return FfiConverterTypeSearchQuery.lower(value)
+}
+
+
+/**
  * A snapshot of a channel view. [`ChatView`] supersedes it.
  */
 public struct Shown: Equatable, Hashable {
@@ -8957,6 +9107,11 @@ public enum Command: Equatable, Hashable {
      */
     case shareReceipts(sharing: Bool?
     )
+    /**
+     * Reads a page of a group's messages that match a query. Reply: `FoundHits`.
+     */
+    case search(group: String, query: SearchQuery
+    )
 
 
 
@@ -9030,6 +9185,9 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         case 19: return .blocked
         
         case 20: return .shareReceipts(sharing: try FfiConverterOptionBool.read(from: &buf)
+        )
+        
+        case 21: return .search(group: try FfiConverterString.read(from: &buf), query: try FfiConverterTypeSearchQuery.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -9143,6 +9301,12 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         case let .shareReceipts(sharing):
             writeInt(&buf, Int32(20))
             FfiConverterOptionBool.write(sharing, into: &buf)
+            
+        
+        case let .search(group,query):
+            writeInt(&buf, Int32(21))
+            FfiConverterString.write(group, into: &buf)
+            FfiConverterTypeSearchQuery.write(query, into: &buf)
             
         }
     }
@@ -10576,6 +10740,8 @@ public enum Reply: Equatable, Hashable {
     )
     case foundFiles(urls: [UInt64: String], expiresInMs: UInt32
     )
+    case foundHits(hits: [SearchHit], next: String?, missing: UInt32, unindexed: UInt64
+    )
 
 
 
@@ -10696,6 +10862,9 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 34: return .foundFiles(urls: try FfiConverterDictionaryUInt64String.read(from: &buf), expiresInMs: try FfiConverterUInt32.read(from: &buf)
+        )
+        
+        case 35: return .foundHits(hits: try FfiConverterSequenceTypeSearchHit.read(from: &buf), next: try FfiConverterOptionString.read(from: &buf), missing: try FfiConverterUInt32.read(from: &buf), unindexed: try FfiConverterUInt64.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -10883,6 +11052,14 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             writeInt(&buf, Int32(34))
             FfiConverterDictionaryUInt64String.write(urls, into: &buf)
             FfiConverterUInt32.write(expiresInMs, into: &buf)
+            
+        
+        case let .foundHits(hits,next,missing,unindexed):
+            writeInt(&buf, Int32(35))
+            FfiConverterSequenceTypeSearchHit.write(hits, into: &buf)
+            FfiConverterOptionString.write(next, into: &buf)
+            FfiConverterUInt32.write(missing, into: &buf)
+            FfiConverterUInt64.write(unindexed, into: &buf)
             
         }
     }
@@ -13113,6 +13290,31 @@ fileprivate struct FfiConverterSequenceTypeReportedMessage: FfiConverterRustBuff
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeReportedMessage.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeSearchHit: FfiConverterRustBuffer {
+    typealias SwiftType = [SearchHit]
+
+    public static func write(_ value: [SearchHit], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeSearchHit.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [SearchHit] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [SearchHit]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeSearchHit.read(from: &buf))
         }
         return seq
     }
