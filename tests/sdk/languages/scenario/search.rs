@@ -14,30 +14,30 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Each peer finds the messages of all, in pages and with each filter. It needs the attachments of the previous step.
 pub fn find(cast: &Cast) {
-    let (shelf, annex) = (cast.channel("shelf"), cast.channel("annex"));
+    let (stacks, annex) = (cast.channel("stacks"), cast.channel("annex"));
     let message = json!({"text": "Le Café de 東京都"});
     send(&cast.peers[0], &annex, message.clone());
     for peer in &cast.peers {
-        send(peer, &shelf, message.clone());
+        send(peer, &stacks, message.clone());
     }
     let words = json!({"group": TOWN, "query": "CAF* 東京"});
-    let on_shelf = with(&words, json!({"channels": ["shelf"]}));
+    let on_stacks = with(&words, json!({"channels": ["stacks"]}));
     let everywhere = vec![json!({"message": message}); cast.peers.len() + 1];
     for peer in &cast.peers {
         // Once all are indexed, only a filter can exclude one.
         found(peer, &words, &everywhere);
 
-        let history = peer.call("history", &shelf);
+        let history = peer.call("history", &stacks);
         let newest_first = history.as_array().expect("entries").iter().rev();
-        let hit = |entry| json!({"channel": "shelf", "message": entry});
+        let hit = |entry| json!({"channel": "stacks", "message": entry});
         let mut all: Vec<Value> = newest_first.map(hit).collect();
-        let first = found(peer, &with(&on_shelf, json!({"limit": 1})), &all[..1]);
-        let older = with(&on_shelf, json!({"cursor": first["next"]}));
+        let first = found(peer, &with(&on_stacks, json!({"limit": 1})), &all[..1]);
+        let older = with(&on_stacks, json!({"cursor": first["next"]}));
         let rest = found(peer, &older, &all[1..]);
         assert!(rest["next"].is_null(), "{}: {rest}", peer.user);
 
         let ms = all[1]["message"]["ts_ms"].as_u64().expect("a time");
-        let during = with(&on_shelf, json!({"since_ms": ms, "until_ms": ms + 1}));
+        let during = with(&on_stacks, json!({"since_ms": ms, "until_ms": ms + 1}));
         all.retain(|hit| hit["message"]["ts_ms"] == ms);
         found(peer, &during, &all);
 
