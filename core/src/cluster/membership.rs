@@ -138,6 +138,7 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
             .map(|shard| shard.id)
             .collect(),
         formed: forming.copied().filter(is_formed).collect(),
+        unchecked: !super::stale::is_checked(cluster),
     }
 }
 

@@ -115,6 +115,13 @@ fn own_lineage(cluster: &Cluster) -> Option<Lineage> {
     life(cluster).map(|life| lineages(cluster).own(life))
 }
 
+/// Whether this node's store has been compared with those of a majority of the nodes, and none has found it stale.
+pub(super) fn is_checked(cluster: &Cluster) -> bool {
+    let (checks, others) = (&cluster.store_checks, cluster.others());
+    let trusted = checks.with_trust(&others, Trust::Trusted);
+    !checks.found_stale.is_cancelled() && (trusted.len() + 1) * 2 > others.len() + 1
+}
+
 /// Halts a starting node whose store was found stale before.
 pub(crate) fn on_start(cluster: &Cluster) {
     if let Some(staleness) = lineages(cluster).staleness() {

@@ -54,7 +54,7 @@ impl CoreNode {
     }
 
     /// Whether a majority of the nodes has the history that this node's stale store lacks. Discarding the store needs both this and
-    /// the consent of [`discard_blocker`], which cannot tell stale peers from current ones.
+    /// the consent of [`discard_blocker`], which cannot recognize stale peers of older releases.
     pub fn can_resync(&self) -> bool {
         self.cluster.store_checks.can_resync()
     }
@@ -65,8 +65,8 @@ pub fn discard_blocker(peers: &BTreeMap<NodeId, PeerReport>) -> Option<DiscardBl
     if peers.values().any(|report| *report == PeerReport::OlderRelease) {
         return Some(DiscardBlocker::OlderRelease);
     }
-    let works =
-        |node: &NodeId| matches!(peers.get(node), Some(PeerReport::Groups(groups)) if groups.takes_part);
+    // A node that has just started on a stale store takes part until its first comparison.
+    let works = |node: &NodeId| matches!(peers.get(node), Some(PeerReport::Groups(groups)) if groups.takes_part && !groups.unchecked);
     let reports = || {
         peers.iter().filter_map(|(node, report)| match report {
             PeerReport::Groups(groups) => Some((node, groups)),
@@ -164,7 +164,11 @@ mod tests {
         };
         let three = &[1, 2, 3];
         assert_eq!(of(&[(2, node(true, three)), (3, node(true, three))]), None);
-        for other in [Unreachable, Unclear, node(false, three)] {
+        let mut unchecked = node(true, three);
+        if let PeerReport::Groups(report) = &mut unchecked {
+            report.unchecked = true;
+        }
+        for other in [Unreachable, Unclear, node(false, three), unchecked] {
             let blocker = of(&[(2, node(true, three)), (3, other)]);
             let until = "core-3 runs and has all data".to_owned();
             assert_eq!(blocker, Some(DiscardBlocker::NoMajority(until)));

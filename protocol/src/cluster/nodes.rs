@@ -194,6 +194,9 @@ pub struct NodeGroups {
     /// The role that its settings declare.
     #[serde(with = "Since::<3>")]
     pub role: NodeRole,
+    /// Whether its store may have gone back in time: it is stale, or has not been compared with those of a majority yet.
+    #[serde(with = "Since::<4>")]
+    pub unchecked: bool,
 }
 
 /// The membership of a shard's Raft group, as one node sees it.

@@ -748,6 +748,7 @@ fn nodes() -> Vec<NodesReply> {
             shards: vec![ShardId(1), SHARD],
             formed: vec![ShardId(102)],
             role: placement::NodeRole::Pool(super::shards::pool()),
+            unchecked: true,
         }),
         NodesReply::MapVersion(3),
         NodesReply::Drained(vec![SHARD]),
