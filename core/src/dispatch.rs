@@ -28,6 +28,7 @@ mod grant;
 mod group;
 mod hidden;
 mod history_cache;
+mod import;
 mod inbox;
 mod incarnation;
 mod joins;
@@ -154,6 +155,7 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Threads(request) => threads::execute(ctx, *request).await,
         Request::Files(request) => files::execute(ctx, *request).await,
         Request::Search(request) => search::execute(ctx, *request).await,
+        Request::Import(request) => import::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

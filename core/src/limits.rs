@@ -68,6 +68,9 @@ pub(crate) const SEARCH_CANDIDATES_AT_ONCE: usize = 8;
 /// 900 ms, and repeats it.
 pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
 
+/// The longest that a batch of imported messages waits for the shard's other batches: half of [`BACK_END_ATTEMPT_TIMEOUT`].
+pub const IMPORT_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// The maximum number of requests of one lane that are handled concurrently. It equals the number that a peer may have in flight, so
 /// that they wait in the fair queues and not in the stream. At the limit, the lane is not read (backpressure).
 pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = RPC_IN_FLIGHT_MAX;

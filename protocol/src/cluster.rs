@@ -31,6 +31,8 @@ pub mod files;
 mod grant;
 mod group_changes;
 mod identity;
+#[doc(hidden)]
+pub mod import;
 pub mod inbox;
 mod inventory;
 mod leaders;

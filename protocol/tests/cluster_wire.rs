@@ -11,6 +11,7 @@ mod event_stream;
 mod events;
 mod exercise;
 mod files;
+mod import;
 mod inbox;
 mod moderation;
 mod notifications;
@@ -79,6 +80,7 @@ fn samples(version: u16) -> Samples {
     threads::add(&mut samples);
     files::add(&mut samples);
     search::add(&mut samples);
+    import::add(&mut samples);
     inbox::add(&mut samples);
     events::add(&mut samples);
     event_stream::add(&mut samples);

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use throng_protocol::cluster::import::ImportReply;
 use throng_protocol::cluster::spec::{Route, Spec};
 use throng_protocol::cluster::{Answer, PeerId, Refusal, Reply, Request, ShardRequest};
 use throng_protocol::code::{Class, Code};
@@ -142,6 +143,11 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
             Err(_) => Err(timed_out(ctx, node)),
         };
         match answer {
+            // A conflict promises that nothing was written.
+            Ok(Reply::Import(ImportReply::Conflict(_))) if may_have_run => {
+                let text = "the channel's head has moved, possibly by an earlier attempt of this request";
+                return Err(refused(Code::Unavailable, text));
+            }
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
                 // Follow the first redirects at once. Pause before later ones, which may form a loop, and if there is no redirect.

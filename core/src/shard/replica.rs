@@ -84,6 +84,7 @@ pub(crate) struct Replica {
     counters: Counters,
     events: EventRecorder,
     leasing: Mutex<()>,
+    importing: Mutex<()>,
     scan_queued: Notify,
     /// Caches that the shard has reached the newest cluster version.
     newest: AtomicBool,
@@ -114,6 +115,7 @@ impl Replica {
             counters: context.counters.clone(),
             events: context.events.clone(),
             leasing: Mutex::new(()),
+            importing: Mutex::new(()),
             scan_queued: Notify::new(),
             newest: AtomicBool::new(false),
             is_transfer_only: AtomicBool::new(false),
@@ -351,6 +353,11 @@ impl Replica {
     /// Serialises the leasing of user numbers.
     pub async fn lock_number_lease(&self) -> MutexGuard<'_, ()> {
         self.leasing.lock().await
+    }
+
+    /// Serialises the batches of history imports.
+    pub async fn lock_import(&self) -> MutexGuard<'_, ()> {
+        self.importing.lock().await
     }
 
     /// The reason why the replica has stopped; `None` while it runs.

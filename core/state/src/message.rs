@@ -13,6 +13,7 @@ pub(crate) mod erase;
 pub(crate) mod fence;
 pub(crate) mod fence_order;
 pub mod files;
+mod import;
 pub(crate) mod journal;
 pub(crate) mod last;
 pub(crate) mod mention;
@@ -80,6 +81,7 @@ pub(crate) fn apply(at: &At<'_>, command: &MessageCommand, effects: &mut Effects
         }
         MessageCommand::Pin(command) => pin::pin(at.view, at.index, command, effects).map(|_| Reply::Done),
         MessageCommand::Files(command) => files::apply(at.view, command, effects),
+        MessageCommand::Import(command) => import::import(at, command, effects),
         MessageCommand::Publish {
             messages,
             proposed_ms,

@@ -169,6 +169,9 @@ pub enum Reply {
         /// The number of entries that it appended.
         count: u32,
     },
+    /// To `Import`.
+    #[doc(hidden)]
+    Import(throng_protocol::cluster::import::ImportReply),
 }
 
 impl Reply {

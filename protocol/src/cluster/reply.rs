@@ -345,4 +345,7 @@ pub enum Reply {
     /// Reply to `Search`.
     #[doc(hidden)]
     Search(Box<super::search::SearchReply>),
+    /// Reply to `Import`.
+    #[doc(hidden)]
+    Import(super::import::ImportReply),
 }

@@ -81,6 +81,9 @@ pub enum Request {
     /// About search and its indexes.
     #[doc(hidden)]
     Search(Box<super::search::SearchRequest>),
+    /// Imports history into a channel.
+    #[doc(hidden)]
+    Import(Box<super::import::ImportRequest>),
 }
 
 /// A request to the meta shard, about the cluster map or about apps and their keys.

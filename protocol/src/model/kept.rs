@@ -191,6 +191,11 @@ impl KeptQualities {
         left.boxed()
     }
 
+    /// Whether the message counts as unread for nobody.
+    pub fn is_uncounted(&self) -> bool {
+        self.said.uncounted || self.replying.is_imported
+    }
+
     /// Whether the sender set a push text or `silent`.
     pub fn has_push_options(&self) -> bool {
         self.silent || !self.push_text.is_empty()

@@ -149,6 +149,8 @@ gates! {
     stores_files: FOURTH;
     /// Whether apps can turn search on.
     supports_search: FOURTH;
+    /// Whether message shards import messages with their original times.
+    imports_history: FOURTH;
 }
 
 impl fmt::Display for Level {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::import::ImportRequest;
 use throng_protocol::encoding::{self, As};
 use throng_protocol::fair::Priority;
 use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Position, Seq, ShardId};
@@ -79,6 +80,9 @@ pub enum MessageCommand {
     /// Records an upload, or a step in the deletion of files. Reply: `Done`.
     #[doc(hidden)]
     Files(super::FileCommand),
+    /// Appends messages with their original times. Reply: [`Reply::Import`].
+    #[doc(hidden)]
+    Import(Box<ImportCommand>),
 }
 
 impl MessageCommand {
@@ -100,6 +104,9 @@ impl MessageCommand {
             Self::React(command) => command.spec(),
             Self::Files(command) => command.spec(),
             Self::Pin(pin) => Spec::group(Level::FOURTH, &pin.claims.app, &pin.claims.group),
+            Self::Import(import) => {
+                Spec::group(Level::FOURTH, &import.request.app, &import.request.group).priority(Priority::Low)
+            }
         }
     }
 }
@@ -181,6 +188,15 @@ pub struct PinCommand {
     /// The leader's clock when it proposed this, Unix milliseconds.
     pub proposed_ms: u64,
     pub pinned: bool,
+}
+
+/// A batch of imported messages.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportCommand {
+    pub request: ImportRequest,
+    /// The leader's clock when it proposed this, Unix milliseconds.
+    pub proposed_ms: u64,
 }
 
 /// A write with replaced content. The original content is in no command.

@@ -48,7 +48,7 @@ pub(super) enum Admitted {
 pub(super) struct NextEntry {
     pub log: LogRecord,
     pub ts: Ts,
-    tail: TailRecord,
+    pub tail: TailRecord,
     keys: KeyTime,
     sent_key: Key,
 }
@@ -352,7 +352,7 @@ impl EntryRecord {
 
     /// Whether the entry adds to the log's shared unread count: an untargeted message that was not sent as uncounted.
     fn counts(&self) -> bool {
-        let not = |qualities: &KeptQualities| qualities.said.uncounted || !qualities.said.targets.is_empty();
+        let not = |qualities: &KeptQualities| qualities.is_uncounted() || !qualities.said.targets.is_empty();
         let quiet = self.qualities.as_deref().is_some_and(not);
         self.kind == EntryKind::Message && (!quiet || planted!("everything_counts"))
     }

@@ -2,7 +2,7 @@
 
 use throng_planted::planted;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Epoch, Seq, Ts};
+use throng_protocol::ids::{ChannelNumber, Epoch, Seq, Ts};
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::model::{
     EntryKind, KeptQualities, Level, Permissions, check_attachments, check_expansion,
@@ -50,7 +50,8 @@ pub(super) fn append_as(
     let (epoch, ts) = (place.log.epoch, place.ts);
     let quote = message.qualities.as_deref().and_then(KeptQualities::quote);
     if let Some(quote) = &quote {
-        quote::refer(at.view, &place, quote, message.claims.number, effects)?;
+        let of = (&place.log, &place.tail);
+        quote::refer(at.view, of, quote, message.claims.number, effects)?;
     }
     let mut qualities = message.qualities.clone();
     if let Some(qualities) = &mut qualities {
@@ -58,7 +59,15 @@ pub(super) fn append_as(
         mention::record(at, &place, &message.claims, qualities, effects)?;
     }
     if !message.attachments().is_empty() {
-        files::bind(at.view, message, place.head().next(), effects)?;
+        let (owner, seq) = ((message.channel, message.claims.number), place.head().next());
+        files::bind(
+            at.view,
+            owner,
+            message.attachments(),
+            seq,
+            message.proposed_ms,
+            effects,
+        )?;
         // They are stored only as annotations, which a recall clears.
         qualities = qualities.and_then(|mut kept| {
             kept.attachments.clear();
@@ -99,7 +108,7 @@ pub(crate) fn forecast(view: &dyn View, level: Level, message: &AppendMessage) -
     if let Some(quote) = message.qualities.as_deref().and_then(KeptQualities::quote) {
         quote::refer(
             view,
-            &place,
+            (&place.log, &place.tail),
             &quote,
             message.claims.number,
             &mut Effects::at(level),
@@ -182,13 +191,24 @@ fn begin_changed(message: &AppendMessage, seq: Seq, effects: &mut Effects) {
     if !attachments.is_empty() {
         changed.annotations.get_or_insert_default().attachments = attachments.to_vec();
     }
-    for (key, value) in &message.expansion {
+    store_changed(message.channel, seq, changed, &message.expansion, effects);
+}
+
+/// Writes the change state of a new message, with its validated extensions.
+pub(super) fn store_changed(
+    channel: ChannelNumber,
+    seq: Seq,
+    mut changed: ChangedRecord,
+    expansion: &[(String, String)],
+    effects: &mut Effects,
+) {
+    for (key, value) in expansion {
         let record = ExpansionRecord { value: value.clone() };
-        effects.put(keys::expansion(message.channel, seq, key), &record);
-        // Neither can saturate: `check` has bounded the extensions far below that.
+        effects.put(keys::expansion(channel, seq, key), &record);
+        // Neither can saturate: validation has bounded the extensions far below that.
         changed.keys = changed.keys.saturating_add(1);
         let bytes = u32::try_from(key.len() + value.len()).unwrap_or(u32::MAX);
         changed.keys_bytes = changed.keys_bytes.saturating_add(bytes);
     }
-    effects.put(keys::changed(message.channel, seq), &changed);
+    effects.put(keys::changed(channel, seq), &changed);
 }

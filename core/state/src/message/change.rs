@@ -370,7 +370,14 @@ impl Changing<'_> {
                 publication::forget(self.view, self.channel, self.seq, self.seq.next(), effects)?;
                 if let Some(annotations) = &self.changed.annotations {
                     let owner = (self.channel, self.entry.sender_number);
-                    files::release(self.view, owner, annotations, message.proposed_ms, effects)?;
+                    files::release(
+                        self.view,
+                        owner,
+                        self.seq,
+                        annotations,
+                        message.proposed_ms,
+                        effects,
+                    )?;
                 }
                 self.empty(hole, effects)?;
             }

@@ -141,6 +141,9 @@ impl Scrub<'_> {
                     }
                 }
             }
+            if deletes {
+                files::erase_imported(view, (channel, entry.sender_number), seq, effects)?;
+            }
             if deletes && log.is_none() {
                 // The channel is deleted, and its entries await the purge.
                 after.body = Bytes::new();

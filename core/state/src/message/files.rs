@@ -19,6 +19,9 @@ use crate::record::{ChangedRecord, IndexRecord, Record as _, corrupt, read, read
 pub use crate::record::{FileRecord, FileState};
 use crate::{ApplyError, Reply, Verdict, View, keys};
 
+/// The app as an uploader.
+const APP: UserNumber = UserNumber(0);
+
 /// Identifies a file on its shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FileKey {
@@ -202,12 +205,34 @@ pub(super) fn bindable(view: &dyn View, message: &AppendMessage) -> Outcome<Vec<
     attached(view, owner, message.attachments(), FileState::Stored)
 }
 
-/// Binds the files of the new message at `seq`.
-pub(super) fn bind(view: &dyn View, message: &AppendMessage, seq: Seq, effects: &mut Effects) -> Outcome<()> {
-    for (named, record) in bindable(view, message)? {
-        record.advance(named.file, FileState::Bound(seq), message.proposed_ms, effects);
+/// Binds an uploader's files to the new message at `seq`.
+pub(super) fn bind(
+    view: &dyn View,
+    uploader: (ChannelNumber, UserNumber),
+    attachments: &[Attachment],
+    seq: Seq,
+    now_ms: u64,
+    effects: &mut Effects,
+) -> Outcome<()> {
+    for (named, record) in attached(view, uploader, attachments, FileState::Stored)? {
+        record.advance(named.file, FileState::Bound(seq), now_ms, effects);
     }
     Ok(())
+}
+
+/// The uploader of the files of the message at `seq`: its sender, or the app if it was imported.
+fn uploader(
+    view: &dyn View,
+    (channel, sender): (ChannelNumber, UserNumber),
+    seq: Seq,
+    attachments: &[Attachment],
+) -> Result<UserNumber, ApplyError> {
+    let Some(first) = attachments.first() else {
+        return Ok(sender);
+    };
+    let of_app = record(view, FileKey::new(channel, APP, first.id))?;
+    let is_imported = of_app.is_some_and(|found| found.state == FileState::Bound(seq));
+    Ok(if is_imported { APP } else { sender })
 }
 
 fn names(files: Vec<(NamedFile, FileRecord)>) -> Vec<NamedFile> {
@@ -241,7 +266,8 @@ pub fn of_message(
         target::require_content(view, channel, seq)?;
         let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
         let attachments = changed.annotations.unwrap_or_default().attachments;
-        attached(view, (channel, sender), &attachments, FileState::Bound(seq)).map(names)
+        let user = uploader(view, (channel, sender), seq, &attachments)?;
+        attached(view, (channel, user), &attachments, FileState::Bound(seq)).map(names)
     };
     verdict(files())
 }
@@ -250,12 +276,14 @@ pub fn of_message(
 pub(super) fn release(
     view: &dyn View,
     (channel, sender): (ChannelNumber, UserNumber),
+    seq: Seq,
     annotations: &Annotations,
     now_ms: u64,
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
+    let user = uploader(view, (channel, sender), seq, &annotations.attachments)?;
     for id in annotations.attachments.iter().flat_map(Attachment::files) {
-        let file = FileKey::new(channel, sender, id);
+        let file = FileKey::new(channel, user, id);
         if let Some(found) = record(view, file)? {
             found.advance(file, FileState::Queued, now_ms, effects);
         }
@@ -295,6 +323,23 @@ pub(super) fn erase(
         }
         Ok(())
     })
+}
+
+/// Indexes the files of a message that an erasure deletes for [`erasing`], if it was imported. [`erase`] finds only the user's uploads.
+pub(super) fn erase_imported(
+    view: &dyn View,
+    (channel, sender): (ChannelNumber, UserNumber),
+    seq: Seq,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
+    let attachments = changed.annotations.unwrap_or_default().attachments;
+    if uploader(view, (channel, sender), seq, &attachments)? != sender {
+        for id in attachments.iter().flat_map(Attachment::files) {
+            effects.put(keys::erased_file(FileKey::new(channel, APP, id)), &IndexRecord {});
+        }
+    }
+    Ok(())
 }
 
 /// The record of a file.
@@ -356,8 +401,13 @@ pub(crate) fn is_any_queued(view: &dyn View, app: &AppId, group: &GroupId) -> Re
     Ok(queued.len() == DELETIONS_LOOKED_MAX)
 }
 
-/// Those of some scrubbed users whose erasure awaits the first deletion of a file.
+/// Those of some scrubbed users whose erasure awaits the first deletion of a file. All of them wait for imported files, which are
+/// indexed under the app.
 pub fn erasing(view: &dyn View, users: &[UserNumber]) -> Result<Vec<UserNumber>, ApplyError> {
+    let (from, to) = keys::erased_files_of(APP);
+    if !view.scan(&from, &to, 1)?.is_empty() {
+        return Ok(users.to_vec());
+    }
     let mut waiting = Vec::new();
     for &user in users {
         let (from, to) = keys::erased_files_of(user);

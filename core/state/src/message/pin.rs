@@ -3,7 +3,7 @@
 use throng_protocol::cluster::events::EventType;
 use throng_protocol::cluster::{direct_channel, direct_users};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Position, Seq, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Position, Seq, UserNumber};
 use throng_protocol::limits::PINS_MAX;
 use throng_protocol::model::Permissions;
 
@@ -41,19 +41,30 @@ pub(crate) fn pin(view: &dyn View, index: u64, command: &PinCommand, effects: &m
     }
     if command.pinned {
         target::require_content(view, channel, seq)?;
-        let [from, to] = [0, u64::MAX].map(|seq| keys::pin(channel, Seq(seq)));
-        if view.scan(&from, &to, PINS_MAX)?.len() >= PINS_MAX {
-            let text = format!("the channel has {PINS_MAX} pinned messages; unpin one first");
-            return Err(Stop::refused(Code::GroupLimit, text));
-        }
+        add_to_index(view, channel, seq, effects)?;
         live.pinned_ms = now_ms.max(1);
-        effects.put(keys::pin(channel, seq), &IndexRecord {});
     } else {
         live.pinned_ms = 0;
         effects.delete(keys::pin(channel, seq));
     }
     publication::append(view, index, &log, (seq, live), now_ms, effects)?;
     Ok(true)
+}
+
+/// Adds a message to the channel's pins, unless they are at their limit.
+pub(super) fn add_to_index(
+    view: &dyn View,
+    channel: ChannelNumber,
+    seq: Seq,
+    effects: &mut Effects,
+) -> Outcome<()> {
+    let [from, to] = [0, u64::MAX].map(|seq| keys::pin(channel, Seq(seq)));
+    if view.scan(&from, &to, PINS_MAX)?.len() >= PINS_MAX {
+        let text = format!("the channel has {PINS_MAX} pinned messages; unpin one first");
+        return Err(Stop::refused(Code::GroupLimit, text));
+    }
+    effects.put(keys::pin(channel, seq), &IndexRecord {});
+    Ok(())
 }
 
 /// The event of a command that has had effects. `view` is the state before it.

@@ -164,12 +164,31 @@ pub(super) fn append(
     view: &dyn View,
     index: u64,
     log: &LogRecord,
-    (target, mut live): (Seq, LiveRecord),
+    message: (Seq, LiveRecord),
     now_ms: u64,
     effects: &mut Effects,
 ) -> Outcome<()> {
     let channel = log.info.number;
     let mut tail: TailRecord = read_present(view, &keys::tail(channel))?;
+    // A publication has no idempotency record, but the expiry cursor must pass it, and would fall behind if only messages moved it.
+    let time = KeyTime::at(view, effects.level(), now_ms, tail.last_ts)?;
+    for expired in dedupe::expire(view, channel, &mut tail, time, EXPIRED_PER_APPEND_MAX)? {
+        effects.delete(expired);
+    }
+    time.store(effects);
+    append_to(view, index, (log, tail), message, now_ms, effects)
+}
+
+/// [`append`] without the shard clock, so `at_ms` may be an imported time.
+pub(super) fn append_to(
+    view: &dyn View,
+    index: u64,
+    (log, mut tail): (&LogRecord, TailRecord),
+    (target, mut live): (Seq, LiveRecord),
+    at_ms: u64,
+    effects: &mut Effects,
+) -> Outcome<()> {
+    let channel = log.info.number;
     let message: EntryRecord = read_present(view, &keys::entry(channel, target))?;
     let mut changed: ChangedRecord = read(view, &keys::changed(channel, target))?.unwrap_or_default();
     let publication = Publication {
@@ -178,7 +197,7 @@ pub(super) fn append(
         last_in_channel: last_in_channel(view, channel, tail.head)?,
     };
     let entry = EntryRecord {
-        ts: tail.last_ts.advance(Ts::from_millis(now_ms)),
+        ts: tail.last_ts.advance(Ts::from_millis(at_ms)),
         index,
         kind: EntryKind::Expand,
         target,
@@ -190,12 +209,6 @@ pub(super) fn append(
         qualities: message.readers_of_changes(),
         body: publication.encode(),
     };
-    // A publication has no idempotency record, but the expiry cursor must pass it, and would fall behind if only messages moved it.
-    let time = KeyTime::at(view, effects.level(), now_ms, entry.ts)?;
-    for expired in dedupe::expire(view, channel, &mut tail, time, EXPIRED_PER_APPEND_MAX)? {
-        effects.delete(expired);
-    }
-    time.store(effects);
     if log.capped {
         JournalRecord::of_entry(tail.head, &entry).write(view, index, channel, effects)?;
     }
@@ -220,7 +233,7 @@ pub(super) fn append(
     if let Some(mark) = live.unpublished.take() {
         effects.delete(keys::unpublished(channel, mark, target));
     }
-    live.published_ms = now_ms;
+    live.published_ms = at_ms;
     effects.put(keys::live(channel, target), &live);
     Ok(())
 }

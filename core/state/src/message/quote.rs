@@ -15,7 +15,6 @@ use throng_protocol::ids::{
 use throng_protocol::model::{EntryKind, KeptQualities, KeptQuote, Quote};
 
 use super::At;
-use super::admit::NextEntry;
 use crate::effect::Effects;
 use crate::limits::{QUOTED_CHANNELS_MAX, QUOTES_PENDING_MAX};
 use crate::outbox::{self, Delivery, Slot};
@@ -30,14 +29,14 @@ use crate::{ApplyError, View, keys};
 /// original's shard.
 pub(super) fn refer(
     view: &dyn View,
-    place: &NextEntry,
+    (log, tail): (&LogRecord, &TailRecord),
     KeptQuote { said: quote, shard }: &KeptQuote,
     by: UserNumber,
     effects: &mut Effects,
 ) -> Outcome<()> {
-    let of = &place.log.info;
+    let of = &log.info;
     if quote.channel.is_none() || quote.number == of.number {
-        return check_same_channel(view, place, quote.position, by);
+        return check_same_channel(view, (log, tail), quote.position, by);
     }
     if quote.number == ChannelNumber(0) {
         // The edge found no such channel that the sender can access. Deduplication comes first, so a retry still gets its ack.
@@ -46,7 +45,7 @@ pub(super) fn refer(
     }
     let key = keys::quotes(of.number, quote.number, quote.position);
     let noted = QuotesRecord {
-        last: place.head().next(),
+        last: tail.head.next(),
         shard: *shard,
     };
     if read::<QuotesRecord>(view, &key)?.is_some() {
@@ -71,16 +70,21 @@ pub(super) fn refer(
 }
 
 /// Checks that an original in the same channel is a retained message that `by` may read.
-fn check_same_channel(view: &dyn View, place: &NextEntry, original: Position, by: UserNumber) -> Outcome<()> {
+fn check_same_channel(
+    view: &dyn View,
+    (log, tail): (&LogRecord, &TailRecord),
+    original: Position,
+    by: UserNumber,
+) -> Outcome<()> {
     let unknown = |text: String| Err(Stop::refused(Code::TargetUnknown, text));
     let Position { epoch, seq } = original;
-    if epoch != place.log.epoch {
-        return unknown(format!("the log is of epoch {}, not {epoch}", place.log.epoch));
+    if epoch != log.epoch {
+        return unknown(format!("the log is of epoch {}, not {epoch}", log.epoch));
     }
-    if seq < place.oldest() || seq > place.head() {
+    if seq < tail.oldest || seq > tail.head {
         return unknown(format!("the log has no entry {seq}"));
     }
-    let entry: EntryRecord = read_present(view, &keys::entry(place.log.info.number, seq))?;
+    let entry: EntryRecord = read_present(view, &keys::entry(log.info.number, seq))?;
     match entry.kind {
         EntryKind::Message if entry.is_for(by) => Ok(()),
         EntryKind::Message => unknown(format!("entry {seq} is for others")),
@@ -268,8 +272,11 @@ impl QuoteNotice<'_> {
                 continue;
             };
             let mut tail: TailRecord = read_present(at.view, &keys::tail(channel))?;
+            // The import may still be running, and the current time would end it.
+            let keeps_time = at.level.imports_history() && self.is_for_import(at.view, channel)?;
+            let at_ms = if keeps_time { 0 } else { self.at_ms };
             let entry = EntryRecord {
-                ts: tail.last_ts.advance(Ts::from_millis(self.at_ms)),
+                ts: tail.last_ts.advance(Ts::from_millis(at_ms)),
                 index: at.index,
                 kind: EntryKind::Quoted,
                 target: Seq(0),
@@ -287,5 +294,14 @@ impl QuoteNotice<'_> {
             tail.append(channel, entry, 0, effects);
         }
         Ok(())
+    }
+
+    /// Whether the channel's last quote of the original is silent and uncounted, like every imported message.
+    fn is_for_import(&self, view: &dyn View, channel: ChannelNumber) -> Result<bool, ApplyError> {
+        let key = keys::quotes(channel, self.original.said.number, self.original.said.position);
+        let last = read::<QuotesRecord>(view, &key)?.map_or(Seq(0), |quotes| quotes.last);
+        let options =
+            read::<EntryRecord>(view, &keys::entry(channel, last))?.and_then(|entry| entry.qualities);
+        Ok(options.is_some_and(|kept| kept.silent && kept.is_uncounted()))
     }
 }

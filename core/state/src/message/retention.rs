@@ -287,9 +287,9 @@ impl<'a> Log<'a> {
         if let Some((seq, ..)) = attached.get(SWEPT_ATTACHED_MAX) {
             until = until.min(*seq);
         }
-        for (_, sender, annotations) in attached.iter().filter(|(seq, ..)| *seq < until) {
+        for (seq, sender, annotations) in attached.iter().filter(|(seq, ..)| *seq < until) {
             let owner = (self.channel, *sender);
-            files::release(self.view, owner, annotations, self.at.millis(), effects)?;
+            files::release(self.view, owner, *seq, annotations, self.at.millis(), effects)?;
         }
         let within = found.into_iter().filter(|(seq, _)| *seq < until);
         within.for_each(|(_, key)| effects.delete(key));

@@ -41,12 +41,18 @@ pub(super) fn check(view: &dyn View, log: &LogRecord, reply: &KeptQualities, by:
     let Some(root) = reply.thread else { return Ok(()) };
     let entry = target::visible_message(view, log, root, by)?;
     target::require_content(view, log.info.number, root.seq)?;
-    let text = if entry.is_targeted() || !reply.said.targets.is_empty() {
+    check_root(&entry, reply)?;
+    check_mentions(&reply.said.mentions)
+}
+
+/// Checks that a message can be the root of a reply.
+pub(super) fn check_root(root: &EntryRecord, reply: &KeptQualities) -> Outcome<()> {
+    let text = if root.is_targeted() || !reply.said.targets.is_empty() {
         "a targeted message cannot be part of a thread"
-    } else if entry.reply_options().is_some() {
+    } else if root.reply_options().is_some() {
         "a reply cannot have a thread of its own; reply to its root"
     } else {
-        return check_mentions(&reply.said.mentions);
+        return Ok(());
     };
     Err(Stop::refused(Code::InvalidField, text))
 }

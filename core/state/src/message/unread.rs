@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 use throng_planted::planted;
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
-use throng_protocol::model::{EntryKind, Hole};
+use throng_protocol::model::{EntryKind, Hole, KeptQualities};
 
 use super::sums::{self, EVERYBODY, Of, Sums};
 use super::unread_mentions;
@@ -55,7 +55,7 @@ pub(super) fn index_entry(
 /// are included, even if their correction is 0, because the search for their last message uses these records.
 pub(crate) fn exceptions(entry: &EntryRecord) -> Vec<(UserNumber, i8)> {
     let qualities = entry.qualities.as_deref();
-    let uncounted = qualities.is_some_and(|qualities| qualities.said.uncounted);
+    let uncounted = qualities.is_some_and(KeptQualities::is_uncounted);
     let sender = (entry.sender_number != EVERYBODY).then_some(entry.sender_number);
     if entry.kind != EntryKind::Message {
         return Vec::new();
@@ -78,7 +78,7 @@ pub(crate) fn exceptions(entry: &EntryRecord) -> Vec<(UserNumber, i8)> {
 /// Whether the entry is a message that counts as unread for everybody but its sender.
 pub(crate) fn counts_for_all(entry: &EntryRecord) -> bool {
     let qualities = entry.qualities.as_deref();
-    let uncounted = qualities.is_some_and(|qualities| qualities.said.uncounted);
+    let uncounted = qualities.is_some_and(KeptQualities::is_uncounted);
     entry.kind == EntryKind::Message && !uncounted && !entry.is_targeted()
 }
 

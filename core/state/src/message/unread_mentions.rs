@@ -21,7 +21,7 @@ use crate::{ApplyError, View, keys};
 
 /// Whether the entry is a message that mentions everybody and was not sent as uncounted.
 pub(crate) fn mentions_all(entry: &EntryRecord) -> bool {
-    let qualities = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
+    let qualities = entry.qualities.as_deref().filter(|kept| !kept.is_uncounted());
     let counted = qualities.filter(|_| entry.kind == EntryKind::Message);
     counted.is_some_and(|kept| {
         let said = &kept.said.mentions;
@@ -32,7 +32,7 @@ pub(crate) fn mentions_all(entry: &EntryRecord) -> bool {
 /// The roles, user groups and users that a message mentions, each with its name in the index. Empty if the message mentions everybody or
 /// was sent as uncounted.
 pub(crate) fn mentioned(entry: &EntryRecord) -> Vec<(String, Mentions)> {
-    let counted = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
+    let counted = entry.qualities.as_deref().filter(|kept| !kept.is_uncounted());
     let Some(kept) = counted.filter(|_| entry.kind == EntryKind::Message && !mentions_all(entry)) else {
         return Vec::new();
     };
@@ -83,7 +83,7 @@ pub(crate) fn marks(entry: &EntryRecord) -> Vec<u64> {
 
 /// A message's mentions in the form that list updates carry; empty if the message was sent as uncounted.
 pub(crate) fn marked(entry: &EntryRecord) -> Mentioned {
-    let counted = entry.qualities.as_deref().filter(|kept| !kept.said.uncounted);
+    let counted = entry.qualities.as_deref().filter(|kept| !kept.is_uncounted());
     let Some(kept) = counted.filter(|kept| !kept.said.mentions.is_empty()) else {
         return Mentioned::default();
     };

@@ -28,6 +28,7 @@ mod golden;
 mod group_deletion;
 mod hidden;
 mod history_cache;
+mod import;
 mod inbox;
 mod indexing;
 mod limits;

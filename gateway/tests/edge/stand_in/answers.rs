@@ -82,6 +82,7 @@ impl State {
             | Request::Push(_)
             | Request::Files(_)
             | Request::Search(_)
+            | Request::Import(_)
             | Request::Receipts(_)
             | Request::Threads(_)
             | Request::Reports(_)

@@ -40,6 +40,7 @@ impl Feature {
     pub const CAPPED: Self = Self::new(Level::caps_groups, "capped groups, direct chats and blocks need");
     pub const DELIVERY: Self = Self::new(Level::stores_delivery_policies, "delivery policies need");
     pub const EVENTS: Self = Self::new(Level::records_events, "events need").on_entry();
+    pub const IMPORT: Self = Self::new(Level::imports_history, "history import needs").on_entry();
     pub const LIST_INTERVALS: Self = Self::new(Level::stores_list_intervals, "list update intervals need");
     pub const MODERATION: Self =
         Self::new(Level::stores_moderation_policies, "word lists and hooks need").on_entry();
@@ -86,6 +87,10 @@ impl Request {
             Self::Receipts(request) => request.spec(),
             Self::Files(request) => request.spec(),
             Self::Search(request) => request.spec(),
+            Self::Import(request) => Spec::new(12, NOT_EDGE)
+                .needs(Feature::IMPORT)
+                .to(Route::Shard(request.shard))
+                .paid(Payer::Group(&request.app, &request.group)),
         }
     }
 }

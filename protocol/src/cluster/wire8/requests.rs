@@ -45,6 +45,7 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         | Request::Receipts(_)
         | Request::Files(_)
         | Request::Search(_)
+        | Request::Import(_)
         | Request::Events(_) => {
             return (None, Bytes::new(), Bytes::new());
         }

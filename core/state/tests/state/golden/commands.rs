@@ -163,6 +163,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
         MessageCommand::React(command) => super::reactions::name(command),
         MessageCommand::Publish { .. } => "publish",
         MessageCommand::Pin(_) => "pin",
+        MessageCommand::Import(_) => "import",
         MessageCommand::Files(command) => super::files::name(command),
     }
 }
@@ -194,6 +195,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(super::reactions::commands());
     let commands = commands.chain(super::files::commands());
     let commands = commands.chain([super::rate_limits::command()]);
+    let commands = commands.chain([crate::import::batch(300, vec![crate::import::annotated()])]);
     commands.map(|command| (name(&command), command)).collect()
 }
 

@@ -39,7 +39,7 @@ pub fn commands() -> impl Iterator<Item = Command> {
     let resolved = &mut options(&mut reply).replying;
     resolved.inboxes.push((UserNumber(301), ShardId(201)));
     (resolved.blockers, resolved.added) = (vec![UserNumber(302)], vec![UserNumber(303)]);
-    resolved.last_in_channel = Seq(304);
+    (resolved.last_in_channel, resolved.is_imported) = (Seq(304), true);
     let (reply, pin) = (
         MessageCommand::Append(reply),
         MessageCommand::Pin(pin(2, 300, true)),

@@ -127,9 +127,12 @@ fn news_row(row: &ChangedRow<'_>, user: UserNumber) -> Option<NewsRow> {
     for entry in row.entries() {
         let options = entry.qualities.as_deref().map(|kept| &kept.said);
         let is_plain = entry.hole == Hole::None && options.is_none_or(|options| options.mentions.is_empty());
+        // Only the shard knows whether a reply in the channel counts: an imported one does not.
+        let root = entry.annotations.as_ref().and_then(|of| of.thread_root);
         match entry.kind {
             EntryKind::Expand | EntryKind::Quoted => continue,
             EntryKind::Message if entry.is_thread_only() => continue,
+            EntryKind::Message if root.is_some() => return None,
             EntryKind::Message if is_plain && items.len() < NEWS_ITEMS_MAX => last = Some((entry, options)),
             _ => return None,
         }

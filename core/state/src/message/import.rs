@@ -1,0 +1,251 @@
+//! History import: appends messages in their final state and with their original times, by compare-and-set of the log's head.
+//!
+//! An original time never reaches the shard clock, and nothing is queued that would later append an entry with the current time, which
+//! would shut out all older messages. Imported messages are silent, count as unread for nobody, and have neither an idempotency record
+//! nor a mention record.
+
+use throng_protocol::cluster::import::{ImportReply, ImportedMessage, InvalidMessage, MESSAGES_MAX};
+use throng_protocol::code::{Class, Code};
+use throng_protocol::ids::{Position, Seq, Ts, UserNumber};
+use throng_protocol::model::{Annotations, EntryKind, Hole, KeptQualities, Quote};
+
+use super::shard_clock::KeyTime;
+use super::{At, append, dedupe, files, pin, publication, quote, target, thread, unread};
+use crate::command::ImportCommand;
+use crate::effect::Effects;
+use crate::erasure::{Batch, is_erased, unless_erased};
+use crate::limits::EXPIRED_PER_APPEND_MAX;
+use crate::outbox::everybody;
+use crate::outcome::{Outcome, Stop};
+use crate::record::{
+    ChangedRecord, EntryRecord, JournalRecord, LiveCount, LiveRecord, LogRecord, ReplyRecord, TailRecord,
+    read, read_present,
+};
+use crate::{Reply, View, keys};
+
+/// Appends all messages of a batch, or none.
+pub(super) fn import(at: &At<'_>, command: &ImportCommand, effects: &mut Effects) -> Outcome {
+    let request = &command.request;
+    if !(1..=MESSAGES_MAX).contains(&request.messages.len()) {
+        let text = format!("a batch has 1 to {MESSAGES_MAX} messages");
+        return Err(Stop::refused(Code::InvalidField, text));
+    }
+    let log = read::<LogRecord>(at.view, &keys::log(request.channel))?
+        .filter(|log| log.info.app == request.app && log.info.group == request.group)
+        .ok_or_else(|| Stop::refused(Code::ChannelUnknown, "the channel is not on this shard"))?;
+    let tail: TailRecord = read_present(at.view, &keys::tail(request.channel))?;
+    let (epoch, mut seq) = (log.epoch, tail.head);
+    if request.after != seq || request.epoch.is_some_and(|expected| expected != epoch) {
+        return Ok(Reply::Import(ImportReply::Conflict(Position { epoch, seq })));
+    }
+    let key_time = KeyTime::last(at.view, tail.last_ts)?;
+    let mut batch = Batch::new(at.view, effects);
+    for (number, message) in (0..).zip(&request.messages) {
+        let importing = Importing {
+            log: &log,
+            index: at.index,
+            now_ms: command.proposed_ms,
+            key_time,
+            number,
+            message,
+        };
+        batch.run(|view, effects| importing.append(view, effects))?;
+        if let Some(root) = message.thread.filter(|_| message.hole == Hole::None) {
+            batch.run(|view, effects| importing.publish(view, root.seq, effects))?;
+        }
+        seq.0 += message.seqs();
+    }
+    Ok(Reply::Import(ImportReply::Imported(Position { epoch, seq })))
+}
+
+/// One message of a batch.
+struct Importing<'a> {
+    log: &'a LogRecord,
+    /// The log index of the command.
+    index: u64,
+    /// The leader's clock, Unix milliseconds.
+    now_ms: u64,
+    key_time: KeyTime,
+    /// The message's index in the batch.
+    number: u32,
+    message: &'a ImportedMessage,
+}
+
+impl Importing<'_> {
+    fn append(&self, view: &dyn View, effects: &mut Effects) -> Outcome<()> {
+        let (message, channel) = (self.message, self.log.info.number);
+        message.check(self.now_ms).map_err(|error| self.invalid(error))?;
+        let mut tail = self.tail(view, effects)?;
+        let (seq, last_ms) = (tail.head.next(), tail.last_ts.millis());
+        if message.at_ms < last_ms {
+            let text = format!("{} precedes the entry before it, at {last_ms}", message.at_ms);
+            return Err(self.invalid(InvalidMessage::new("at_ms", text)));
+        }
+        // The erasure's scan may have passed this channel, and its tombstone does not say whether messages are deleted too.
+        if is_erased(view, message.sender_number)? {
+            let refusal = Stop::refused(Code::Forbidden, "the user is being erased");
+            return Err(self.blame("sender", refusal));
+        }
+        let sender = match &message.sender {
+            Some(sender) => sender.clone(),
+            None => everybody(&self.log.info.app)?,
+        };
+        let entry = EntryRecord {
+            ts: tail.last_ts.advance(Ts::from_millis(message.at_ms)),
+            index: self.index,
+            kind: EntryKind::Message,
+            target: Seq(0),
+            before: Seq(0),
+            sender_number: message.sender_number,
+            sender,
+            client_message_id: message.client_message_id,
+            counted: 0,
+            qualities: self.options(view, &tail, effects)?,
+            body: message.body.clone(),
+        };
+        let annotations = match message.hole {
+            Hole::None => self.annotate(view, seq, effects)?.boxed(),
+            _ => None,
+        };
+        let changed = ChangedRecord {
+            hole: message.hole,
+            annotations,
+            ..ChangedRecord::default()
+        };
+        if changed != ChangedRecord::default() || !message.expansion.is_empty() {
+            append::store_changed(channel, seq, changed, &message.expansion, effects);
+        }
+        unread::index_entry(view, channel, seq, &entry, effects)?;
+        if self.log.capped {
+            JournalRecord::of_entry(tail.head, &entry).write(view, self.index, channel, effects)?;
+        }
+        tail.append(channel, entry, 0, effects);
+        Ok(())
+    }
+
+    /// The tail for the next append. The expiry cursor stays at the head, or else later appends would have to walk all imported entries.
+    /// Behind a live entry it can only catch up once that entry's key has expired.
+    fn tail(&self, view: &dyn View, effects: &mut Effects) -> Outcome<TailRecord> {
+        let channel = self.log.info.number;
+        let mut tail: TailRecord = read_present(view, &keys::tail(channel))?;
+        for expired in dedupe::expire(view, channel, &mut tail, self.key_time, EXPIRED_PER_APPEND_MAX)? {
+            effects.delete(expired);
+        }
+        if tail.expired == tail.head {
+            tail.expired = tail.head.next();
+        }
+        Ok(tail)
+    }
+
+    /// The options to store. Checks the quote and the root as the app, which may see every message.
+    fn options(
+        &self,
+        view: &dyn View,
+        tail: &TailRecord,
+        effects: &mut Effects,
+    ) -> Outcome<Option<Box<KeptQualities>>> {
+        let (message, app) = (self.message, UserNumber(0));
+        let given = message.qualities.as_deref().cloned().unwrap_or_default();
+        let mut kept = KeptQualities {
+            quoted: given.quoted,
+            target_numbers: given.target_numbers,
+            silent: true,
+            thread: message.thread,
+            ..given.said.into()
+        };
+        (kept.said.uncounted, kept.said.low) = (!message.also_in_channel, false);
+        for (user, number) in kept.said.targets.iter_mut().zip(&kept.target_numbers) {
+            *user = unless_erased(view, user.clone(), *number)?;
+        }
+        if let Some(quote) = kept.quote().filter(|_| message.hole == Hole::None) {
+            quote::refer(view, (self.log, tail), &quote, app, effects)
+                .map_err(|stop| self.blame("qualities.quote", stop))?;
+        }
+        if let Some(root) = message.thread {
+            target::visible_message(view, self.log, root, app)
+                .and_then(|entry| thread::check_root(&entry, &kept))
+                .map_err(|stop| self.blame("thread", stop))?;
+            kept.said.quote.get_or_insert_with(|| Quote {
+                position: root,
+                ..Quote::default()
+            });
+            kept.replying.is_imported = true;
+            kept.replying.last_in_channel =
+                publication::last_in_channel(view, self.log.info.number, tail.head)?;
+        }
+        Ok(match message.hole {
+            Hole::None => kept.boxed(),
+            _ => kept.of_hole(),
+        })
+    }
+
+    /// Writes the records behind the annotations of the message at `seq`, and returns these as published.
+    fn annotate(&self, view: &dyn View, seq: Seq, effects: &mut Effects) -> Outcome<Annotations> {
+        let (message, channel) = (self.message, self.log.info.number);
+        let app = (channel, UserNumber(0));
+        files::bind(view, app, &message.attachments, seq, self.now_ms, effects)
+            .map_err(|stop| self.blame("attachments", stop))?;
+        if message.pinned_ms.is_some() {
+            pin::add_to_index(view, channel, seq, effects).map_err(|stop| self.blame("pinned_ms", stop))?;
+        }
+        if let Some(root) = message.thread {
+            effects.put(keys::reply(channel, root.seq, seq), &ReplyRecord { inbox: None });
+        }
+        // Each total gets a revision and a generation, as if by one reactor. Removals and erasures subtract only recorded reactors.
+        let counts = message.reactions.iter().cloned().zip(1..);
+        let counts = counts.map(|((reaction, count), generation)| LiveCount {
+            reaction,
+            generation,
+            count,
+        });
+        let live = LiveRecord {
+            counts: counts.collect(),
+            revision: message.reactions.len() as u64,
+            pinned_ms: message.pinned_ms.unwrap_or(0),
+            ..LiveRecord::default()
+        };
+        if live != LiveRecord::default() {
+            effects.put(keys::live(channel, seq), &live);
+        }
+        let mut annotations = Annotations::default();
+        annotations.reactions.counts.clone_from(&message.reactions);
+        annotations.attachments.clone_from(&message.attachments);
+        (annotations.reactions.revision, annotations.pinned_ms) = (live.revision, live.pinned_ms);
+        annotations.edited_ms = message.edited_ms.unwrap_or(0);
+        annotations.thread_root = message.thread.map(|root| root.seq);
+        Ok(annotations)
+    }
+
+    /// Counts the reply, and publishes its root at the reply's time. A hole has no annotations, but its publication is appended too, so
+    /// that the caller can compute every position.
+    fn publish(&self, view: &dyn View, root: Seq, effects: &mut Effects) -> Outcome<()> {
+        let (channel, at_ms) = (self.log.info.number, self.message.at_ms);
+        let changed: ChangedRecord = read(view, &keys::changed(channel, root))?.unwrap_or_default();
+        let mut live: LiveRecord = read(view, &keys::live(channel, root))?.unwrap_or_default();
+        live.replies += u64::from(changed.hole == Hole::None);
+        let tail = self.tail(view, effects)?;
+        publication::append_to(view, self.index, (self.log, tail), (root, live), at_ms, effects)?;
+        if changed.hole != Hole::None {
+            effects.delete(keys::live(channel, root));
+        }
+        Ok(())
+    }
+
+    fn invalid(&self, error: InvalidMessage) -> Stop {
+        Stop::with(Reply::Import(ImportReply::Invalid(self.number, error)))
+    }
+
+    /// Attributes a refusal to a field of the message, unless a retry may succeed.
+    fn blame(&self, field: &str, stop: Stop) -> Stop {
+        if let Stop::Answer(reply) = &stop
+            && let Reply::Refused { code, text } = &**reply
+            && code.class() != Class::Retryable
+        {
+            return self.invalid(InvalidMessage {
+                code: *code,
+                ..InvalidMessage::new(field, text.as_str())
+            });
+        }
+        stop
+    }
+}

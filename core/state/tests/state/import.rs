@@ -1,0 +1,188 @@
+//! History import: what it stores, what it refuses, and how live commands treat imported messages.
+
+use throng_protocol::cluster::erased_user;
+use throng_protocol::cluster::import::{
+    ERASED_SENDER, ImportReply, ImportRequest, ImportedMessage, message_id,
+};
+use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
+use throng_protocol::model::{Change, Hole, KeptQualities, KeptQuote, Qualities, Quote, ReactionAction};
+use throng_state::command::{ImportCommand, MessageCommand};
+use throng_state::erasure::Task;
+use throng_state::record::{Record as _, TailRecord};
+use throng_state::testing::MapView;
+use throng_state::{Command, Effect, Reply, files, keys, query};
+
+use crate::changes::command;
+use crate::files::{photo, store};
+use crate::reactions::{named, publish, reaction};
+use crate::support::*;
+use crate::unread::ask;
+
+const C: ChannelNumber = ChannelNumber(1);
+const THEN: u64 = NOW / 2;
+
+/// A message of user 1.
+fn old(change: impl FnOnce(&mut ImportedMessage)) -> ImportedMessage {
+    let mut message = ImportedMessage {
+        client_message_id: message_id("id"),
+        at_ms: THEN,
+        sender: Some(user(1)),
+        ..ImportedMessage::default()
+    };
+    change(&mut message);
+    message.set_numbers(|_| UserNumber(1));
+    message
+}
+
+pub fn annotated() -> ImportedMessage {
+    old(|message| {
+        let mentions = mentions_of(true, &[], &[2]);
+        message.qualities = kept(Qualities {
+            mentions,
+            ..Qualities::default()
+        })
+        .boxed();
+        message.attachments = photo(0, 1).attachments().to_vec();
+        message.reactions = vec![(named("a"), 5), (named("b"), 7)];
+        (message.edited_ms, message.pinned_ms) = (Some(THEN + 1), Some(THEN + 2));
+    })
+}
+
+pub fn batch(after: u64, messages: Vec<ImportedMessage>) -> Command {
+    let request = ImportRequest {
+        app: app(),
+        group: group("g"),
+        shard: MESSAGE,
+        channel: C,
+        epoch: None,
+        after: Seq(after),
+        messages,
+    };
+    let proposed_ms = NOW;
+    Command::Message(MessageCommand::Import(Box::new(ImportCommand {
+        request,
+        proposed_ms,
+    })))
+}
+
+/// Messages 1 (annotated), 2 (an erased user's hole), and 3 and 5 (their replies, also in the channel).
+fn imported() -> MapView {
+    let mut shard = message_shard_at(2, 4);
+    (1..=2).for_each(|id| store(&mut shard, 0, id));
+    let hole = old(|message| (message.hole, message.sender) = (Hole::Recalled, Some(erased_user())));
+    let reply = |root| old(|message| (message.thread, message.also_in_channel) = (Some(at_seq(root)), true));
+    let (reply, effects) = shard.run(&recorded(&batch(0, vec![annotated(), hole, reply(1), reply(2)])));
+    assert_eq!(reply, Reply::Import(ImportReply::Imported(at_seq(6))));
+    let is_quiet = |effect: &Effect| match effect {
+        Effect::Put { key, .. } => *key != keys::clock(),
+        other => matches!(other, Effect::Delete { .. } | Effect::Advanced { .. }),
+    };
+    assert!(effects.iter().all(is_quiet));
+    shard
+}
+
+#[test]
+fn messages_keep_their_time_and_annotations_and_are_unread_for_nobody() {
+    let shard = &mut imported();
+    assert_eq!(publish(shard, NOW), 0);
+    let entries = shown(shard);
+    assert!(
+        entries
+            .iter()
+            .all(|entry| entry.ts.millis() == THEN && !entry.is_thread_only())
+    );
+    let root = entries[0].annotations.as_ref().expect("annotations");
+    assert_eq!((root.edited_ms, root.pinned_ms), (THEN + 1, THEN + 2));
+    assert_eq!((root.replies.count, root.replies.last), (1, Seq(3)));
+    let hole = &entries[1];
+    assert_eq!((hole.hole, hole.sender_number), (Hole::Recalled, ERASED_SENDER));
+    assert!(hole.annotations.is_none() && entries[5].is_publication());
+    let row = query::unread(shard, &ask(C, None), &message(2, 0, "").claims, NOW).present();
+    assert_eq!((row.count, row.mentions), (0, 0));
+    let tail = TailRecord::decode(&keys::tail(C), &shard.records[&keys::tail(C)]).expect("a tail");
+    assert_eq!(tail.expired, Seq(6));
+}
+
+#[test]
+fn a_wrong_head_or_one_invalid_message_writes_nothing() {
+    let shard = &mut imported();
+    let conflict = Reply::Import(ImportReply::Conflict(at_seq(6)));
+    unchanged(shard, &batch(0, vec![old(|_| ())]), &conflict);
+    shard.reply(&erase(Task::Mark, ERASED_SENDER.0));
+    let pinned = old(|message| message.pinned_ms = Some(THEN));
+    for (field, invalid) in [
+        ("at_ms", old(|message| message.at_ms -= 1)),
+        ("at_ms", old(|message| message.at_ms = NOW + 1)),
+        ("edited_ms", old(|message| message.edited_ms = Some(NOW / 1_000))),
+        ("thread", old(|message| message.thread = Some(at_seq(3)))),
+        (
+            "reactions",
+            old(|message| message.reactions = vec![(named("a"), 1); 2]),
+        ),
+        ("sender", old(|message| message.sender = Some(erased_user()))),
+        ("attachments", annotated()),
+        ("pinned_ms", pinned.clone()),
+    ] {
+        let messages = [vec![pinned.clone(); 99], vec![invalid]].concat();
+        let (reply, effects) = shard.run(&batch(6, messages));
+        let is_named =
+            matches!(&reply, Reply::Import(ImportReply::Invalid(99, error)) if error.field == field);
+        assert!(is_named && effects.is_empty(), "{field}: {reply:?}");
+    }
+}
+
+#[test]
+fn live_reactions_add_to_a_total_and_an_erasure_deletes_the_apps_files() {
+    let shard = &mut imported();
+    for (name, action) in [("a", ReactionAction::Add), ("b", ReactionAction::Remove)] {
+        shard.reply(&Command::Message(MessageCommand::React(reaction(
+            2, 1, name, action,
+        ))));
+    }
+    assert_eq!(publish(shard, NOW), 1);
+    let counts = shown(shard)
+        .remove(0)
+        .annotations
+        .expect("annotations")
+        .reactions
+        .counts;
+    assert_eq!(counts, [(named("a"), 6), (named("b"), 7)]);
+    let readable = files::of_message(shard, C, at_seq(1), None).expect("readable");
+    assert_eq!(readable.map(|found| found.len()), Ok(2));
+    shard.reply(&Command::Erase(erasure(Task::Scrub, &[1], true)));
+    assert!(!has_text(shard, user(1).as_str()));
+    let queued = files::due(shard, files::Queue::FirstDeletion, None, NOW, 9).expect("readable");
+    let waiting = files::erasing(shard, &[UserNumber(1)]).expect("readable");
+    assert_eq!((queued.len(), waiting.len()), (2, 1));
+}
+
+#[test]
+fn a_change_of_a_quoted_message_does_not_end_the_import() {
+    let (shard, number) = (&mut imported(), ChannelNumber(2));
+    let (mut original, mut recall) = (message(1, 1, "live"), moderation(2, 1, Change::Recall.into()));
+    (original.channel, recall.channel) = (number, number);
+    appends(shard, &original);
+    let said = Quote {
+        channel: Some(info(2).channel),
+        number,
+        position: at_seq(1),
+        ..Quote::default()
+    };
+    let options = KeptQualities::quoting(KeptQuote { said, shard: MESSAGE });
+    shard.reply(&batch(
+        6,
+        vec![old(|message| message.qualities = options.boxed())],
+    ));
+    let forward = |shard: &mut MapView, number| {
+        let delivery = deliveries(shard, MESSAGE).pop().expect("a record");
+        assert_eq!(
+            shard.reply(&delivered_from(MESSAGE, number, delivery)),
+            Reply::Done
+        );
+    };
+    forward(shard, 1);
+    applies_change(shard, &command(&recall));
+    forward(shard, 2);
+    let reply = shard.reply(&batch(8, vec![old(|_| ())]));
+    assert_eq!(reply, Reply::Import(ImportReply::Imported(at_seq(9))));
+}

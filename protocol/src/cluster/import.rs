@@ -1,0 +1,228 @@
+//! History import: messages that keep their authors and times, appended to a channel's log by compare-and-set of its head.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::encoding::{self, As};
+use super::{ERASED_NAME, Request};
+use crate::model::code::Code;
+use crate::model::ids::{
+    AppId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, Seq, ShardId, UserId, UserNumber,
+};
+use crate::model::limits::{BODY_BYTES_MAX, EXPANSION_KEYS_MAX, REACTIONS_MAX};
+use crate::model::{
+    Attachment, ChangeError, Hole, KeptQualities, QualityError, ReactionName, check_attachments,
+    check_expansion,
+};
+
+/// The maximum number of messages in a batch. One command applies them all, and live messages of the shard wait meanwhile.
+pub const MESSAGES_MAX: usize = 500;
+
+/// The maximum size of a batch as JSON, in bytes. Its command stays far below the frame limit of the cluster wire.
+pub const BATCH_BYTES_MAX: usize = 1024 * 1024;
+
+/// The maximum length of a message's id in its source, in bytes.
+pub const ID_BYTES_MAX: usize = 128;
+
+/// The earliest time, in March 1973. A time in Unix seconds is below it.
+pub const TIME_MS_MIN: u64 = 100_000_000_000;
+
+/// The number of a sender who was erased before the import. No user gets it, and it is exact in JSON. 0 would mean the app.
+pub const ERASED_SENDER: UserNumber = UserNumber((1 << 53) - 1);
+
+/// The `client_message_id` of an imported message: a hash of its id in the source.
+pub fn message_id(id: &str) -> ClientMessageId {
+    let digest = Sha256::digest(id);
+    ClientMessageId(u64::from_be_bytes(std::array::from_fn(|at| digest[at])))
+}
+
+/// A batch for one channel, from the app's back end. It is written entirely or not at all. Answered with `Import`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportRequest {
+    pub app: AppId,
+    pub group: GroupId,
+    pub shard: ShardId,
+    pub channel: ChannelNumber,
+    /// The expected epoch of the log; `None` for any.
+    pub epoch: Option<Epoch>,
+    /// The expected head of the log.
+    pub after: Seq,
+    /// 1 to [`MESSAGES_MAX`].
+    pub messages: Vec<ImportedMessage>,
+}
+
+impl From<ImportRequest> for Request {
+    fn from(request: ImportRequest) -> Self {
+        Self::Import(Box::new(request))
+    }
+}
+
+/// The result of an [`ImportRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImportReply {
+    /// The batch is written, and this is the new head.
+    Imported(Position),
+    /// The log has this head instead of the expected one.
+    Conflict(Position),
+    /// The message with this index in the batch is invalid.
+    Invalid(u32, InvalidMessage),
+}
+
+/// Why a message cannot be imported.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("`{field}`: {text}")]
+pub struct InvalidMessage {
+    #[serde(with = "super::codes")]
+    pub code: Code,
+    /// The path of the field within a message of the Server API.
+    pub field: String,
+    pub text: String,
+}
+
+impl InvalidMessage {
+    /// With the code `invalid_field`.
+    pub fn new(field: &str, text: impl Into<String>) -> Self {
+        Self {
+            code: Code::InvalidField,
+            field: field.to_owned(),
+            text: text.into(),
+        }
+    }
+}
+
+/// A message in its final state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportedMessage {
+    /// From [`message_id`].
+    pub client_message_id: ClientMessageId,
+    /// When it was sent, Unix milliseconds.
+    pub at_ms: u64,
+    /// `None` for the app.
+    pub sender: Option<UserId>,
+    /// Set by [`Self::set_numbers`].
+    pub sender_number: UserNumber,
+    pub body: Bytes,
+    /// Only the content type, the quote, the mentions and the targets are read.
+    #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
+    pub qualities: Option<Box<KeptQualities>>,
+    /// The key-value extensions.
+    pub expansion: Vec<(String, String)>,
+    /// The root, for a reply.
+    pub thread: Option<Position>,
+    pub also_in_channel: bool,
+    /// Stored uploads of the app.
+    pub attachments: Vec<Attachment>,
+    /// When it was last edited, Unix milliseconds.
+    pub edited_ms: Option<u64>,
+    /// When it was pinned, Unix milliseconds.
+    pub pinned_ms: Option<u64>,
+    /// Totals without reactors.
+    pub reactions: Vec<(ReactionName, u64)>,
+    /// `None`, `Recalled` or `Deleted`. A hole has no content, and loses what a recall removes.
+    #[serde(with = "encoding::Hole")]
+    pub hole: Hole,
+}
+
+impl ImportedMessage {
+    /// The number of entries that it appends: a reply is followed by the publication of its root.
+    pub fn seqs(&self) -> u64 {
+        1 + u64::from(self.thread.is_some() && self.hole == Hole::None)
+    }
+
+    /// The users who need a number: its sender and its targets, unless they are erased.
+    pub fn users(&self) -> impl Iterator<Item = &UserId> {
+        let users = self.sender.iter().chain(self.targets());
+        users.filter(|user| user.as_str() != ERASED_NAME)
+    }
+
+    /// Sets the numbers of its sender and its targets. `number_of` is called for [`Self::users`].
+    pub fn set_numbers(&mut self, number_of: impl Fn(&UserId) -> UserNumber) {
+        let number = |user: &UserId| (user.as_str() != ERASED_NAME).then(|| number_of(user));
+        let sender = self.sender.as_ref();
+        self.sender_number = sender.map_or(UserNumber(0), |user| number(user).unwrap_or(ERASED_SENDER));
+        if let Some(kept) = self.qualities.as_deref_mut() {
+            let targets = kept.said.targets.iter();
+            kept.target_numbers = targets.map(|user| number(user).unwrap_or_default()).collect();
+        }
+    }
+
+    /// The checks that depend on neither the channel nor user numbers.
+    pub fn check(&self, now_ms: u64) -> Result<(), InvalidMessage> {
+        let times = [
+            ("at_ms", Some(self.at_ms)),
+            ("edited_ms", self.edited_ms),
+            ("pinned_ms", self.pinned_ms),
+        ];
+        for (field, ms) in times {
+            let text = match ms {
+                Some(ms) if ms < TIME_MS_MIN => format!("{ms} looks like seconds; give Unix milliseconds"),
+                Some(ms) if ms > now_ms => format!("{ms} lies in the future"),
+                _ => continue,
+            };
+            return Err(InvalidMessage::new(field, text));
+        }
+        self.check_content()?;
+        let (is_targeted, is_reply) = (!self.targets().is_empty(), self.thread.is_some());
+        let is_empty = self.body.is_empty() && self.attachments.is_empty() && self.expansion.is_empty();
+        let names: BTreeSet<&ReactionName> = self.reactions.iter().map(|(name, _)| name).collect();
+        // Live reactions are added to a total, which must not overflow.
+        let is_count = |count: u64| (1..=u64::from(u32::MAX)).contains(&count);
+        let (field, text) = match self.hole {
+            Hole::Recalled | Hole::Deleted if !is_empty => {
+                ("hole", "a hole has no body, files or extensions")
+            }
+            Hole::Targeted | Hole::Retention | Hole::NoPermission => {
+                ("hole", "a hole is `recalled` or `deleted`")
+            }
+            _ if self.also_in_channel && !is_reply => ("also_in_channel", "it needs a `thread`"),
+            _ if is_targeted && is_reply => ("thread", "a targeted message cannot be part of a thread"),
+            _ if is_targeted && self.pinned_ms.is_some() => {
+                ("pinned_ms", "a targeted message cannot be pinned")
+            }
+            _ if names.len() > REACTIONS_MAX => ("reactions", "a message has at most 50 different reactions"),
+            _ if names.len() < self.reactions.len() => ("reactions", "a reaction is named twice"),
+            _ if !self.reactions.iter().all(|(_, count)| is_count(*count)) => {
+                ("reactions", "a count is from 1 to 4294967295")
+            }
+            _ => return Ok(()),
+        };
+        Err(InvalidMessage::new(field, text))
+    }
+
+    fn check_content(&self) -> Result<(), InvalidMessage> {
+        if self.body.len() > BODY_BYTES_MAX {
+            return Err(InvalidMessage {
+                code: Code::MessageTooLarge,
+                ..InvalidMessage::new("body", ChangeError::BodyTooLarge(self.body.len()).to_string())
+            });
+        }
+        if let Some(Err(error)) = self.qualities.as_deref().map(KeptQualities::check) {
+            let field = match error {
+                QualityError::ContentType(_) => "qualities.content_type",
+                QualityError::Quote => "qualities.quote",
+                QualityError::Mentions(_) | QualityError::WideMention => "qualities.mentions",
+                QualityError::Targets(_) => "qualities.targets",
+                QualityError::Expansion(_) => "expansion",
+            };
+            return Err(InvalidMessage::new(field, error.to_string()));
+        }
+        let keys: BTreeSet<&String> = self.expansion.iter().map(|(key, _)| key).collect();
+        if keys.len() > EXPANSION_KEYS_MAX || keys.len() < self.expansion.len() {
+            let text = format!("a message has at most {EXPANSION_KEYS_MAX} keys, each of them once");
+            return Err(InvalidMessage::new("expansion", text));
+        }
+        for pair in self.expansion.chunks(1) {
+            check_expansion(pair, &[])
+                .map_err(|error| InvalidMessage::new("expansion", error.to_string()))?;
+        }
+        check_attachments(&self.attachments).map_err(|text| InvalidMessage::new("attachments", text))
+    }
+
+    fn targets(&self) -> &[UserId] {
+        let options = self.qualities.as_deref();
+        options.map_or(&[], |kept| kept.said.targets.as_slice())
+    }
+}
