@@ -8,7 +8,8 @@ use throng_protocol::ids::{AppId, GroupId};
 use crate::Api;
 use crate::error::ApiError;
 
-/// Whether a route is never limited: moderation must work during a flood, and a back end must be able to lift its own limit.
+/// Whether a route is never limited: moderation must work during a flood, a back end must be able to lift its own limit, and an
+/// import must not use up the allowance of live traffic.
 pub fn is_exempt(method: &Method, route: &str) -> bool {
     match route {
         "/v1/groups/{group}/members/{user}" | "/v1/groups/{group}/channels/{channel}/messages/{message}" => {
@@ -18,6 +19,7 @@ pub fn is_exempt(method: &Method, route: &str) -> bool {
         "/v1/groups/{group}/members/{user}/mute"
         | "/v1/groups/{group}/policy"
         | "/v1/groups/{group}/removals"
+        | "/v1/groups/{group}/channels/{channel}/import"
         | "/v1/groups/{group}/channels/{channel}/messages/{message}/reactions/{reaction}"
         | "/v1/groups/{group}/channels/{channel}/messages/{message}/recall" => true,
         _ => route.split('/').any(|segment| segment == "rate-limits"),

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::{Class, Code};
+use throng_protocol::ids::{Position, Seq};
 use throng_protocol::rate_limit::Exceeded;
 
 use crate::limits::RETRY_AFTER_S;
@@ -44,6 +45,13 @@ pub struct ErrorDetail {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = u32, required = false, example = 250))]
     pub retry_after_ms: Option<u32>,
+    /// With a refused message of an import: the path of the field at fault, such as `messages[17].at_ms`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fields: Vec<String>,
+    /// With an import whose `after` is not the head: the seq of the channel's last entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(value_type = u64, required = false, example = 42))]
+    pub head: Option<u64>,
 }
 
 /// An error that is returned to the back end.
@@ -54,6 +62,8 @@ pub struct ApiError {
     text: String,
     /// The exceeded rate limit, and the wait in milliseconds.
     limit: Option<(Exceeded, u32)>,
+    field: Option<String>,
+    head: Option<Seq>,
 }
 
 impl ApiError {
@@ -67,6 +77,8 @@ impl ApiError {
             code,
             text: text.into(),
             limit: None,
+            field: None,
+            head: None,
         }
     }
 
@@ -89,6 +101,36 @@ impl ApiError {
             self.text = format!("`{parent}.{field}`: {problem}");
         }
         self
+    }
+
+    /// Attributes the error to one message of a batch, and to the field that its text names first, if any.
+    pub fn in_message(mut self, index: usize) -> Self {
+        let named = self
+            .text
+            .strip_prefix('`')
+            .and_then(|text| text.split_once("`: "));
+        let (field, problem) = match named {
+            Some((fields, problem)) => {
+                let first = fields.split('`').next().unwrap_or(fields);
+                (format!("messages[{index}].{first}"), problem)
+            }
+            None => (format!("messages[{index}]"), self.text.as_str()),
+        };
+        self.text = format!("`{field}`: {problem}");
+        self.field = Some(field);
+        self
+    }
+
+    /// The log does not end where an import expects it to.
+    pub fn not_at_head(head: Position) -> Self {
+        let text = format!(
+            "the channel's head is {}, in epoch {}; read its history, and continue from there",
+            head.seq, head.epoch
+        );
+        Self {
+            head: Some(head.seq),
+            ..Self::new(Code::IdempotencyConflict, text)
+        }
     }
 
     /// The API key is missing or invalid.
@@ -187,19 +229,18 @@ fn status(code: Code) -> StatusCode {
 }
 
 impl From<ApiError> for ErrorDetail {
-    fn from(
-        ApiError {
-            code, text, limit, ..
-        }: ApiError,
-    ) -> Self {
+    fn from(error: ApiError) -> Self {
+        let (code, limit) = (error.code, error.limit);
         Self {
             code: code.number(),
             name: code.name().to_owned(),
-            text,
+            text: error.text,
             retryable: code.class() != Class::Fatal,
             scope: limit.map(|(exceeded, _)| exceeded.scope.name()),
             kind: limit.map(|(exceeded, _)| exceeded.kind.name()),
             retry_after_ms: limit.map(|(_, wait_ms)| wait_ms),
+            fields: Vec::from_iter(error.field),
+            head: error.head.map(|head| head.0),
         }
     }
 }

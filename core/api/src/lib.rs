@@ -37,6 +37,7 @@ mod fields;
 mod files;
 mod groups;
 mod headings;
+mod import;
 mod input;
 mod key;
 mod known_keys;

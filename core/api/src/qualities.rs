@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{ChannelInfo, GroupRequest, Mentions, Qualities, Quote, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, RoleId, ShardId, UserGroupId, UserId};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, RoleId, UserGroupId, UserId};
 use throng_protocol::model::{Found, KeptMentions, KeptQualities};
 
 use crate::changes;
@@ -108,40 +108,20 @@ impl From<Mentioned> for Mentions {
 }
 
 impl MessageQualities {
-    /// Converts the options of a member or the app to the cluster's form, resolving names to numbers.
-    pub async fn resolved(
-        self,
-        api: &Api,
-        app: &AppId,
-        group: &GroupId,
-        sender: Option<&UserId>,
-    ) -> Result<Option<Box<KeptQualities>>, ApiError> {
-        let mut quoted = ShardId(0);
+    /// Validates the options, and converts them to the cluster's form without resolving names.
+    pub(crate) fn checked(self) -> Result<Qualities, ApiError> {
         let quote = match self.quote {
             None => None,
-            Some(Quoted { channel, place }) => {
-                let position = changes::position("qualities.quote.place", &place)?;
-                let found = match &channel {
-                    None => None,
-                    // A missing channel is no error yet: this may be the retry of a stored message, which only its shard can detect.
-                    Some(channel) => quotable(api, app, group, channel, sender).await?,
-                };
-                let mut number = ChannelNumber(0);
-                if let Some(info) = found {
-                    (number, quoted) = (info.number, info.shard);
-                }
-                Some(Quote {
-                    channel,
-                    position,
-                    number,
-                    ..Quote::default()
-                })
-            }
+            Some(Quoted { channel, place }) => Some(Quote {
+                channel,
+                position: changes::position("qualities.quote.place", &place)?,
+                ..Quote::default()
+            }),
         };
         let said = Qualities {
             content_type: self.content_type,
             quote,
-            mentions: self.mentions.clone().into(),
+            mentions: self.mentions.into(),
             uncounted: self.uncounted,
             targets: self.targets,
             low: self.low_priority,
@@ -150,15 +130,31 @@ impl MessageQualities {
         let checked = said.check();
         checked
             .map_err(|error| ApiError::invalid(error.to_string()).in_fields(fields::of_qualities(&error)))?;
-        let mut qualities = KeptQualities {
-            quoted,
-            ..said.into()
-        };
+        Ok(said)
+    }
+
+    /// Converts the options of a member or the app to the cluster's form, resolving names to numbers.
+    pub async fn resolved(
+        self,
+        api: &Api,
+        app: &AppId,
+        group: &GroupId,
+        sender: Option<&UserId>,
+    ) -> Result<Option<Box<KeptQualities>>, ApiError> {
+        let mentions = self.mentions.clone();
+        let mut qualities = KeptQualities::from(self.checked()?);
+        // A missing channel is no error yet: this may be the retry of a stored message, which only its shard can detect.
+        if let Some(quote) = &mut qualities.said.quote
+            && let Some(channel) = &quote.channel
+            && let Some(info) = quotable(api, app, group, channel, sender).await?
+        {
+            (quote.number, qualities.quoted) = (info.number, info.shard);
+        }
         for user in &qualities.said.targets {
             let number = number_or_zero(api, app, user).await?;
             qualities.target_numbers.push(number);
         }
-        qualities.mention(self.mentions.resolved(api, app, group).await?);
+        qualities.mention(mentions.resolved(api, app, group).await?);
         Ok(qualities.boxed())
     }
 }

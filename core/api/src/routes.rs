@@ -12,9 +12,9 @@ use futures_util::future::BoxFuture;
 use crate::openapi::Operation;
 use crate::{
     Api, access, allowed_reactions, badges, bans, changes, channels, deletion, delivery, devices, direct,
-    directory, erasure, events, groups, headings, list_updates, members, memberships, mentions, messages,
-    moderation, notifications, openapi, presence, profiles, push, rate_limits, reading, removals, retention,
-    roles, settings, signals, user_groups, users, webhooks,
+    directory, erasure, events, groups, headings, import, list_updates, members, memberships, mentions,
+    messages, moderation, notifications, openapi, presence, profiles, push, rate_limits, reading, removals,
+    retention, roles, settings, signals, user_groups, users, webhooks,
 };
 
 /// Declares a tag of the document and its handlers.
@@ -146,6 +146,7 @@ pub const ALL: &[Routes] = &[
         messages::list_messages,
         messages::send_message,
         messages::get_message,
+        import::import_messages,
         changes::modify_message,
         changes::delete_message,
         changes::recall_message,

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 use throng_protocol::cluster::moderation::{LISTS_PER_APP_MAX, WORD_BYTES_MAX, WORDS_PER_APP_MAX};
 use throng_protocol::limits::{
     ATTACHMENTS_MAX, AVATAR_URL_BYTES_MAX, BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, DISPLAY_NAME_BYTES_MAX,
-    EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX, MEDIA_TYPE_BYTES_MAX,
-    MENTIONS_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX, PROFILE_DATA_BYTES_MAX, REACTIONS_MAX,
-    SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
+    EXPANSION_KEY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_KEYS_PER_CHANGE_MAX, EXPANSION_VALUE_BYTES_MAX,
+    MEDIA_TYPE_BYTES_MAX, MENTIONS_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX, PROFILE_DATA_BYTES_MAX,
+    REACTIONS_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX, TITLE_BYTES_MAX, TOPIC_BYTES_MAX,
 };
 use throng_protocol::push::PUSH_TEXT_BYTES_MAX;
 
@@ -143,6 +143,14 @@ fn not_empty(mut list: Value) -> Value {
     list
 }
 
+/// An imported message has all of its extension keys at once.
+fn keys_max(schema: &str) -> usize {
+    match schema {
+        "ImportMessage" => EXPANSION_KEYS_MAX,
+        _ => EXPANSION_KEYS_PER_CHANGE_MAX,
+    }
+}
+
 /// The limits of a request's field, beyond those in its attributes.
 fn limits(schema: &str, field: &str) -> Value {
     let text = |max: usize| json!({"maxLength": max});
@@ -203,7 +211,7 @@ fn limits(schema: &str, field: &str) -> Value {
         (_, "data") => text(PROFILE_DATA_BYTES_MAX),
         (_, "remove") => list(EXPANSION_KEYS_PER_CHANGE_MAX, key),
         (_, "set" | "expansion") => {
-            json!({"maxProperties": EXPANSION_KEYS_PER_CHANGE_MAX, "propertyNames": key,
+            json!({"maxProperties": keys_max(schema), "propertyNames": key,
             "additionalProperties": {"type": "string", "maxLength": EXPANSION_VALUE_BYTES_MAX}})
         }
         (_, "start" | "end") => json!({"pattern": "^[0-9]{1,2}:[0-5][0-9]$"}),

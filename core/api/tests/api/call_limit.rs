@@ -99,6 +99,8 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
     assert_eq!(head.headers["retry-after"], wait_ms.div_ceil(1_000).to_string());
 
     world.get("/v1/groups").await;
+    let import = "/v1/groups/town/channels/hall/import";
+    assert_eq!(world.refused("POST", import, json!({})).await.0, 400);
     world.post(&format!("{spam}/recall"), json!({})).await;
     world.delete(&spam).await;
     assert_eq!(world.refused("GET", &spam, Value::Null).await, (429, 408));

@@ -13,6 +13,7 @@ mod direct;
 mod document;
 mod events;
 mod http;
+mod import;
 mod moderation;
 mod notifications;
 mod paging;

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use serde_json::{Map, Value, json};
+use throng_server_api::UNIX_MS_MIN;
 
 use crate::devices::{AUTH, P256DH};
 use crate::document::{Operation, document, operations};
@@ -56,6 +57,8 @@ fn valid_body(operation: &Operation) -> Value {
     match operation.id() {
         "put_group" => json!({"creator": "ann"}),
         "send_message" | "modify_message" | "check_text" => json!({"text": "hello"}),
+        // Both `after` and `epoch` conflict, so that no replacement of one field leads to a complaint about the time.
+        "import_messages" => json!({"after": 0, "epoch": 9, "messages": [{"id": "m", "at_ms": UNIX_MS_MIN}]}),
         "expand_message" => json!({"set": {"key": "value"}}),
         "add_members" | "remove_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
         "set_presence_visibility" => json!({"visible": true}),

@@ -1,0 +1,274 @@
+//! History import: batches of messages that keep their authors and times. Names are resolved once per batch.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::import::{
+    BATCH_BYTES_MAX, ID_BYTES_MAX, ImportReply, ImportRequest, ImportedMessage, InvalidMessage, MESSAGES_MAX,
+    message_id,
+};
+use throng_protocol::cluster::{ChannelInfo, Hole, MEMBERS_PAGE_MAX, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ChannelId, Epoch, GroupId, Seq, UserId};
+use throng_protocol::model::{KeptQualities, ReactionName};
+
+use crate::caller::Caller;
+use crate::changes::{place, position};
+use crate::channel_lookup::{self, find_channel};
+use crate::content::body;
+use crate::error::ApiError;
+use crate::files::{self, Attachment};
+use crate::input::{Input, Names, non_null, pairs};
+use crate::limits::BODY_BYTES_MAX;
+use crate::qualities::{MessageQualities, expansion};
+use crate::user_numbers::numbers;
+use crate::{Api, now_ms, unexpected};
+
+// The limit of all request bodies is the one that bounds a batch.
+const _: () = assert!(BODY_BYTES_MAX == BATCH_BYTES_MAX);
+
+/// Messages to append to a channel's log.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ImportBatch {
+    /// The expected head: the seq of the channel's last entry, or 0 if it has none.
+    after: u64,
+    /// The expected epoch of the channel's log; by default any.
+    epoch: Option<u32>,
+    /// The messages, oldest first.
+    #[cfg_attr(test, schema(min_items = 1, max_items = 500))]
+    messages: Vec<ImportMessage>,
+}
+
+/// A message in its final state.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+struct ImportMessage {
+    /// Its id in the source. History shows a hash of it as `client_message_id`.
+    #[cfg_attr(test, schema(min_length = 1, max_length = 128))]
+    id: String,
+    /// When it was sent, in Unix milliseconds: not before the preceding entry, and not in the future.
+    at_ms: u64,
+    /// The author, who need not be a member, or `(erased user)`. If omitted, the app.
+    #[cfg_attr(test, schema(value_type = String, required = false, example = "ann"))]
+    #[serde(default, deserialize_with = "non_null")]
+    sender: Option<UserId>,
+    /// The body as text.
+    text: Option<String>,
+    /// The body in base64, instead of `text`; at most 128 KiB.
+    body: Option<String>,
+    /// Message options. `uncounted` and `low_priority` are ignored.
+    #[serde(default)]
+    qualities: MessageQualities,
+    /// Key-value extensions; at most 300 keys.
+    #[serde(default, deserialize_with = "pairs")]
+    expansion: BTreeMap<String, String>,
+    /// Makes the message a reply in the thread of the message with this id (`place`).
+    thread: Option<String>,
+    /// With `thread`: whether the reply is also shown in the channel.
+    #[serde(default)]
+    also_in_channel: bool,
+    /// Stored uploads of the app in this channel, which no other message has.
+    #[serde(default)]
+    attachments: Vec<Attachment>,
+    /// The time of its last edit, in Unix milliseconds.
+    edited_ms: Option<u64>,
+    /// The time at which it was pinned, in Unix milliseconds.
+    pinned_ms: Option<u64>,
+    /// Reaction totals, without reactors; at most 50.
+    #[serde(default)]
+    reactions: Vec<ImportReaction>,
+    /// Why the message has no content.
+    hole: Option<ImportHole>,
+}
+
+/// The total of one reaction.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+struct ImportReaction {
+    /// An emoji, or a name of the app; 1 to 64 bytes.
+    #[cfg_attr(test, schema(value_type = String))]
+    reaction: ReactionName,
+    /// The number of reactors.
+    #[cfg_attr(test, schema(minimum = 1))]
+    count: u64,
+}
+
+/// Why an imported message has no content.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+enum ImportHole {
+    Recalled,
+    Deleted,
+}
+
+/// The ack of a batch.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub struct Imported {
+    /// The epoch of the channel's log.
+    epoch: u32,
+    /// The seq of the channel's last entry, which is the `after` of the next batch.
+    head: u64,
+    /// The id of each message.
+    places: Vec<String>,
+}
+
+impl ImportMessage {
+    /// Validates the message, and converts it to the cluster's form without resolving names.
+    fn checked(self, now_ms: u64) -> Result<ImportedMessage, ApiError> {
+        if !(1..=ID_BYTES_MAX).contains(&self.id.len()) {
+            return Err(ApiError::invalid(format!("an id has 1 to {ID_BYTES_MAX} bytes")).in_fields(&["id"]));
+        }
+        let is_text = self.text.is_some();
+        let no_text = self.body.is_none().then(String::new);
+        let reactions = self.reactions.into_iter();
+        let message = ImportedMessage {
+            client_message_id: message_id(&self.id),
+            at_ms: self.at_ms,
+            sender: self.sender,
+            body: body(self.text.or(no_text), self.body)?,
+            qualities: KeptQualities::from(self.qualities.checked()?).boxed(),
+            expansion: expansion(self.expansion),
+            thread: self.thread.map(|root| position("thread", &root)).transpose()?,
+            also_in_channel: self.also_in_channel,
+            attachments: files::attachments(self.attachments)?,
+            edited_ms: self.edited_ms,
+            pinned_ms: self.pinned_ms,
+            reactions: reactions.map(|total| (total.reaction, total.count)).collect(),
+            hole: match self.hole {
+                None => Hole::None,
+                Some(ImportHole::Recalled) => Hole::Recalled,
+                Some(ImportHole::Deleted) => Hole::Deleted,
+            },
+            ..ImportedMessage::default()
+        };
+        message.check(now_ms).map_err(|mut invalid| {
+            if is_text && invalid.field == "body" {
+                "text".clone_into(&mut invalid.field);
+            }
+            refusal(&invalid)
+        })?;
+        Ok(message)
+    }
+}
+
+/// Import messages with their original authors and times
+///
+/// Appends a batch if the channel's head is `after`: all of its messages, or none. A message takes one seq, and a reply that is not a
+/// hole takes two, so a message can refer to an earlier one of its batch. An import causes no push, event, unread count or hook call,
+/// and no rate limit applies to it.
+#[cfg_attr(test, utoipa::path(
+    post,
+    path = "/v1/groups/{group}/channels/{channel}/import",
+    request_body = ImportBatch,
+    responses(
+        (status = OK, description = "The messages are committed", body = Imported),
+        (status = FORBIDDEN, description = "The channel has too many pins, a sender is being erased, or the cluster version is below 4"),
+        (status = NOT_FOUND, description = "No such group, channel, quoted message, root of a thread, or unused upload"),
+        (status = CONFLICT, description = "`after` is not the head, which the error has in `head`, or `epoch` is not the log's"),
+        (status = PAYLOAD_TOO_LARGE, description = "The request exceeds 1 MiB, or a message's body 128 KiB"),
+    ),
+))]
+pub async fn import_messages(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+    Input(batch): Input<ImportBatch>,
+) -> Result<Json<Imported>, ApiError> {
+    let (count, now_ms) = (batch.messages.len(), now_ms());
+    if !(1..=MESSAGES_MAX).contains(&count) {
+        let text = format!("a batch has 1 to {MESSAGES_MAX} messages, not {count}");
+        return Err(ApiError::invalid(text).in_fields(&["messages"]));
+    }
+    let mut messages = Vec::with_capacity(count);
+    for (index, message) in batch.messages.into_iter().enumerate() {
+        messages.push(message.checked(now_ms).map_err(|error| error.in_message(index))?);
+    }
+    let info = find_channel(&api, app.clone(), group.clone(), channel).await?;
+    resolve_quotes(&api, &info, &mut messages).await?;
+    // Last, so that a malformed batch registers no name.
+    register_users(&api, &app, &mut messages).await?;
+    let seqs: Vec<u64> = messages.iter().map(ImportedMessage::seqs).collect();
+    let request = ImportRequest {
+        app,
+        group,
+        shard: info.shard,
+        channel: info.number,
+        epoch: batch.epoch.map(Epoch),
+        after: Seq(batch.after),
+        messages,
+    };
+    let head = match channel_lookup::ask(&api, &info, request.into()).await? {
+        Reply::Import(ImportReply::Imported(head)) => head,
+        Reply::Import(ImportReply::Conflict(head)) => return Err(ApiError::not_at_head(head)),
+        Reply::Import(ImportReply::Invalid(index, invalid)) => {
+            return Err(refusal(&invalid).in_message(index as usize));
+        }
+        other => return Err(unexpected(&other)),
+    };
+    let (mut places, mut seq) = (Vec::with_capacity(count), batch.after + 1);
+    for taken in seqs {
+        places.push(place(head.epoch, Seq(seq)));
+        seq += taken;
+    }
+    Ok(Json(Imported {
+        epoch: head.epoch.0,
+        head: head.seq.0,
+        places,
+    }))
+}
+
+fn refusal(invalid: &InvalidMessage) -> ApiError {
+    ApiError::new(invalid.code, invalid.to_string())
+}
+
+/// Looks up each channel that a quote names, as the app.
+async fn resolve_quotes(
+    api: &Api,
+    own: &ChannelInfo,
+    messages: &mut [ImportedMessage],
+) -> Result<(), ApiError> {
+    let mut known = BTreeMap::from([(own.channel.clone(), (own.number, own.shard))]);
+    for (index, message) in messages.iter_mut().enumerate() {
+        if let Some(options) = message.qualities.as_deref_mut()
+            && let Some(quote) = &mut options.said.quote
+            && let Some(channel) = &quote.channel
+        {
+            if !known.contains_key(channel) {
+                let info = match find_channel(api, own.app.clone(), own.group.clone(), channel.clone()).await
+                {
+                    Err(error) if error.code() == Code::ChannelUnknown => {
+                        let text = format!("`qualities.quote.channel`: there is no channel {channel}");
+                        return Err(ApiError::new(Code::ChannelUnknown, text).in_message(index));
+                    }
+                    found => found?,
+                };
+                known.insert(channel.clone(), (info.number, info.shard));
+            }
+            (quote.number, options.quoted) = known[channel];
+        }
+    }
+    Ok(())
+}
+
+/// Sets the numbers of all senders and targets, and registers the new ones.
+async fn register_users(api: &Api, app: &AppId, messages: &mut [ImportedMessage]) -> Result<(), ApiError> {
+    let users: BTreeSet<&UserId> = messages.iter().flat_map(ImportedMessage::users).collect();
+    let users: Vec<UserId> = users.into_iter().cloned().collect();
+    let mut known = BTreeMap::new();
+    for page in users.chunks(MEMBERS_PAGE_MAX as usize) {
+        let found = numbers(api, app, page.to_vec()).await?;
+        known.extend(page.iter().zip(found));
+    }
+    for message in messages {
+        message.set_numbers(|user| known[user]);
+    }
+    Ok(())
+}
