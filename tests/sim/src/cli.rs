@@ -26,7 +26,7 @@ const LISTS_EVERY: u64 = 10;
 const HOT_EVERY: u64 = 3;
 /// The scenario `inbox` runs in one block out of this many.
 const INBOX_EVERY: u64 = 3;
-/// The scenarios `scale_out` and `shard_loss` run in one block out of this many.
+/// The scenarios `import`, `scale_out` and `shard_loss` run in one block out of this many.
 const SCALE_OUT_EVERY: u64 = 5;
 /// The scenarios `planes` and `grant_expiry` run in one block out of this many.
 const PLANES_EVERY: u64 = 6;
@@ -60,7 +60,7 @@ struct Args {
     /// Prints the whole history, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
-    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, bans, events, hot, inbox, lists, mixed_ages, notifications, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
+    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode, bans, events, hot, import, inbox, lists, mixed_ages, notifications, planes, grant_expiry, push, push_limits, scale_out or a drill. An unknown name lists all.
     #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
     scenario: Option<Scenario>,
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
@@ -224,6 +224,7 @@ fn checked(seed: u64) -> Report {
         (17, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::scale_out::SCENARIO),
         (19, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::shard_loss::SCENARIO),
         (18, block) if (block + 1).is_multiple_of(EVENTS_EVERY) => Some(scenario::events::SCENARIO),
+        (8, block) if (block + 1).is_multiple_of(SCALE_OUT_EVERY) => Some(scenario::import::SCENARIO),
         (9, _) => Some(scenario::reactions::SCENARIO),
         (14, _) => Some(scenario::bans::SCENARIO),
         (19, _) => Some(scenario::mixed_ages::SCENARIO),

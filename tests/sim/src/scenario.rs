@@ -1,9 +1,9 @@
 //! Scenarios: each puts its own load on a simulated cluster, and takes measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `bans`, `events`, `hot`, `inbox`, `lists`, `notifications`, `planes`, `push`, `reactions`, `scale_out` and
-//! `shard_loss` check safety under the seed's random faults, and `mixed_ages` after its random recoveries. The drills check the standard
-//! invariants in scripted situations.
+//! latencies and jitter. `bans`, `events`, `hot`, `import`, `inbox`, `lists`, `notifications`, `planes`, `push`, `reactions`,
+//! `scale_out` and `shard_loss` check safety under the seed's random faults, and `mixed_ages` after its random recoveries. The drills check
+//! the standard invariants in scripted situations.
 
 use std::num::NonZeroU32;
 
@@ -14,6 +14,7 @@ mod drills;
 mod error_bound;
 pub(crate) mod events;
 pub(crate) mod hot;
+pub(crate) mod import;
 pub(crate) mod inbox;
 mod kit;
 pub(crate) mod lists;
@@ -37,6 +38,7 @@ const ALL: &[Scenario] = &[
     error_bound::SCENARIO,
     events::SCENARIO,
     hot::SCENARIO,
+    import::SCENARIO,
     inbox::SCENARIO,
     lists::SCENARIO,
     mixed_ages::SCENARIO,

@@ -68,6 +68,11 @@ fn reactions_threads_and_pins_match_their_calls_under_faults() {
 }
 
 #[test]
+fn an_import_resumes_under_faults_and_spares_live_idempotency_keys() {
+    passes("import");
+}
+
+#[test]
 fn notification_settings_and_devices_survive_faults() {
     passes("notifications");
 }
