@@ -9,6 +9,7 @@ use crate::example;
 use crate::stage::{Observer, Stage, built, first_program, program, stdout_of};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python");
+const CONVERTERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/convert");
 
 /// A directory with the package as a wheel installs it.
 static INSTALLED: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -76,7 +77,15 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
         "docs/moderation-hook.py",
     ];
     let events = events.map(|path| format!("{PROJECT}/../../{path}"));
-    let sources = [PROJECT, &relay, &push_tests, &events[0], &events[1], &events[2]];
+    let sources = [
+        PROJECT,
+        CONVERTERS,
+        &relay,
+        &push_tests,
+        &events[0],
+        &events[1],
+        &events[2],
+    ];
     stdout_of(tool("ruff").args(["check", "--no-cache"]).args(sources));
     stdout_of(
         tool("ruff")
@@ -90,6 +99,7 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
             .args(&events)
             .env("MYPYPATH", &push_tests),
     );
+    stdout_of(tool("mypy").args(["--strict", CONVERTERS]));
     let settings = format!("--config-file={PROJECT}/pyproject.toml");
     let programs = [
         "examples/bot/bot.py",
@@ -111,6 +121,13 @@ fn the_package_passes_its_linter_and_type_checker_and_has_api_docs() {
         !page.contains("_native"),
         "a public signature has a generated type"
     );
+}
+
+#[test]
+fn the_history_converters_pass_their_tests() {
+    if throng_tools::has("python3") {
+        stdout_of(Command::new("python3").args(["-m", "unittest", "discover", "-s", CONVERTERS]));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
