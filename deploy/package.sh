@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds a Debian package, and a tar archive for other systems. Both contain the binary, man pages, shell completions, systemd units,
-# Prometheus alerts, a Grafana dashboard and the conformance suite.
+# Prometheus alerts, a Grafana dashboard, the history converters and the conformance suite.
 #
 #   deploy/package.sh [--binary PATH] [--out FOLDER]
 #
@@ -48,6 +48,8 @@ find "$root/usr/share/man" -type f -exec gzip --best --no-name {} +
 install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 644 deploy/systemd/throng.sysusers "$root/usr/lib/sysusers.d/throng.conf"
 install -D -m 644 -t "$root/usr/share/throng" deploy/prometheus.yml deploy/grafana.json
+install -D -m 644 -t "$root/usr/share/throng/convert" tools/convert/*.py clients/web/page/dist/emoji.json
+rm "$root/usr/share/throng/convert/"test_*
 for page in README.md CHANGELOG.md LICENSE-* docs/*.md docs/*/*.md docs/*/*/*.md; do
     install -D -m 644 "$page" "$root/usr/share/doc/throng/$page"
 done
@@ -88,6 +90,7 @@ Section: net
 Priority: optional
 Installed-Size: $(du --summarize --block-size 1024 "$root" | cut -f 1)
 Depends: libc6 (>= $libc), libgcc-s1, ca-certificates
+Suggests: python3
 Description: group chat without a member limit
  Core nodes store messages, edges deliver them to clients by QUIC,
  WebTransport and WebSocket.

@@ -78,6 +78,7 @@ fn an_unprivileged_user_runs_a_cluster_and_chats_with_the_package() {
     let root = installed(dir.path());
     for file in [
         "etc/throng/core.toml",
+        "usr/share/throng/convert/slack.py",
         "usr/lib/systemd/system/throng-core@.service",
         "usr/lib/systemd/system/throng-edge@.service",
         "usr/share/bash-completion/completions/throng",
