@@ -1,0 +1,227 @@
+"""Converts DiscordChatExporter's JSON files. They have no permissions, so channels are private and without members."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path, PureWindowsPath
+from typing import Any
+
+from history import BadInput, History, Json, Source, run
+from transcript import add_group, admit, decoded, epoch_ms, transcript_arguments
+
+CHUNK_CHARS, VALUE_CHARS, SNOWFLAKE_EPOCH_MS = 1 << 16, 16 << 20, 1_420_070_400_000
+# The exporter writes a number for a type that it has no name for. 20 and 23 are responses to commands.
+WRITTEN, THREADS = {"Default", "Reply", "0", "19", "20", "23"}, {"GuildPublicThread", "GuildNewsThread", "10", "11"}
+NEVER_PUBLIC = {"GuildPrivateThread", "DirectTextChat", "DirectGroupTextChat", "12", "1", "3"}
+TOKEN, VERBATIM = re.compile(r"\S"), re.compile(r"(```.+?```|``.+?``|`[^`]+`|<?https?://[^\s>]+>?)", re.DOTALL)
+MARKUP = [(r"<a?(:\w+:)\d+>", r"\1"), (r"(?<!\w)__(\S.*?)__(?!\w)", r"*\1*"), (r"(?<![^\n])#{1,3} (.+)", r"**\1**")]
+source_of = cache(Source)
+
+
+def values(path: Path) -> Iterator[tuple[str, Any]]:
+    """A streaming parser: yields the fields of the top-level object, and the elements of `messages` one by one."""
+    text, at, decoder = "", 0, json.JSONDecoder()
+
+    def refill() -> bool:
+        nonlocal text, at
+        more = file.read(max(CHUNK_CHARS, len(text) - at))
+        text, at = text[at:] + more, 0
+        return bool(more) and len(text) < VALUE_CHARS
+
+    def take(sign: str, required: bool = False) -> bool:
+        nonlocal at
+        while not (token := TOKEN.search(text, at)) and refill():
+            pass
+        at = token.start() if token else len(text)
+        if not (found := text[at : at + 1] == sign) and required:
+            raise ValueError(f"not a complete JSON export: expected {sign or 'the end'!r} at {text[at : at + 30]!r}")
+        at += found
+        return found
+
+    def value() -> Any:
+        nonlocal at
+        while not take(""):
+            try:
+                result, end = decoder.raw_decode(text, at)
+                if end < len(text):  # Otherwise a number may continue.
+                    at = end
+                    return result
+            except json.JSONDecodeError:
+                pass
+            if not refill():
+                break
+        raise ValueError(f"not a complete JSON export: invalid or truncated after {text[at : at + 60]!r}")
+
+    with path.open("rb") as raw, decoded(raw) as file:
+        more = take("{", True)
+        while more:
+            key, _ = value(), take(":", True)
+            if key != "messages":
+                yield key, value()
+            elif take("[", True) and not take("]"):
+                yield key, value()
+                while take(",") or not take("]", True):
+                    yield key, value()
+            more = take(",") or not take("}", True)
+        take("", True)
+
+
+class Converter:
+    def __init__(self, args: argparse.Namespace, history: History) -> None:
+        self.args, self.history = args, history
+        self.channels: dict[str, Json] = {}
+        self.threads: dict[str, Json] = {}
+        self.exports: list[tuple[Path, str]] = []
+
+    def convert(self) -> None:
+        args, history = self.args, self.history
+        skipped = {folder.resolve() for folder in (args.out, args.files) if folder}
+        for given in args.inputs:
+            for path in sorted(given.rglob("[!.]*.json")) if given.is_dir() else [given]:
+                # An attachment can be a JSON file too.
+                if path == given or not (path.parent.name.endswith("_Files") or path.parent.resolve() in skipped):
+                    self.read_header(path)
+        if not self.exports:
+            raise BadInput(f"{args.inputs[0]} has no JSON file; export with --format Json")
+        for name in args.public:
+            if sum(channel["name"] == name for channel in self.channels.values()) > 1:
+                raise BadInput(f"several channels are named {name!r}; give --public the id of one")
+        chats = {id: self.add_chat(id, channel) for id, channel in self.channels.items()}
+        for path, id in self.exports:
+            for message in self.messages(path):
+                self.add_message(path, id, chats[self.threads[id]["categoryId"] if id in self.threads else id], message)
+        for id, thread in self.threads.items():
+            # A root from before the exported range belongs to an earlier import.
+            at_ms = (int(id) >> 22) + SNOWFLAKE_EPOCH_MS
+            if not thread.get("has_root") and not (thread["after"] and at_ms <= epoch_ms(thread["after"])):
+                history.message(chats[thread["categoryId"]], id, at_ms, int(id), text=f"**{thread['name']}**")
+
+    def read_header(self, path: Path) -> None:
+        self.history.where, header = str(path), {}
+        for key, value in values(path):
+            header[key] = value
+            if {"guild", "channel", "messages"} <= header.keys():
+                break
+        channel = {**header["channel"], "guild": header["guild"], "after": (header.get("dateRange") or {}).get("after")}
+        if str(channel["type"]) in THREADS:
+            self.threads[channel["id"]] = channel
+            # A forum has no file of its own.
+            self.channels.setdefault(channel["categoryId"], {**channel, "name": channel["category"], "topic": None})
+        else:
+            self.channels[channel["id"]] = channel
+        self.exports.append((path, channel["id"]))
+
+    def messages(self, path: Path) -> Iterator[Json]:
+        for number, message in enumerate((value for key, value in values(path) if key == "messages"), 1):
+            self.history.where = f"{path}, message {number}"
+            yield message
+
+    def user(self, person: Json) -> str:
+        # A webhook, such as a bridge, posts for many people under one id.
+        is_webhook = person.get("isBot") and person.get("discriminator") == "0000"
+        return self.history.name("user", person["id"] + (f"/{person['name']}" if is_webhook else ""), person["name"])
+
+    def add_chat(self, id: str, channel: Json) -> Json:
+        history, guild, kind = self.history, channel["guild"], str(channel["type"])
+        # Only its authors identify a direct chat. A later export may lack one, so names.json keeps the decision.
+        if kind in ("DirectTextChat", "1") and f"direct:{id}" not in history.names:
+            authors = (one["author"] for path, of in self.exports if of == id for one in self.messages(path))
+            people = sorted({self.user(author) for author in authors if not author.get("isBot")})
+            history.names[f"direct:{id}"] = "\n".join(people) if len(people) == 2 else ""
+        if pair := history.names.get(f"direct:{id}"):
+            return {"direct": pair.split("\n")}
+        group = add_group(self.args, history, guild["id"], guild["name"], guild["name"])
+        chat = {"group": group, "channel": history.name(f"channel of {guild['id']}", id, channel["name"])}
+        channel["private"] = kind in NEVER_PUBLIC or not {"*", id, channel["name"]} & set(self.args.public)
+        history.omitted["permissions of channels, which are private (see --public)"] += channel["private"]
+        history.line("channel", **chat, title=channel["name"], topic=channel.get("topic"), private=channel["private"])
+        return chat
+
+    def add_message(self, path: Path, source: str, chat: Json, message: Json) -> None:
+        history, id, kind, author = self.history, message["id"], str(message["type"]), message["author"]
+        if kind not in WRITTEN and not (kind == "ThreadCreated" and id in self.threads):
+            history.omitted["system messages"] += 1
+            return
+        sender, at_ms = self.user(author), epoch_ms(message["timestamp"])
+        history.line("user", user=sender, display_name=author.get("nickname"), avatar_url=author.get("avatarUrl"))
+        is_deleted = re.fullmatch(r"Deleted User( \w+)?|deleted_user_\w+", author["name"])
+        if self.args.admit_authors and "group" in chat and not is_deleted and not author.get("isBot"):
+            channel = self.channels[self.threads[source]["categoryId"] if source in self.threads else source]
+            admit(history, chat, sender, channel["private"])
+        lines, files = self.content(path, message) if kind in WRITTEN else ([], [])
+        if forwarded := message.get("forwardedMessage"):
+            quoted, more = self.content(path, forwarded)
+            lines, files = lines + [re.sub("(?m)^", "> ", line) for line in quoted], files + more
+        if thread := self.threads.get(id):
+            thread["has_root"] = True
+            history.omitted["titles of threads"] += (has_text := id != source and bool(lines))
+            lines = lines if has_text else [f"**{thread['name']}**", *lines]
+        text, mentions = self.markdown("\n".join(lines), message.get("mentions") or [])
+        fields: Json = {"sender": sender, "text": text, "mentions": mentions, "files": files}
+        if kind in ("Reply", "19") and (quote := (message.get("reference") or {}).get("messageId")):
+            fields["quote"] = {"id": quote}
+        fields["thread"] = source in self.threads and id != source and source
+        fields["edited_ms"] = message.get("timestampEdited") and epoch_ms(message["timestampEdited"])
+        fields["pinned_ms"] = message.get("isPinned") is True and at_ms
+        totals = [(one["emoji"], int(one["count"])) for one in message.get("reactions") or []]
+        fields["reactions"] = [(f":{one['name']}:" if one.get("id") else one["name"], n) for one, n in totals]
+        history.message(chat, id, at_ms, int(id), **fields)
+
+    def content(self, path: Path, message: Json) -> tuple[list[str], list[Json]]:
+        lines, files, omitted = [message["content"]], [], self.history.omitted
+        for embed in message.get("embeds") or []:
+            is_preview = embed.get("url") and embed["url"] in (message["content"] or "")
+            omitted["link previews" if is_preview else "layouts and pictures of embeds"] += 1
+            if not is_preview:
+                lines += [embed.get("title") and f"**{embed['title']}**", embed.get("url"), embed.get("description")]
+                lines += [f"{field['name']}: {field['value']}" for field in embed.get("fields") or []]
+        lines += (stickers := [f":{sticker['name']}:" for sticker in message.get("stickers") or []])
+        omitted["pictures of stickers"] += len(stickers)
+        for attachment in message.get("attachments") or []:
+            url, name = attachment["url"], attachment["fileName"]
+            if url.startswith(("https://", "http://")):
+                omitted["files that stay links (export with --media)"] += 1
+                lines.append(url)
+                continue
+            local = PureWindowsPath(url)  # It takes both separators.
+            folder = path.parent.joinpath(*local.parent.parts)
+            if local.anchor or not folder.resolve().is_relative_to(path.parent.resolve()):
+                if not (folder := self.args.files):
+                    raise ValueError(f"the path {url!r} leaves its directory; name the media directory with --files")
+            omitted["missing files"] += not folder.is_dir()
+            file = folder.is_dir() and self.history.file(source_of(folder), local.name, name)
+            files += [file] if file else []
+            lines += [] if file else [name]
+        return [line for line in lines if line], files
+
+    def markdown(self, text: str, people: list[Json]) -> tuple[str, Json]:
+        """Mentions are `@nickname`, or `<@id>` in an export with `--markdown false`."""
+        forms = {"@everyone": "@everyone", "@here": "@everyone"}
+        for one in people:
+            spellings = (f"<@{one['id']}>", f"<@!{one['id']}>", f"@{one.get('nickname') or one['name']}")
+            forms.update(dict.fromkeys(spellings, f"@{self.user(one)}"))
+        mention = "|".join(re.escape(form) for form in sorted(forms, key=len, reverse=True))
+        text = re.sub(r"(?ms)^>>> (.*)", lambda found: re.sub("(?m)^", "> ", found[1]), text)
+        parts, everyone = VERBATIM.split(text), False
+        for index, part in enumerate(parts):
+            if index % 2 == 0:
+                part = re.sub(rf"(?a)(?<!\w)(?:{mention})(?!\w)", lambda found: forms[found[0]], part)
+                part = re.sub(r"<#(\d+)>", lambda of: "#" + self.channels.get(of[1], {"name": of[1]})["name"], part)
+                everyone |= bool(re.search(r"(?<!\w)@everyone\b", part))
+                self.history.omitted["spoilers, which become visible"] += part.count("||") // 2
+                for pattern, replacement in MARKUP:
+                    part = re.sub(pattern, replacement, part)
+            elif fence := re.fullmatch(r"(?s)```(?:([\w+#-]*)\n)?(.*?)\n?```", part):
+                # Unlike Discord's, a CommonMark fence needs a line of its own.
+                before, after = ("\n" * (side not in "\n") for side in (parts[index - 1][-1:], parts[index + 1][:1]))
+                part = f"{before}```{fence[1] or ''}\n{fence[2]}\n```{after}"
+            parts[index] = part.strip("<>") if index % 2 else part
+        return "".join(parts), {"all": everyone, "users": [self.user(one) for one in people]}
+
+
+if __name__ == "__main__":
+    run(transcript_arguments(__doc__, "CHANNEL"), lambda args, history: Converter(args, history).convert())

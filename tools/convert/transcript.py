@@ -1,0 +1,53 @@
+"""For exports that are bare transcripts, without members or permissions: access is denied unless a flag grants it."""
+
+from __future__ import annotations
+
+import argparse
+import io
+import json
+import re
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import IO
+
+from history import BadInput, History, Json, arguments
+
+
+def transcript_arguments(description: str | None, channel: str) -> argparse.ArgumentParser:
+    add = (parser := arguments(description)).add_argument
+    add("--public", action="append", default=[], metavar=channel, help="open it to all members; '*' opens all")
+    add("--admit-authors", action="store_true", help="admit users wherever they wrote, even if they have left since")
+    add("--creator", default="(import)", metavar="USER", help="the owner of the groups")
+    add("--files", type=Path, metavar="DIR", help="a directory of downloaded files")
+    return parser
+
+
+def add_group(args: argparse.Namespace, history: History, source_id: str, wanted: str, title: str = "") -> str:
+    chosen = source_id != "0" and args.group  # Discord's guild 0 has the group DMs.
+    group = history.name("group", source_id, chosen or wanted)
+    if chosen and group != chosen:
+        raise BadInput(f"{history.where}: --group takes one group, and cannot rename it; edit names.json instead")
+    history.line("group", group=group, creator=args.creator, title=title, join="closed")
+    return group
+
+
+def admit(history: History, chat: Json, user: str, private: bool) -> None:
+    history.line("member", group=chat["group"], user=user)
+    if private:
+        history.line("access", **chat, users=[user])
+
+
+def decoded(file: IO[bytes]) -> IO[str]:
+    """UTF-8, or UTF-16 as PowerShell writes it."""
+    encoding = json.detect_encoding(file.read(4))
+    file.seek(0)
+    return io.TextIOWrapper(file, encoding)
+
+
+def epoch_ms(text: str, zone: str | None = None) -> int:
+    """Before Python 3.11, `fromisoformat` takes neither `Z` nor a fraction of any length."""
+    found = re.fullmatch(r"(\d{4}-\d\d-\d\d)[T ]?(\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)?", str(text))
+    if not found or not (zone := found[4] or zone):
+        raise ValueError(f"{text!r} is not a time with a zone, such as 2023-11-14T22:13:20.123+08:00")
+    moment = datetime.fromisoformat(f"{found[1]}T{found[2]}.{(found[3] or '')[:3]:0<3}{zone.replace('Z', '+00:00')}")
+    return (moment - datetime.fromisoformat("1970-01-01T00:00+00:00")) // timedelta(milliseconds=1)
