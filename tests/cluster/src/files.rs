@@ -8,17 +8,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
 use serde::Serialize;
 use serde_json::Value;
 use throng_client::{Ack, ChannelId, Client, FileId, GroupId, OutgoingMessage, Position, UploadUrl};
-use throng_harness::cluster_file::ClusterFile;
 
 use self::store::{SMALL, Store};
 use crate::ctl::Ctl;
 use crate::deployment::eventually;
 use crate::process::{Binary, Running, SERVES, log_file};
-use crate::{PATIENCE, progress, sdk, status};
+use crate::{PATIENCE, progress, sdk};
 
 /// Settings under which URLs expire and uploads are abandoned during a run.
 const SHORT_TIMES: &[(&str, &str)] = &[
@@ -157,15 +155,6 @@ impl Stage {
         let shard: u32 = key.split('/').next().unwrap_or_default().parse()?;
         eventually(async || self.ctl.leaders().await?.remove(&shard).context("no leader")).await
     }
-
-    /// Kills a core node, and waits until `up` has restarted it and it has caught up.
-    async fn kill(&self, node: u64) -> Result<()> {
-        let (Ctl { binary, cluster }, place) = (&self.ctl, node as usize - 1);
-        let killed = ClusterFile::read(cluster)?.nodes.remove(place);
-        killed.signal(Signal::KILL)?;
-        until(async || Ok(ClusterFile::read(cluster)?.nodes[place].pid()? != killed.pid()?)).await?;
-        status::await_whole(binary, cluster, PATIENCE).map(drop)
-    }
 }
 
 impl Member {
@@ -227,9 +216,4 @@ impl Member {
             .prepare_upload(group, channel, FileId::new(id), size, "a/b");
         Ok(prepared.await?)
     }
-}
-
-/// Polls for up to [`PATIENCE`].
-async fn until(mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
-    eventually(async || holds().await?.then_some(()).context("a wait has timed out")).await
 }

@@ -25,12 +25,14 @@ mod preload;
 pub mod proxy;
 pub mod raid;
 pub mod regions;
+mod relay;
 pub mod sdk;
 pub mod shard_loss;
 pub mod shards;
 pub mod status;
 pub mod system;
 pub mod trace;
+mod up;
 pub mod upgrade;
 
 use std::path::Path;

@@ -2,7 +2,6 @@
 
 mod kicks;
 mod probe;
-mod relay;
 mod report;
 mod table;
 mod watcher;
@@ -21,13 +20,13 @@ use tokio::time::sleep;
 
 pub use self::kicks::Kicks;
 use self::probe::Actor;
-use self::relay::Relay;
 pub use self::report::{OutageReport, Report};
 use self::table::Row;
 use self::watcher::Watcher;
 use crate::deployment::{App, Deployment, SHARDS_PER_PLANE, eventually};
 use crate::load::{APP, GROUP, Load};
 use crate::process::Binary;
+use crate::relay::Relay;
 use crate::{PATIENCE, audit, progress, shards, status};
 
 const MANAGEMENT_NODES: &[usize] = &[1, 2, 3];

@@ -14,8 +14,9 @@ use throng_harness::cluster_file::ClusterFile;
 use throng_harness::observe;
 
 use super::store::{SMALL, get, key_of, put};
-use super::{Member, Stage, until};
+use super::{Member, Stage};
 use crate::process::{self, Running, log_file, memory_bytes};
+use crate::up::{kill, until};
 use crate::{PATIENCE, ctl, status};
 
 const MEMORY_RISE_BYTES_MAX: u64 = 20_000_000;
@@ -134,7 +135,7 @@ impl Stage {
         let messages = [ann.compose().await?, ann.compose().await?];
         let send = |place: usize| ann.send(messages[place].clone().id(ClientMessageId(place as u64 + 1)));
         let (first, leader) = (send(0).await?, self.leader(&keys[0]).await?);
-        let (second, ()) = tokio::try_join!(send(1), self.kill(leader))?;
+        let (second, ()) = tokio::try_join!(send(1), kill(&self.ctl, leader))?;
         for (place, position) in [first, second].into_iter().enumerate() {
             ensure!(send(place).await? == position, "a retry gets another ack");
             ensure!(ann.urls(position).await?.len() == 2, "a message lacks its files");
@@ -185,7 +186,7 @@ impl Stage {
     async fn await_deletion(&self, removals: &[(Vec<String>, Option<&str>)]) -> Result<()> {
         let leaders = try_join_all(removals.iter().map(|(keys, _)| self.leader(&keys[0]))).await?;
         for node in BTreeSet::from_iter(leaders) {
-            self.kill(node).await?;
+            kill(&self.ctl, node).await?;
         }
         let mut leaked = 0;
         let outcome = until(async || {

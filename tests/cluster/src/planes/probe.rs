@@ -11,11 +11,11 @@ use throng_client::{
 };
 use tokio::time::timeout;
 
-use super::relay::{PROVIDER, Relay};
 use super::watcher::{fresh_list, is_current};
 use super::{Outage, channels};
 use crate::PATIENCE;
 use crate::deployment::{App, eventually};
+use crate::relay::{PROVIDER, Relay};
 
 /// The time after which an operation counts as unavailable or waiting.
 pub const DEADLINE: Duration = Duration::from_secs(12);
