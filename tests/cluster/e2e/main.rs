@@ -26,6 +26,7 @@ mod files;
 mod first_day;
 mod gathered_backup;
 mod hangup;
+mod history;
 mod import_faults;
 mod inbox;
 mod large_groups;

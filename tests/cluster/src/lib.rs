@@ -12,6 +12,7 @@ pub mod disk;
 pub mod fallback;
 pub mod figures;
 pub mod files;
+pub mod history;
 pub mod leader_kill;
 pub mod ledger;
 pub mod linearizable;

@@ -15,6 +15,7 @@ use throng_cluster::crash::{self, Fault};
 use throng_cluster::devices;
 use throng_cluster::fallback;
 use throng_cluster::files;
+use throng_cluster::history;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
 use throng_cluster::operate;
@@ -103,6 +104,20 @@ enum Command {
     Fallback(Fallback),
     /// Upload, download and delete attachments while leaders are killed; check that no object is leaked or orphaned
     Files(Files),
+    /// Import a trace as history, also while leaders and the tool are killed; check the export and the absence of side effects
+    History(History),
+}
+
+#[derive(Debug, Args)]
+struct History {
+    /// A trace as for `throng replay`, plain or gzip, with a time `t` in every line
+    #[arg(long, value_name = "FILE")]
+    trace: PathBuf,
+    /// Also import this many copies of each message, and compare the time and the tool's memory; needs Linux
+    #[arg(long, value_name = "COPIES", value_parser = clap::value_parser!(u16).range(2..=100))]
+    scale: Option<u16>,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -315,6 +330,7 @@ fn run(command: Command) -> Result<ExitCode> {
         Command::ShardLoss(args) => runtime.block_on(args.run()),
         Command::Fallback(args) => runtime.block_on(args.run()),
         Command::Files(args) => runtime.block_on(args.run()),
+        Command::History(args) => runtime.block_on(args.run()),
     }
 }
 
@@ -466,6 +482,21 @@ impl Files {
             dir: self.common.dir()?,
         };
         let report = files::run(&orders).await?;
+        conclude(&report, self.common.json, report.violations.is_empty())
+    }
+}
+
+impl History {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = history::Orders {
+            binary: self.common.binary()?,
+            dir: self.common.dir()?,
+            trace: self.trace,
+            timed: !cfg!(debug_assertions),
+            scale: self.scale,
+            seed: self.common.seed,
+        };
+        let report = history::run(&orders).await?;
         conclude(&report, self.common.json, report.violations.is_empty())
     }
 }

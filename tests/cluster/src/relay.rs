@@ -1,4 +1,4 @@
-//! A push relay on loopback that accepts every push and records its recipient.
+//! A push relay on loopback that accepts every push and records its recipient. It also receives webhooks.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,23 +21,29 @@ use crate::load::APP;
 /// The name with which devices register.
 pub const PROVIDER: &str = "relay";
 
+/// The number of recorded events, which exceeds the channels of any trace. Later ones are dropped.
+const EVENTS_MAX: usize = 10_000;
+
 type Recipients = watch::Sender<BTreeSet<String>>;
+type Events = watch::Sender<Vec<Value>>;
 
 /// It serves until the runtime ends.
 pub struct Relay {
     address: SocketAddr,
     recipients: Recipients,
+    events: Events,
 }
 
 impl Relay {
     pub async fn start() -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let recipients = Recipients::default();
+        let (recipients, events) = (Recipients::default(), Events::default());
         let relay = Self {
             address: listener.local_addr()?,
             recipients: recipients.clone(),
+            events: events.clone(),
         };
-        let service = service_fn(move |request| accept(recipients.clone(), request));
+        let service = service_fn(move |request| accept(recipients.clone(), events.clone(), request));
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone()));
@@ -58,6 +64,19 @@ impl Relay {
         ))
     }
 
+    pub fn url(&self) -> String {
+        format!("http://{}/", self.address)
+    }
+
+    /// The `data` of the events that webhooks have posted.
+    pub fn events(&self) -> Vec<Value> {
+        self.events.borrow().clone()
+    }
+
+    pub fn has_pushed(&self, user: &str) -> bool {
+        self.recipients.borrow().contains(user)
+    }
+
     /// Waits for the first push to a user.
     pub async fn pushed(&self, user: &str) {
         // `self` keeps the channel open.
@@ -69,8 +88,17 @@ impl Relay {
     }
 }
 
-async fn accept(recipients: Recipients, request: Request<Incoming>) -> Result<Response<String>> {
+async fn accept(
+    recipients: Recipients,
+    events: Events,
+    request: Request<Incoming>,
+) -> Result<Response<String>> {
     let batch: Value = serde_json::from_slice(&request.into_body().collect().await?.to_bytes())?;
+    if let Some(posted) = batch["events"].as_array() {
+        let data = posted.iter().map(|event| event["data"].clone());
+        events.send_modify(|known| known.extend(data.take(EVENTS_MAX - known.len())));
+        return Ok(Response::default());
+    }
     let pushes = batch["data"]["pushes"]
         .as_array()
         .context("a batch without pushes")?;
