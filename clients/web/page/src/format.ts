@@ -4,6 +4,7 @@ import { AppError } from './site.ts';
 
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
 const shortDate = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
+const shortDateWithYear = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' });
 const longDate = new Intl.DateTimeFormat(undefined, { dateStyle: 'full' });
 const dateAndTime = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
 
@@ -14,8 +15,11 @@ export const timeOf = (time: Date): string => clock.format(time);
 
 export const fullTimeOf = (time: Date): string => dateAndTime.format(time);
 
-/** The time for today, and the date for other days. */
-export const briefTimeOf = (time: Date): string => (isSameDay(time, new Date()) ? timeOf(time) : shortDate.format(time));
+/** The time for today, and the date for other days, with the year unless it is this one. */
+export function briefTimeOf(time: Date): string {
+  const now = new Date();
+  return (isSameDay(time, now) ? clock : time.getFullYear() === now.getFullYear() ? shortDate : shortDateWithYear).format(time);
+}
 
 /** The end of a mute. */
 export const deadlineOf = (time: Date): string => (isSameDay(time, new Date()) ? timeOf(time) : fullTimeOf(time));
