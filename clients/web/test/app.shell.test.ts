@@ -1,10 +1,13 @@
 // The shell of the web app: sign-in, groups, channels, people, the sidebar, addresses and the keyboard.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import type { Browser } from 'puppeteer-core';
-import { Group, PHONE, User, unique, WIDTHS } from './app.ts';
+import { DESKTOP, Group, PHONE, User, unique, WIDTHS } from './app.ts';
 import { launch, PATIENCE_MS } from './browser.ts';
 import { api, link } from './cluster.ts';
 import { act } from './compose.ts';
@@ -505,6 +508,13 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
   });
 });
 
+/** Each channel is indexed in order. A page does not report a backlog of the last seconds, and the Server API cannot be subscribed to. */
+async function indexed(group: string, query: string, hits: number): Promise<void> {
+  const isIndexed = async (): Promise<boolean> => (await api<{ hits: unknown[] }>('GET', `${group}/search?query=${query}`)).hits.length === hits;
+  const deadline = Date.now() + PATIENCE_MS;
+  while (!(await isIndexed().catch(() => false)) && Date.now() < deadline) await setTimeout(100);
+}
+
 scene('search', async ({ context, width, ann, bob, group }) => {
   await group.api('PUT', 'channels/secret?private=true');
   await group.api('POST', 'channels/secret/access/members', { users: [bob] });
@@ -514,10 +524,7 @@ scene('search', async ({ context, width, ann, bob, group }) => {
   const root = await group.say('general', ann.name, 'Any haystack?');
   const { place: reply } = await group.api<{ place: string }>('POST', 'channels/general/messages', { sender: bob, text: 'Two needles', thread: root });
   await group.say('other', bob, 'needles end');
-  // Each channel is indexed in order. A page does not report a backlog of the last seconds, and the Server API cannot be subscribed to.
-  const isIndexed = async (): Promise<boolean> => (await group.api<{ hits: unknown[] }>('GET', 'search?query=needle*')).hits.length === 4;
-  const deadline = Date.now() + PATIENCE_MS;
-  while (!(await isIndexed().catch(() => false)) && Date.now() < deadline) await setTimeout(100);
+  await indexed(group.name, 'needle*', 4);
   const search = (text: string, field = '.search input'): Promise<void> => fill(ann, field, text).then(() => searched(ann));
   const finds = (...marks: string[]): Promise<void> =>
     ann.until(`${marks}`, (all) => `${Array.from(document.querySelectorAll('.search mark'), (one) => one.textContent)}` === all, `${marks}`);
@@ -566,6 +573,28 @@ scene('search', async ({ context, width, ann, bob, group }) => {
     await keys(ann, 'Escape');
     await has(ann, 'main [aria-label=Search]:focus');
   });
+});
+
+test('search finds an imported Slack message, with its thread and its picture', async (context) => {
+  const run = promisify(execFile);
+  const [group, name, cluster] = [unique('slack'), unique('eve'), process.env['CLUSTER'] ?? ''];
+  const history = join(cluster, group);
+  await run('python3', ['-B', 'slack.py', 'fixtures/slack/export', '--out', history, '--group', group], { cwd: '../../tools/convert' });
+  await run(process.env['THRONG'] ?? 'throng', ['ctl', 'history', 'import', history, '--cluster', cluster, '--finish']);
+  await Promise.all([api('POST', `${group}/members`, { users: [name] }), indexed(group, 'zeppelin', 1)]);
+
+  const eve = await User.signIn(context, browser, DESKTOP, name, `${link}/${group}/general`);
+  await eve.press('Search');
+  await fill(eve, '.search input', 'zeppelin');
+  await searched(eve);
+  await eve.sees('.search .excerpt .name', 'Ann');
+  await eve.click('.search mark');
+  await eve.click('.message.target .thread-link');
+  await eve.sees('.thread .message', 'Where exactly?');
+  await eve.sees('.thread .message', 'On the roof');
+  await eve.sees('.thread time', '2023');
+  await eve.click('.thread .picture');
+  await eve.until('the picture', () => document.querySelector<HTMLImageElement>('dialog img[alt="landing.png"]')?.naturalWidth === 8);
 });
 
 scene('the keyboard', async ({ context, width, ann, group }) => {

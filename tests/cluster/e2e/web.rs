@@ -105,7 +105,9 @@ fn a_browser_runs_the_web_app_at_desktop_and_phone_width() {
 
 #[test]
 fn a_browser_runs_the_web_apps_shell_and_message_log() {
-    web_app("app.log,app.shell");
+    if throng_tools::has("python3") {
+        web_app("app.log,app.shell");
+    }
 }
 
 fn web_app(files: &str) {
@@ -121,7 +123,10 @@ fn web_app(files: &str) {
     std::fs::write(&file, provider).expect("it is written");
     let path = file.path().to_str().expect("a path in UTF-8");
     let flags = ["--web-push", "--push-providers", path];
-    in_a_browser_with(files, ".*", &flags, &[("PUSH_ORIGIN", &origin)]);
+    let throng = throng();
+    let binary = throng.path().to_str().expect("a path in UTF-8");
+    let variables = [("PUSH_ORIGIN", origin.as_str()), ("THRONG", binary)];
+    in_a_browser_with(files, ".*", &flags, &variables);
 }
 
 #[test]
