@@ -99,6 +99,8 @@ const FILLED_IN: &[(&str, &str)] = &[
     ("--cluster DIR ", "--cluster throng-data "),
     ("http://127.0.0.1:9000/push", "$(example_relay)"),
     ("http://127.0.0.1:9000/events", "$(example_receiver)"),
+    // The first directory of PATH has a stub for python3.
+    ("python3 tools/", "PATH=\"${PATH#*:}\" python3 -B tools/"),
 ];
 
 /// Examples that are skipped here: the page, a text that identifies the block, and where it runs instead, if anywhere.
@@ -249,5 +251,6 @@ fn the_examples_of_every_other_page_run_in_their_order() {
         "docs/events.md",
         "docs/push.md",
     ];
-    run_examples(|path| !tested.contains(&path));
+    let can_run = |path: &str| path != "docs/migrate.md" || throng_tools::has("python3");
+    run_examples(|path| !tested.contains(&path) && can_run(path));
 }
