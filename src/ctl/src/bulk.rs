@@ -4,11 +4,11 @@
 mod artifact;
 mod bans;
 mod cell;
-mod client;
+pub(crate) mod client;
 mod export;
 mod import;
 mod layout;
-mod progress;
+pub(crate) mod progress;
 mod reader;
 mod records;
 mod refused;

@@ -1,6 +1,7 @@
-//! A Server API client for one group's idempotent requests, with a connection pool and retries with exponential backoff.
+//! A Server API client for idempotent requests, with a connection pool and retries with exponential backoff.
 
 use std::cell::{Cell, RefCell};
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -56,10 +57,54 @@ impl From<Error> for Failure {
     }
 }
 
+/// An error response that a retry would not change.
+#[derive(Debug)]
+pub struct Refusal {
+    pub status: StatusCode,
+    /// The response's `error` object; null if a proxy has answered.
+    pub error: Value,
+    pub failure: Failure,
+}
+
+impl Refusal {
+    /// The name of the error code, such as `channel_unknown`.
+    pub fn name(&self) -> &str {
+        self.error["name"].as_str().unwrap_or_default()
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        refusal.failure
+    }
+}
+
+/// The retries of one operation.
+#[derive(Debug)]
+pub struct Backoff {
+    started: Instant,
+    next: Duration,
+}
+
+impl Backoff {
+    pub fn start() -> Self {
+        Self {
+            started: Instant::now(),
+            next: BACKOFF_MIN,
+        }
+    }
+}
+
+/// Escapes a path segment or a query value.
+pub fn escape(name: impl Display) -> String {
+    utf8_percent_encode(&name.to_string(), NON_ALPHANUMERIC).to_string()
+}
+
 /// Shared by the concurrent requests of one task.
 #[derive(Debug)]
 pub struct Client<'a> {
     file: &'a ClusterFile,
+    /// The prefix of relative routes.
     group_path: String,
     patience: Duration,
     /// At most one connection per concurrent request.
@@ -70,14 +115,21 @@ pub struct Client<'a> {
 }
 
 impl<'a> Client<'a> {
-    /// Fails at once if no node is reachable.
+    /// A client whose relative routes belong to one group.
     pub async fn connect(file: &'a ClusterFile, args: &GroupArgs) -> Result<Self, Failure> {
+        Ok(Self {
+            group_path: format!("/v1/groups/{}", escape(&args.group)),
+            ..Self::open(file, args.patience).await?
+        })
+    }
+
+    /// Fails at once if no node is reachable.
+    pub async fn open(file: &'a ClusterFile, patience: Duration) -> Result<Self, Failure> {
         let connection = Connection::open(file, 0).await?;
-        let group = utf8_percent_encode(args.group.as_str(), NON_ALPHANUMERIC);
         Ok(Self {
             file,
-            group_path: format!("/v1/groups/{group}"),
-            patience: args.patience,
+            group_path: String::new(),
+            patience,
             idle: RefCell::new(vec![connection]),
             opened: Cell::new(1),
             noted: Cell::new(Instant::now()),
@@ -92,7 +144,7 @@ impl<'a> Client<'a> {
     /// The page of a list of the group that follows a cursor.
     pub async fn page_of<T: DeserializeOwned>(&self, list: &str, after: Option<&str>) -> Result<T, Failure> {
         let route = match after {
-            Some(after) => format!("{list}?after={}", utf8_percent_encode(after, NON_ALPHANUMERIC)),
+            Some(after) => format!("{list}?after={}", escape(after)),
             None => list.to_owned(),
         };
         self.call(Method::GET, &route, Bytes::new())
@@ -111,34 +163,77 @@ impl<'a> Client<'a> {
 
     async fn call<T: DeserializeOwned>(&self, method: Method, route: &str, body: Bytes) -> Result<T, Error> {
         let path = format!("{}/{route}", self.group_path);
-        let started = Instant::now();
-        let mut backoff = BACKOFF_MIN;
+        let answer = self.ask(method, &path, body).await.map_err(Error::Other)?;
+        answer.map_err(|refusal| match (refusal.name(), refusal.status) {
+            ("invalid_field", StatusCode::BAD_REQUEST) => Error::Invalid(refusal.failure),
+            _ => Error::Other(refusal.failure),
+        })
+    }
+
+    /// Reads an absolute path. A refusal is a failure.
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        Ok(self.ask(Method::GET, path, "").await??)
+    }
+
+    /// Reads an absolute path; `None` if there is no such object.
+    pub async fn find(&self, path: &str) -> Result<Option<Value>, Failure> {
+        match self.ask(Method::GET, path, "").await? {
+            Err(refusal) if [StatusCode::NOT_FOUND, StatusCode::GONE].contains(&refusal.status) => Ok(None),
+            found => Ok(Some(found?)),
+        }
+    }
+
+    /// Sends a request to an absolute path. The inner error concerns only this request; the outer one ends the command.
+    pub async fn ask<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: impl Into<Bytes>,
+    ) -> Result<Result<T, Refusal>, Failure> {
+        let (body, mut backoff) = (body.into(), Backoff::start());
         loop {
-            let (failure, wait) = match self.send(method.clone(), &path, body.clone()).await {
+            let (failure, wait) = match self.send(method.clone(), path, body.clone()).await {
                 Ok((status, response)) if status.is_success() => {
-                    return serde_json::from_slice(&response)
-                        .map_err(|error| Error::Other(strange(&error, &path)));
+                    let parsed = serde_json::from_slice(&response);
+                    return parsed.map(Ok).map_err(|error| strange(&error, path));
                 }
-                Ok((status, response)) => classify(status, &response, &path)?,
-                Err(failure) if failure.exit == Exit::Usage => return Err(Error::Other(failure)),
+                Ok((status, response)) => {
+                    let refusal = classify(status, &response, path)?;
+                    let is_transient = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
+                    if !refusal.error["retryable"].as_bool().unwrap_or(is_transient) {
+                        return Ok(Err(refusal));
+                    }
+                    let wait_ms = refusal.error["retry_after_ms"].as_u64().unwrap_or(0);
+                    (refusal.failure, Duration::from_millis(wait_ms))
+                }
+                Err(failure) if failure.exit == Exit::Usage => return Err(failure),
                 Err(failure) => (failure, Duration::ZERO),
             };
-            let left = self.patience.saturating_sub(started.elapsed());
-            if left.is_zero() {
-                let what = format!("a request made no progress for {}", when::span(self.patience));
-                let next = "check `throng ctl status`, then run the command again; that is safe";
-                return Err(Error::Other(
-                    Failure::new(what, failure.place, next).because(failure.what),
-                ));
-            }
-            if self.noted.get().elapsed() >= NOTE_INTERVAL {
-                self.noted.set(Instant::now());
-                tell::note(format_args!("retrying: {}", failure.what));
-            }
-            let jitter = 0.5 + rand::random::<f64>() / 2.0;
-            sleep(backoff.mul_f64(jitter).max(wait).min(left)).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            self.pause(&mut backoff, failure, wait).await?;
         }
+    }
+
+    /// Waits at least `wait` before the next attempt, or gives up with `failure` once the patience has run out.
+    pub async fn pause(
+        &self,
+        backoff: &mut Backoff,
+        failure: Failure,
+        wait: Duration,
+    ) -> Result<(), Failure> {
+        let left = self.patience.saturating_sub(backoff.started.elapsed());
+        if left.is_zero() {
+            let what = format!("a request made no progress for {}", when::span(self.patience));
+            let next = "check `throng ctl status`, then run the command again; that is safe";
+            return Err(Failure::new(what, failure.place, next).because(failure.what));
+        }
+        if self.noted.get().elapsed() >= NOTE_INTERVAL {
+            self.noted.set(Instant::now());
+            tell::note(format_args!("retrying: {}", failure.what));
+        }
+        let jitter = 0.5 + rand::random::<f64>() / 2.0;
+        sleep(backoff.next.mul_f64(jitter).max(wait).min(left)).await;
+        backoff.next = (backoff.next * 2).min(BACKOFF_MAX);
+        Ok(())
     }
 
     async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), Failure> {
@@ -156,11 +251,11 @@ impl<'a> Client<'a> {
     }
 }
 
-/// Returns a retryable error with the wait that the server asks for, and any other as `Err`.
-fn classify(status: StatusCode, response: &[u8], path: &str) -> Result<(Failure, Duration), Error> {
+/// Describes an error response. It is `Err` if the cluster would refuse every request of its kind.
+fn classify(status: StatusCode, response: &[u8], path: &str) -> Result<Refusal, Failure> {
     let json: Value = serde_json::from_slice(response).unwrap_or_default();
-    let error = &json["error"];
-    let failure = match error.is_object() {
+    let error = json["error"].clone();
+    let mut failure = match error.is_object() {
         true => refused(response, path),
         false => Failure::new(
             format!("the response is {status}"),
@@ -168,23 +263,22 @@ fn classify(status: StatusCode, response: &[u8], path: &str) -> Result<(Failure,
             "check any proxy before the Server API",
         ),
     };
-    let is_transient = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-    if error["retryable"].as_bool().unwrap_or(is_transient) {
-        return Ok((
-            failure,
-            Duration::from_millis(error["retry_after_ms"].as_u64().unwrap_or(0)),
-        ));
-    }
-    let next = match (error["name"].as_str(), status) {
-        (Some("invalid_field"), StatusCode::BAD_REQUEST) => return Err(Error::Invalid(failure)),
+    let name = error["name"].as_str().unwrap_or_default();
+    failure.next = match (name, status) {
+        ("invalid_field", StatusCode::BAD_REQUEST) => failure.next.as_str(),
         // The route itself is unknown.
-        (Some("invalid_field"), StatusCode::NOT_FOUND) => return Err(Error::Other(Failure::older(path))),
-        (Some("group_unknown"), _) => "the group does not exist or was deleted; check --group, or create it",
-        (Some("not_supported"), _) => "finish the upgrade; `throng ctl upgrade` shows its state",
+        ("invalid_field", StatusCode::NOT_FOUND) => return Err(Failure::older(path)),
+        ("group_unknown", _) => "the group does not exist or was deleted; check --group, or create it",
+        ("not_supported", _) => "finish the upgrade; `throng ctl upgrade` shows its state",
         _ => "fix the cause, then run the command again; that is safe",
-    };
-    Err(Error::Other(Failure {
-        next: next.to_owned(),
-        ..failure
-    }))
+    }
+    .to_owned();
+    match name == "not_supported" || status == StatusCode::UNAUTHORIZED {
+        true => Err(failure),
+        false => Ok(Refusal {
+            status,
+            error,
+            failure,
+        }),
+    }
 }
