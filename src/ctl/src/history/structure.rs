@@ -1,0 +1,318 @@
+//! Applies the lines of a history file that are not messages.
+//!
+//! Every request is idempotent. None opens a group, makes a channel public, reopens it or shortens a ban.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use futures_util::{StreamExt as _, stream};
+use hyper::Method;
+use serde_json::{Value, json};
+use throng_admin::when;
+use throng_output::failure::Failure;
+use throng_protocol::cluster::MEMBERS_PAGE_MAX;
+
+use super::format::compact;
+use crate::bulk::client::{Client, Refusal, escape};
+
+/// Lines per call of [`apply`], and users per request.
+pub const PAGE_LINES: usize = MEMBERS_PAGE_MAX as usize;
+
+/// The Server API's limit of profiles per request.
+pub const PROFILES_MAX: usize = 100;
+
+/// Roles are assigned member by member, with this many requests in flight. Other lines keep the file's order.
+const MEMBERS_AT_ONCE: usize = 8;
+
+/// Creates a group that has no creator, and is then kicked, so that no member gains a creator's rights.
+const PLACEHOLDER_CREATOR: &str = "(history import)";
+
+/// The steps in dependency order, each with the type of its lines.
+pub const STEPS: [(&str, Step); 10] = [
+    ("user", Step::Profiles),
+    ("group", Step::Groups),
+    ("role", Step::Roles),
+    ("ban", Step::Bans),
+    ("member", Step::Members),
+    ("user_group", Step::UserGroups),
+    ("channel", Step::Channels),
+    ("access", Step::Access),
+    ("group", Step::DefaultChannels),
+    ("direct", Step::Directs),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Profiles,
+    Groups,
+    Roles,
+    Bans,
+    Members,
+    UserGroups,
+    Channels,
+    Access,
+    DefaultChannels,
+    Directs,
+}
+
+/// Why a line was not applied.
+enum Stop {
+    Line(Box<Refusal>),
+    Run(Failure),
+}
+
+impl From<Refusal> for Stop {
+    fn from(refusal: Refusal) -> Self {
+        Self::Line(Box::new(refusal))
+    }
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Run(failure)
+    }
+}
+
+/// Applies validated lines of one step. Returns the refused ones with their reasons.
+pub async fn apply(
+    client: &Client<'_>,
+    step: Step,
+    lines: &[(u64, Value)],
+) -> Result<Vec<(u64, String)>, Failure> {
+    let (size, at_once) = match step {
+        Step::Profiles => (PROFILES_MAX, 1),
+        Step::Members => (PAGE_LINES, MEMBERS_AT_ONCE),
+        _ => (PAGE_LINES, 1),
+    };
+    let mut refused = Vec::new();
+    let runs = lines.chunk_by(|a, b| a.1["group"] == b.1["group"]);
+    for batch in runs.flat_map(|run| run.chunks(size)) {
+        let all = Vec::from_iter(batch.iter().map(|(_, line)| line));
+        let is_done = match Line(client, all[0]).send_batch(step, &all).await {
+            Err(Stop::Run(failure)) => return Err(failure),
+            result => result.unwrap_or(false),
+        };
+        // A refused batch is repeated line by line, which names the line at fault.
+        let mut results = stream::iter(
+            batch
+                .iter()
+                .filter(|(_, line)| !is_done || line["roles"].is_array()),
+        )
+        .map(|(number, line)| async move { (*number, Line(client, line).apply(step).await) })
+        .buffered(at_once);
+        while let Some((number, result)) = results.next().await {
+            match result {
+                Ok(()) => {}
+                Err(Stop::Line(refusal)) => refused.push((number, refusal.failure.what)),
+                Err(Stop::Run(failure)) => return Err(failure),
+            }
+        }
+    }
+    Ok(refused)
+}
+
+pub fn channel_path(group: impl Display, channel: impl Display) -> String {
+    format!("/v1/groups/{}/channels/{}", escape(group), escape(channel))
+}
+
+/// Creates or finds a direct chat, and returns the path of its channel.
+pub async fn direct(
+    client: &Client<'_>,
+    user: impl Display,
+    other: impl Display,
+) -> Result<Result<String, Refusal>, Failure> {
+    let path = format!("/v1/direct/{}/{}", escape(user), escape(other));
+    let chat = client.ask::<Value>(Method::PUT, &path, "").await?;
+    Ok(chat.map(|chat| channel_path(text(&chat["group"]), text(&chat["channel"]))))
+}
+
+/// Archives or reopens a channel.
+pub async fn archive(
+    client: &Client<'_>,
+    channel_path: &str,
+    archived: bool,
+) -> Result<Result<(), Refusal>, Failure> {
+    let method = if archived { Method::PUT } else { Method::DELETE };
+    let path = format!("{channel_path}/archive");
+    Ok(client.ask::<Value>(method, &path, "").await?.map(drop))
+}
+
+/// The string in a field; empty if it is absent.
+pub fn text(field: &Value) -> &str {
+    field.as_str().unwrap_or_default()
+}
+
+/// The list in a field; empty if it is absent.
+pub fn items(field: &Value) -> &[Value] {
+    field.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// Those fields of an object that are set. The others are omitted, because null or an empty string would clear them.
+pub fn pick(object: &Value, names: &[&str]) -> Value {
+    let fields = names.iter().map(|name| (*name, &object[*name]));
+    let set = fields.filter(|(_, field)| field.as_str() != Some(""));
+    compact(&BTreeMap::from_iter(set))
+}
+
+/// The fields of a profile that are set.
+pub fn profile(user: &Value) -> Value {
+    pick(user, &["user", "display_name", "avatar_url", "data"])
+}
+
+/// A line, and the client that applies it. Routes are relative to the line's group.
+struct Line<'a>(&'a Client<'a>, &'a Value);
+
+impl Line<'_> {
+    /// Returns whether the step has a route for many lines.
+    async fn send_batch(&self, step: Step, lines: &[&Value]) -> Result<bool, Stop> {
+        if step == Step::Profiles {
+            let profiles = Vec::from_iter(lines.iter().copied().map(profile));
+            let body = json!({ "profiles": profiles }).to_string();
+            self.0.ask::<Value>(Method::PATCH, "/v1/profiles", body).await??;
+        } else if step == Step::Members {
+            let users = Vec::from_iter(lines.iter().map(|line| &line["user"]));
+            let body = json!({ "users": users });
+            self.send(Method::POST, "/members", body).await?;
+        }
+        Ok(matches!(step, Step::Profiles | Step::Members))
+    }
+
+    async fn apply(&self, step: Step) -> Result<(), Stop> {
+        let (client, line) = (self.0, self.1);
+        let route = |list: &str, field: &str| format!("/{list}/{}", escape(text(&line[field])));
+        let (channel, user_group) = (route("channels", "channel"), route("user-groups", "user_group"));
+        match step {
+            Step::Profiles => self.send_batch(step, &[line]).await.map(drop),
+            Step::Groups => self.create_group().await,
+            Step::Roles => {
+                let body = json!({ "permissions": items(&line["permissions"]) });
+                self.put(&route("roles", "role"), body).await
+            }
+            Step::Bans => {
+                let in_effect = self.ban_end(&line["user"]).await?;
+                match line["until_ms"].as_u64().unwrap_or(u64::MAX) > in_effect.unwrap_or_else(when::now_ms) {
+                    true => self.put(&route("bans", "user"), pick(line, &["until_ms"])).await,
+                    false => Ok(()),
+                }
+            }
+            Step::Members => {
+                let mut result = self.send_batch(step, &[line]).await.map(drop);
+                if result.is_ok() && line["roles"].is_array() {
+                    let roles = route("members", "user") + "/roles";
+                    result = self.put(&roles, pick(line, &["roles"])).await;
+                }
+                self.unless_banned(&line["user"], result).await
+            }
+            Step::UserGroups => {
+                self.put(&user_group, Value::Null).await?;
+                self.add_users(&format!("{user_group}/members")).await
+            }
+            Step::Channels => self.create_channel(&channel).await,
+            Step::Access => self.add_users(&format!("{channel}/access/members")).await,
+            Step::DefaultChannels => match line["default_channel"].as_str() {
+                Some(name) => self.put("/default-channel", json!({ "channel": name })).await,
+                None => Ok(()),
+            },
+            Step::Directs => {
+                let chat = direct(client, text(&line["users"][0]), text(&line["users"][1]));
+                Ok(chat.await?.map(drop)?)
+            }
+        }
+    }
+
+    async fn create_group(&self) -> Result<(), Stop> {
+        let (line, path) = (self.1, self.path(""));
+        let creator = line["creator"].as_str().unwrap_or(PLACEHOLDER_CREATOR);
+        if self.0.find(&path).await?.is_none() {
+            let body = json!({ "creator": creator, "members_max": line["members_max"] });
+            self.put("", body).await?;
+        }
+        match self.0.get::<Value>(&path).await?["creator"].as_str() {
+            Some(PLACEHOLDER_CREATOR) => {
+                let member = format!("/members/{}", escape(PLACEHOLDER_CREATOR));
+                self.send(Method::DELETE, &member, Value::Null).await?;
+            }
+            // Its members would get the history of another team.
+            Some(other) if other != creator => {
+                let what = format!("the group exists, and was created by {other}");
+                let next = "rename the group in the file, or name that creator there to import into it";
+                return Err(Failure::new(what, text(&line["group"]), next).into());
+            }
+            _ => {}
+        }
+        if line["join"] == "closed" {
+            self.put("/policy", pick(line, &["join"])).await?;
+        }
+        self.set_heading("/profile").await
+    }
+
+    async fn create_channel(&self, route: &str) -> Result<(), Stop> {
+        let (line, private) = (self.1, self.1["private"] == true);
+        // One request, so that a private channel is never public. It is refused if a public channel has the name.
+        let creation = format!("{route}?private={private}");
+        self.put(&creation, Value::Null).await?;
+        if private && (line["roles"].is_array() || line["user_groups"].is_array()) {
+            let list = pick(line, &["private", "roles", "user_groups"]);
+            self.put(&format!("{route}/access"), list).await?;
+        }
+        if line["archived"] == true {
+            archive(self.0, &self.path(route), true).await??;
+        }
+        self.set_heading(&format!("{route}/profile")).await
+    }
+
+    async fn set_heading(&self, route: &str) -> Result<(), Stop> {
+        match pick(self.1, &["title", "topic"]) {
+            heading if heading == json!({}) => Ok(()),
+            heading => self.send(Method::PATCH, route, heading).await,
+        }
+    }
+
+    /// Adds the line's users to a list. One user can make a request fail as a whole, so it is bisected to add all others.
+    async fn add_users(&self, route: &str) -> Result<(), Stop> {
+        let mut parts = Vec::from_iter(items(&self.1["users"]).chunks(PAGE_LINES));
+        let mut outcome = Ok(());
+        while let Some(users) = parts.pop() {
+            let result = self.send(Method::POST, route, json!({ "users": users })).await;
+            match (result, users) {
+                (result, [user]) => match self.unless_banned(user, result).await {
+                    Err(Stop::Run(failure)) => return Err(failure.into()),
+                    result => outcome = outcome.and(result),
+                },
+                (Err(Stop::Line(refusal)), _) if !refusal.name().ends_with("_unknown") => {
+                    parts.extend(users.chunks(users.len().div_ceil(2)));
+                }
+                (result, _) => result?,
+            }
+        }
+        outcome
+    }
+
+    /// Ignores a refusal if the user is banned: a ban wins over the lines that would admit the user.
+    async fn unless_banned(&self, user: &Value, result: Result<(), Stop>) -> Result<(), Stop> {
+        let is_banned = matches!(result, Err(Stop::Line(_))) && self.ban_end(user).await?.is_some();
+        if is_banned { Ok(()) } else { result }
+    }
+
+    /// The end of a user's ban in Unix milliseconds; `u64::MAX` if it is permanent.
+    async fn ban_end(&self, user: &Value) -> Result<Option<u64>, Failure> {
+        let path = self.path(&format!("/bans/{}", escape(text(user))));
+        let ban = self.0.find(&path).await?;
+        Ok(ban.map(|ban| ban["until_ms"].as_u64().unwrap_or(u64::MAX)))
+    }
+
+    async fn put(&self, route: &str, body: Value) -> Result<(), Stop> {
+        self.send(Method::PUT, route, body).await
+    }
+
+    /// A null `body` sends none.
+    async fn send(&self, method: Method, route: &str, body: Value) -> Result<(), Stop> {
+        let body = body.as_object().map(|_| body.to_string()).unwrap_or_default();
+        self.0.ask::<Value>(method, &self.path(route), body).await??;
+        Ok(())
+    }
+
+    fn path(&self, route: &str) -> String {
+        format!("/v1/groups/{}{route}", escape(text(&self.1["group"])))
+    }
+}
